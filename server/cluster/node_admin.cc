@@ -43,15 +43,19 @@ const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
 }
 
 KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
+  const Sharding sharding =
+      is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding;
+  const bool merges = sharding != Sharding::kWhole && consensus::protocol_of(id) == consensus::Protocol::kRaft;
   return {.consensus = to_string(consensus::protocol_of(id)),
-          .sharding = is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding,
+          .sharding = sharding,
           .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,
           .ranges = directory().range_map().spans(id).size(),
           .strategy = state_.compaction_strategy(id),
           .compression = state_.compression(id),
           .rebalancing = directory().rebalancing(id),
           .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
-          .chosen = directory().keyspace(id)};
+          .chosen = directory().keyspace(id),
+          .ranges_min = merges ? directory().ranges_min(id) : 0};
 }
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {

@@ -70,8 +70,9 @@ struct KeyspaceFacts {
   storage::StrategyKind strategy = storage::kDefaultStrategy;
   storage::Compression compression = storage::kDefaultCompression;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
-  uint64_t window_ms = 0;  // of twcs; 0: the usual one, a day
-  KeyspaceRecord chosen;   // the node's configuration decides the rest
+  uint64_t window_ms = 0;   // of twcs; 0: the usual one, a day
+  KeyspaceRecord chosen;    // the node's configuration decides the rest
+  uint32_t ranges_min = 0;  // 0: its ranges never merge, whatever its policy is
 };
 
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.

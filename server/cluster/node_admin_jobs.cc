@@ -113,7 +113,9 @@ Advice NodeAdmin::advice() const {
         facts.ranges.push_back({id, sharding::nodes_of(row.members)});
     }
   }
-  facts.jobs = cluster_jobs(planner_.facts(), survival_.recovers());
+  const PlannerFacts planned = planner_.facts();
+  facts.jobs = cluster_jobs(planned, survival_.recovers());
+  add_keyspace_facts(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
   Advice advice = advise(facts);

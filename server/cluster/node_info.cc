@@ -119,8 +119,10 @@ Topology Node::topology() const {
   topology.ok = ready(nullptr) && health_.summary().leaderless == 0;
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto owns = [id = id](const sharding::SlotOwner& slots) { return slots.owner == id; };
+    const sharding::SlotMap& map = state_.directory.slot_map();
     // Tools would dial its successor.
-    if (record.membership == Membership::kLost && std::ranges::none_of(state_.directory.slot_map().owners, owns))
+    if (record.membership == Membership::kLost && std::ranges::none_of(map.owners, owns) &&
+        std::ranges::count(map.lent, id, &sharding::LentSlot::borrower) == 0)
       continue;
     TopologyNode node;
     node.id = id;
@@ -152,6 +154,15 @@ Topology Node::topology() const {
   std::map<uint32_t, std::pair<uint32_t, NodeId>> by_slot;
   for (const auto& span : state_.directory.range_map().spans({}))
     by_slot[span.first_slot] = {span.last_slot, state_.directory.owner(span.range)};
+  for (const sharding::LentSlot& lent : state_.directory.slot_map().lent) {
+    const auto behind = by_slot.upper_bound(lent.slot);
+    if (behind == by_slot.begin() || !state_.directory.nodes().contains(lent.borrower)) continue;
+    const auto [last, owner] = std::prev(behind)->second;
+    if (last < lent.slot) continue;
+    std::prev(behind)->second.first = lent.slot - 1;
+    by_slot[lent.slot] = {lent.slot, lent.borrower};
+    if (last > lent.slot) by_slot[lent.slot + 1] = {last, owner};
+  }
   for (const auto& [first, rest] : by_slot) {
     const auto& [last, owner] = rest;
     const auto node = std::find_if(topology.nodes.begin(), topology.nodes.end(),

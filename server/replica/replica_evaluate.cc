@@ -132,8 +132,11 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
     if (const auto replied = execute_inner(call, reply)) return *replied;
   }
-  if (replica_.load.count(call.place.slot) && is_ordered(replica_.shape.keyspace_id))
-    replica_.load.note_key(ordering_key(call));
+  if (!is_transaction_step(*call.spec)) {  // The origin of a transaction counts it, once.
+    if (replica_.load.count(call.place.slot) && is_ordered(replica_.shape.keyspace_id))
+      replica_.load.note_key(ordering_key(call));
+    if ((call.spec->flags & kWrite) != 0) replica_.load.count_write();
+  }
   if ((call.spec->flags & kDenyOom) != 0 && !can_store()) {
     reply.error(no_room_error());
     return true;

@@ -50,6 +50,13 @@ const FIELDS = [
   },
   { name: "rebalancing", label: "Rebalancing", choices: ["", "fixed", "dynamic", "proportional"], usual: "the usual" },
   {
+    name: "ranges_min",
+    label: "Fewest ranges",
+    most: 1024,
+    usual: "1, or as named above",
+    applies: (k) => k.consensus === "raft" && k.sharding !== "whole",
+  },
+  {
     name: "compaction",
     label: "Compaction",
     choices: ["", "stcs", "lcs", "twcs", "ics"],

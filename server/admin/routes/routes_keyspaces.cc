@@ -39,6 +39,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"sharding", to_string(facts.sharding)},
           {"replication_factor", facts.replication_factor},
           {"ranges", facts.ranges},
+          {"ranges_min", chosen(facts.ranges_min)},
           {"rebalancing", sharding::to_string(facts.rebalancing)},
           {"durability", durability_name(replication)},
           {"durability_followers", chosen(gate.mode == Durability::kSemiSync ? gate.followers : 0)},
@@ -137,6 +138,7 @@ void take_choices(const json& body, KeyspaceRecord& record) {
   if (body.contains("rebalancing"))
     record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
   record.replication_factor = body.value("replication_factor", record.replication_factor);
+  record.ranges_min = body.value("ranges_min", record.ranges_min);
   record.rules.clear();
   for (const json& prefix : body.value("prefixes", json::array())) record.rules.push_back({prefix.get<std::string>()});
 }
@@ -189,6 +191,8 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict(retention_objection(record_, retained, s_.node->directory().level()),
                             retained ? "retention" : "compaction.window"));
     }
+    if (record_.ranges_min != 0 && s_.node->directory().level() < kSoleRangeLevel)
+      return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
     // What this node would refuse, the leader may grant: it knows more.
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -276,6 +280,8 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
   if (const std::string why = directory.cluster() ? replication_objection(record, directory) : ""; !why.empty())
     return done(conflict(why, "durability"));
+  if (const std::string why = ranges_min_objection(record, directory.whole(), directory.level()); !why.empty())
+    return done(conflict(why, "ranges_min"));
   if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
     return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
   if (dry_run) return done(grant_of("+keyspace default is changed\r\n", true, "/v1/keyspaces"));
@@ -298,8 +304,8 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   if (body.empty()) {
     return done(Problem{.status = 400,
                         .detail = "nothing is chosen",
-                        .hint = "Name compaction, retention, compression, rebalancing, replication_factor, prefixes, "
-                                "durability or a quorum.",
+                        .hint = "Name compaction, retention, compression, rebalancing, ranges_min, replication_factor, "
+                                "prefixes, durability or a quorum.",
                         .field = "compaction"}
                     .reply());
   }

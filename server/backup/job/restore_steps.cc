@@ -273,7 +273,10 @@ class Restoration {
 
   Result<void> choose_for_default() {
     KeyspaceRecord record = saved_.keyspace();
-    if (live_.whole()) record.rebalancing.reset();
+    if (live_.whole()) {
+      record.rebalancing.reset();
+      record.ranges_min = 0;
+    }
     if (live_.keyspace() != KeyspaceRecord()) return {};  // Its owner has chosen.
     return bring_about(
         "the keyspace default", [&] { return live_.keyspace() == record; },

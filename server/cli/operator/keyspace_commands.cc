@@ -26,6 +26,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
   std::vector<KeyspaceOption> options{
       {{"--replication-factor", "N", "copies of each range"}, "/replication_factor"},
       {choice("--rebalancing", "how its ranges split and move", {"fixed", "dynamic", "proportional"}), "/rebalancing"},
+      {{"--ranges-min", "N", "the fewest ranges that dynamic leaves it"}, "/ranges_min"},
       {choice("--durability", "what a write waits for", {"always", "quorum", "all", "semi-sync", "own-disk", "memory"}),
        "/durability"},
       {{"--durability-followers", "N", "that semi-sync waits for"}, "/durability_followers"},
@@ -42,7 +43,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
       options.begin(),
       {{choice("--consensus", "how it replicates", {"raft", "multipaxos", "zab", "quorum", "sites"}), "/consensus"},
        {choice("--sharding", "how its keys spread", {"hash", "whole", "range", "compound"}), "/sharding"},
-       {{"--ranges", "N", "that it begins with"}, "/ranges"},
+       {{"--ranges", "N", "that it begins with, and keeps at least"}, "/ranges"},
        {{"--number", "N", "for SELECT"}, "/number"},
        {{"--sloppy-quorum", "", "other nodes stand in for silent ones"}, "/sloppy_quorum"},
        {{"--siblings", "", "keep concurrent values side by side"}, "/siblings"}});

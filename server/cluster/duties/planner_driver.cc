@@ -131,6 +131,7 @@ PlannerFacts PlannerDriver::facts() const {
     cluster.initial_nodes = options.initial_nodes;
     cluster.whole = options.whole;
     cluster.ranges = options.whole ? 1 : options.ranges;
+    cluster.ranges_min = options.whole || options.ranges_named ? 0 : 1;
     cluster.replication_factor = options.replication_factor;
     cluster.level = kBuildLevel;
     cluster.rebalancing = options.rebalancing;
@@ -151,6 +152,7 @@ PlannerFacts PlannerDriver::facts() const {
   }
   facts.leader_of = [this](RangeId range) { return shards_.last_leader(range); };
   facts.ranges = &reports_.facts();
+  facts.traffic = &reports_.traffic();
   facts.ranges_version = reports_.version();
   return facts;
 }

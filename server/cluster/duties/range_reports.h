@@ -6,7 +6,9 @@
 #include <string_view>
 
 #include "server/cluster/duties/node_part.h"
+#include "server/cluster/planner/traffic_watch.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/replica/commit/load_sample.h"
 
 namespace cairn::server {
 
@@ -22,23 +24,31 @@ class RangeReports : NodePart {
 
   const FactsByRange& facts() const { return facts_; }
   const std::map<NodeId, std::string>& zones() const { return zones_; }
-  uint64_t version() const { return version_; }  // rises with every change of both
+  const TrafficWatch& traffic() const { return traffic_; }
+  uint64_t version() const { return version_; }  // rises with every change of these three
 
  private:
   struct Measured {
     Instant at = 0;
-    uint64_t commands = 0;
+    LoadSample::Counts counts;
+    Instant too_large_until = 0;
     Instant hot_since = kNever;
     Term term;
     RangeFacts told;
   };
   void measure(Replica& replica, Instant now, FactsByRange& news);
+  void measure_rates(Replica& replica, Measured& known, Instant now, RangeFacts& facts) const;
+  void inherit_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const;
+  TransactionTallies take_tallies();
+  void count_transactions(const TransactionTallies& tallies);
+  void sample_traffic(Instant now);
   bool healthy(const Replica& replica) const;
   void take(NodeId from, RangeFactsFrame frame);
 
   const Health& health_;
   std::map<RangeId, Measured> measured_;
-  Instant tell_all_at_ = 0;
+  Instant tell_all_at_ = 0, tally_at_ = 0, sample_at_ = 0;
+  TrafficWatch traffic_;
   FactsByRange facts_;
   std::map<NodeId, std::string> zones_;
   uint64_t version_ = 0;

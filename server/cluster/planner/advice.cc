@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <map>
 
+#include "server/cluster/planner/planner_facts.h"
+
 namespace cairn::server {
 namespace {
 
@@ -29,6 +31,10 @@ class Adviser {
     tell_zones();
     tell_stale_users();
     tell_versions();
+    for (const AdviceFacts::Keyspace& keyspace : facts_.keyspaces) {
+      tell_size(keyspace);
+      tell_load(keyspace);
+    }
     return std::move(out_);
   }
 
@@ -163,6 +169,58 @@ class Adviser {
          "Upgrade the older ones, one at a time. The level of the cluster rises when all have the newer build.");
   }
 
+  static std::string crossing_text(const AdviceFacts::Keyspace& keyspace) {
+    const std::string& prefix = keyspace.verdict.prefix;
+    return fmt::format("commands{} use keys of several slots",
+                       prefix.empty() ? "" : " on keys that begin with " + sharding::quoted(prefix));
+  }
+  static std::string mebibytes_text(uint64_t bytes) {
+    return fmt::format("{:.1f} MiB", static_cast<double>(bytes) / (1U << 20));
+  }
+
+  // Only the first split hurts: after it, every command that crosses is a transaction anyway.
+  void tell_size(const AdviceFacts::Keyspace& keyspace) {
+    const uint64_t limit = sharding::size_limit(facts_.split_bytes, keyspace.verdict.traffic);
+    if (!keyspace.verdict.traffic.crosses || keyspace.largest_bytes <= facts_.split_bytes) return;
+    const std::string remedy = fmt::format(
+        "Give the keys that are used together one {{tag}}, or keep the ranges as they are with `cairnd keyspace set {} "
+        "--rebalancing fixed`.",
+        keyspace.name);
+    const std::string size = mebibytes_text(keyspace.largest_bytes);
+    if (keyspace.ranges > 1 || keyspace.largest_bytes < limit / 4 * 3) {
+      return note("split_withheld",
+                  fmt::format("a range of keyspace {} has {}, and splits only at {}, because {}", keyspace.name, size,
+                              mebibytes_text(limit), crossing_text(keyspace)),
+                  remedy);
+    }
+    warn("split_ahead",
+         fmt::format("keyspace {} has {} in its only range, which splits at {}; its {}, and will then be several times "
+                     "slower{}",
+                     keyspace.name, size, mebibytes_text(limit), crossing_text(keyspace),
+                     keyspace.verdict.too_large ? "; some exceed the limits of a transaction, and will then fail" : ""),
+         remedy);
+  }
+
+  void tell_load(const AdviceFacts::Keyspace& keyspace) {
+    const sharding::Traffic& traffic = keyspace.verdict.traffic;
+    if (keyspace.hot_load != 0) {
+      note("split_withheld",
+           fmt::format("a range of keyspace {} serves {} commands a second, and does not split, because {}",
+                       keyspace.name, keyspace.hot_load,
+                       traffic.split_is_costly ? crossing_text(keyspace) : "no less busy node could lead one half"),
+           traffic.split_is_costly ? "Give the keys that are used together one {tag}. Then the range can split."
+                                   : "Add a node if the cluster is too slow.");
+    }
+    if (keyspace.ranges_min > 1 && sharding::belongs_together(keyspace.bytes, facts_.split_bytes, traffic)) {
+      note("ranges_cross",
+           fmt::format("keyspace {} keeps at least {} ranges, and its {}, so they run as transactions", keyspace.name,
+                       keyspace.ranges_min, crossing_text(keyspace)),
+           fmt::format("In one range they are several times faster. `cairnd keyspace set {} --ranges-min 1` lets the "
+                       "ranges merge.",
+                       keyspace.name));
+    }
+  }
+
   const AdviceFacts& facts_;
   std::map<NodeId, std::string_view> zone_of_;   // without the nodes that have none
   std::map<std::string_view, size_t> nodes_in_;  // that stay, by zone
@@ -170,6 +228,28 @@ class Adviser {
 };
 
 }  // namespace
+
+void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
+  const Directory& directory = *planner.directory;
+  facts.split_bytes = planner.settings->split_bytes;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    std::optional<TrafficWatch::Verdict> verdict = planner.traffic_of(id);
+    if (!verdict || !planner.settings->balance || directory.rebalancing(id) != sharding::Rebalancing::kDynamic)
+      continue;
+    const auto spans = directory.range_map().spans(id);
+    AdviceFacts::Keyspace keyspace{is_default(id) ? "default" : record.name, std::move(*verdict), spans.size(),
+                                   directory.ranges_min(id)};
+    for (const sharding::RangeMap::Span& span : spans) {
+      const RangeFacts* led = planner.led(*directory.find_range(span.range));
+      if (led == nullptr) continue;
+      keyspace.bytes += led->bytes;
+      keyspace.largest_bytes = std::max(keyspace.largest_bytes, led->bytes);
+      if (led->hot_split != 0 && led->healthy && !directory.with_orders().contains(span.range))
+        keyspace.hot_load = std::max(keyspace.hot_load, led->load);
+    }
+    facts.keyspaces.push_back(std::move(keyspace));
+  }
+}
 
 Advice advise(const AdviceFacts& facts) { return Adviser(facts).take(); }
 

@@ -165,6 +165,11 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
   return all;
 }
 
+// Only cluster clients read a slot map, and they are told that of `default`.
+bool lends_slots(const Directory& directory, KeyspaceId keyspace) {
+  return is_default(keyspace) && !directory.whole() && directory.level() >= kSoleRangeLevel;
+}
+
 // Once, in one entry that carries each range's full initial configuration.
 PlannedStep first_ranges(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
@@ -191,6 +196,7 @@ PlannedStep first_ranges(const PlannerFacts& facts) {
     map.owners.push_back({range.first_slot, range.last_slot, range.id, place.preferred_leader});
     sharding::encode(step.rows.emplace_back(range_row_key(range.id), "").second, range);
   }
+  if (lends_slots(directory, {})) map.lent = sharding::lend_slots(map, nodes);
   sharding::encode(step.rows.front().second, map);
   step.events = {fmt::format("creating {} ranges on {} nodes", placed.size(), nodes.size())};
   return step;
@@ -300,7 +306,7 @@ std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& f
 SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   const std::map<NodeId, sharding::NodeFacts> states = node_states(facts);
-  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version};
+  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version, directory.level()};
   for (const auto& [id, state] : states) {
     const bool for_long = state.since >= (state.reachable ? kOwners.return_after : kOwners.down_after);
     inputs.push_back(id.value << 2 | (state.reachable ? 2 : 0) | (for_long ? 1 : 0));
@@ -321,7 +327,9 @@ SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
   }
   for (const auto& [id, record] : change.indexes) step.rows.emplace_back(indexes_row_key(id), record.encode());
   for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
-    const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, kOwners);
+    sharding::SlotMapPolicy policy = kOwners;
+    policy.lends = lends_slots(directory, keyspace);
+    const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, policy);
     if (!next) continue;
     sharding::encode(step.rows.emplace_back(slot_map_row_key(keyspace), "").second, *next);
     if (is_default(keyspace)) step.events.push_back(fmt::format("slot map version {}", next->version));

@@ -21,6 +21,7 @@ using NodeRole = sharding::NodeCondition::Role;
 
 constexpr uint32_t kSplitsAtOnce = 4;
 constexpr Duration kFrozenAtMost = kSecond;
+constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
 constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
 constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
@@ -86,7 +87,8 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
          .may_merge = settled,
          .bytes = last.bytes,
          .load = last.load,
-         .hot_split = static_cast<uint32_t>(last.hot_split)});
+         .hot_split = static_cast<uint32_t>(last.hot_split),
+         .was_split = row.generation > 1 && row.made_from.empty()});
     if (!is_ordered(keyspace)) continue;
     const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
     stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
@@ -111,15 +113,37 @@ std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(con
 sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId keyspace) {
   const ClusterRecord& cluster = *facts.directory->cluster();
   const uint32_t founders = std::max(cluster.initial_nodes, 1u);
-  const uint32_t ranges = is_default(keyspace) ? cluster.ranges : facts.directory->keyspace(keyspace).ranges;
+  const uint32_t ranges = facts.directory->first_ranges(keyspace);
   return {.policy = facts.directory->rebalancing(keyspace),
           .copies = facts.directory->replication_factor(keyspace),
           .balance = facts.settings->balance,
           .split_bytes = facts.settings->split_bytes,
           .split_load = facts.settings->split_load,
-          .ranges_min = ranges,
+          .ranges_min = facts.directory->ranges_min(keyspace),
           .ranges_per_node = (ranges + founders - 1) / founders,
-          .reshapes_max = kSplitsAtOnce};
+          .reshapes_max = kSplitsAtOnce,
+          .ranges_idle = std::min(ranges, kUsualRanges),
+          .splits_up_to_min = facts.directory->keyspace(keyspace).ranges_min != 0};
+}
+
+// An import or a restore is about to make its keyspace large, so its own commands are no reason for a merge.
+std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, KeyspaceId keyspace) {
+  const std::optional<TrafficWatch::Verdict> verdict = facts.traffic_of(keyspace);
+  if (!verdict) return std::nullopt;
+  sharding::Traffic traffic = verdict->traffic;
+  if ((traffic.mostly_crosses || traffic.steady_writes) && facts.directory->import_of(keyspace) != 0)
+    traffic.mostly_crosses = traffic.steady_writes = false;
+  return traffic;
+}
+
+// Group 0 keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all nodes.
+void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
+  std::set<KeyspaceId> crossing;
+  for (const auto& [id, record] : facts.directory->keyspaces()) {
+    if (const auto verdict = facts.traffic_of(id); verdict && verdict->traffic.crosses) crossing.insert(id);
+  }
+  if (crossing != facts.directory->cluster()->crossing)
+    change.cluster.emplace(*facts.directory->cluster()).crossing = std::move(crossing);
 }
 
 bool holds_replicas(const Directory& directory, NodeId node) {
@@ -221,6 +245,9 @@ void Director::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& 
   }
   if (left.index_version != right.index_version) hindrance = "the two do not have the same indexes yet";
   if (!hindrance.empty()) {
+    MergePause& pause = merge_pauses_[left.id];
+    pause.length = std::clamp(2 * pause.length, kFirstMergePause, kLongestMergePause);
+    pause.until = facts.now + pause.length;
     for (const RangeDescriptor* row : {&left, &right}) edits.move(*row, sharding::nodes_of(row->members), hindrance);
     return;
   }
@@ -253,8 +280,15 @@ DirectoryChange Director::next(const PlannerFacts& facts) {
   shed_given_up(directory, edits);
   if (edits.change.empty()) follow_rules(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
+  record_crossing(facts, edits.change);
+  std::erase_if(merge_pauses_, [&](const auto& pause) { return directory.find_range(pause.first) == nullptr; });
   for (auto& [keyspace, ranges] : range_conditions(facts)) {
+    for (sharding::RangeCondition& range : ranges) {
+      const auto pause = merge_pauses_.find(range.id);
+      range.merge_failed = pause != merge_pauses_.end() && facts.now < pause->second.until;
+    }
     cluster.ranges = std::move(ranges);
+    cluster.traffic = planned_traffic(facts, keyspace);
     const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
     cluster.nodes = sites ? sparing_sites(planned_nodes_, facts) : planned_nodes_;
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))

@@ -25,6 +25,11 @@ class Director {
     Instant since = kNever;
     std::map<NodeId, storage::AppliedPosition> done;  // by who has said so
   };
+  // A merge stops its two ranges for a moment. So after one has failed, the next try waits, and longer each time.
+  struct MergePause {
+    Instant until = 0;
+    Duration length = 0;
+  };
   bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
   void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeEdits& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
@@ -33,6 +38,7 @@ class Director {
   bool plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes);
 
   std::map<RangeId, Progress> progress_;
+  std::map<RangeId, MergePause> merge_pauses_;  // by the left range
   Instant planned_at_ = 0;
   uint64_t planned_rows_ = 0, planned_facts_ = 0;  // versions
   std::vector<sharding::NodeCondition> planned_nodes_;

@@ -103,8 +103,12 @@ class KeyspaceGrant {
                        kIndexesLevel);
     if (wanted_.ranges > (hash ? kNewRangesMax : 1))
       return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
-    if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
     const consensus::Protocol protocol = wanted_.replication.protocol;
+    // Only a number that somebody has named is a floor.
+    if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
+        directory_.level() >= kSoleRangeLevel)
+      wanted_.ranges_min = 1;
+    if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
       wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
     }
@@ -154,8 +158,6 @@ class KeyspaceGrant {
   }
 
  private:
-  static constexpr uint32_t kUsualRanges = 16;
-
   DirectoryChange done(std::string event) {
     edits_.change.events.push_back(std::move(event));
     return std::move(edits_.change);
@@ -202,6 +204,10 @@ class KeyspaceGrant {
       return objection("the write_quorum of a keyspace with one leader stays as it was created");
     record.replication.write_quorum = wanted_.replication.write_quorum;
     if (const std::string why = replication_objection(record, directory_); !why.empty()) return objection("{}", why);
+    record.ranges_min = wanted_.ranges_min;
+    const bool whole = record.sharding == Sharding::kWhole;
+    if (const std::string why = ranges_min_objection(record, whole, directory_.level()); !why.empty())
+      return objection("{}", why);
     record.window_ms = wanted_.window_ms;
     record.retention_ms = wanted_.retention_ms;
     if (const std::string why = retention_objection(record, has_retention(id), directory_.level()); !why.empty())
@@ -315,8 +321,9 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   record.number = static_cast<uint32_t>(number);
   record.name = fmt::format("db{}", number);
   for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);
-  // `default` has these two from the row of the cluster.
+  // `default` may have these three from the row of the cluster.
   record.ranges = std::min(directory.cluster()->ranges, kNewRangesMax);
+  if (record.ranges_min == 0) record.ranges_min = directory.cluster()->ranges_min;
   record.rebalancing = directory.rebalancing();
   return KeyspaceGrant(facts, std::move(record)).create();
 }

@@ -12,6 +12,8 @@
 
 namespace cairn::server {
 
+inline constexpr uint32_t kUsualRanges = 16;  // A hash keyspace begins with so many unless another number is named.
+
 class RangeEdits;
 
 inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;

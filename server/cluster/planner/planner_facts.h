@@ -11,6 +11,7 @@
 #include "base/types.h"
 #include "config/settings/node.h"
 #include "consensus/replicated_log.h"
+#include "server/cluster/planner/traffic_watch.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/range_facts.h"
 
@@ -41,6 +42,7 @@ struct PlannerFacts {
   const std::set<NodeId>* given_up = nullptr;  // by the operator of this node; null: none
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // rises when they change
+  const TrafficWatch* traffic = nullptr;
 
   const PlannedNode& node(NodeId id) const {
     static const PlannedNode kUnknown;
@@ -55,6 +57,11 @@ struct PlannerFacts {
     const bool holds =
         found != ranges->end() && found->second.generation == row.generation && reaches(found->second.leader);
     return holds ? &found->second : nullptr;
+  }
+  // None: the cluster is below the level from which ranges report their kinds of commands.
+  std::optional<TrafficWatch::Verdict> traffic_of(KeyspaceId keyspace) const {
+    if (traffic == nullptr || directory->level() < kSoleRangeLevel) return std::nullopt;
+    return traffic->judge(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);
   }
 };
 

@@ -59,6 +59,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   storage::SharedLog& log() const { return storage_.log(); }
   storage::TabletStore& store() const { return storage_.store(); }
   const WriteAdmission& admission() const { return admission_; }
+  Transactions& transactions() { return transactions_; }
   const ShardMetrics& counters() const { return counters_; }
 
   uint64_t status_changes() const { return driver_.status_changes(); }

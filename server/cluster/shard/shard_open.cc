@@ -125,6 +125,9 @@ void Shard::follow_slot_map() {
     if (directory.other_owner({{}, static_cast<uint16_t>(span.first_slot)}, node_.identity.node) != nullptr) continue;
     for (size_t slot = span.first_slot; slot <= span.last_slot; ++slot) own[slot] = true;
   }
+  for (const sharding::LentSlot& lent : directory.slot_map().lent) {
+    if (lent.borrower == node_.identity.node) own[lent.slot] = true;
+  }
   hub_.listeners.set_slots(own);
 }
 

@@ -57,7 +57,8 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  if (last_keyspace == 0 && given_up.empty() && !cluster_ports) return out;
+  const bool follows_traffic = ranges_min != 0 || !crossing.empty();
+  if (last_keyspace == 0 && given_up.empty() && !cluster_ports && !follows_traffic) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
   put_varint(out, last_range.value);
@@ -65,7 +66,11 @@ std::string ClusterRecord::encode() const {
   for (const NodeId node : given_up) put_varint(out, node.value);
   put_varint(out, dropped.size());
   for (const RangeId range : dropped) put_varint(out, range.value);
-  if (cluster_ports) put_u8(out, 1);
+  if (cluster_ports || follows_traffic) put_u8(out, cluster_ports ? 1 : 0);
+  if (!follows_traffic) return out;
+  put_varint(out, ranges_min);
+  put_varint(out, crossing.size());
+  for (const KeyspaceId keyspace : crossing) put_varint(out, keyspace.value);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -87,6 +92,11 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.dropped.insert(in.number<RangeIdTag>());
   }
   if (in.ok() && !in.at_end()) r.cluster_ports = in.u8() != 0;
+  if (in.ok() && !in.at_end()) {
+    r.ranges_min = static_cast<uint32_t>(in.varint());
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left)
+      r.crossing.insert(KeyspaceId{static_cast<uint32_t>(in.varint())});
+  }
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;
@@ -282,6 +292,15 @@ sharding::Rebalancing Directory::rebalancing(KeyspaceId id) const {
   return keyspace(id).rebalancing.value_or(is_default(id) ? cluster_->rebalancing : sharding::Rebalancing::kDynamic);
 }
 
+uint32_t Directory::first_ranges(KeyspaceId id) const {
+  return is_default(id) && cluster_ ? cluster_->ranges : keyspace(id).ranges;
+}
+
+uint32_t Directory::ranges_min(KeyspaceId id) const {
+  if (keyspace(id).ranges_min != 0) return keyspace(id).ranges_min;
+  return is_default(id) && cluster_ && cluster_->ranges_min != 0 ? cluster_->ranges_min : first_ranges(id);
+}
+
 uint32_t Directory::replication_factor(KeyspaceId id) const {
   if (keyspace(id).replication_factor != 0) return keyspace(id).replication_factor;
   return cluster_ ? cluster_->replication_factor : 1;
@@ -339,7 +358,9 @@ NodeId Directory::owner(RangeId range) const {
 const NodeRecord* Directory::other_owner(KeyPlace place, NodeId self) const {
   const std::optional<RangeId> range = range_map().locate(place);
   if (!range) return nullptr;
-  const NodeId node = owner(*range);
+  NodeId node = owner(*range);
+  const NodeId borrower = slot_map(place.keyspace).borrower_of(place.slot);
+  if (node != self && nodes_.contains(borrower)) node = borrower;
   const auto record = node == self ? nodes_.end() : nodes_.find(node);
   return record == nodes_.end() || record->second.addresses.any_client().empty() ? nullptr : &record->second;
 }

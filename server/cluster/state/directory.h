@@ -38,6 +38,9 @@ struct ClusterRecord {
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
   bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
+  // These two exist from kSoleRangeLevel on.
+  uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
+  std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
@@ -102,6 +105,8 @@ class Directory {
   const std::set<RangeId>& with_orders() const { return with_orders_; }
   const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
   sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
+  uint32_t first_ranges(KeyspaceId id = {}) const;  // The keyspace began with so many.
+  uint32_t ranges_min(KeyspaceId id = {}) const;    // With the policy dynamic it merges no further.
   uint32_t replication_factor(KeyspaceId id = {}) const;
   // Clients are told that of `default`. In an ordered keyspace the slot of a range is its place among the others.
   const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
@@ -130,6 +135,7 @@ class Directory {
   // Advertised owner of a range; 0 = none.
   NodeId owner(RangeId range) const;
   // The node to which `self` sends the clients of a place. Null: it serves them itself, if need be by forwarding.
+  // A lent slot is served both by its borrower and by the owner of its range.
   const NodeRecord* other_owner(KeyPlace place, NodeId self) const;
 
  private:

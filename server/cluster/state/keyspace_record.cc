@@ -58,8 +58,8 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  const bool timed = window_ms != 0 || retention_ms != 0;
-  const bool plain = replication == Replication() && !timed;
+  const bool has_tail = window_ms != 0 || retention_ms != 0 || ranges_min != 0;
+  const bool plain = replication == Replication() && !has_tail;
   if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;
   put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
   put_varint(out, replication_factor);
@@ -75,9 +75,10 @@ std::string KeyspaceRecord::encode() const {
     put_u8(out, static_cast<uint8_t>(rule.state));
   }
   if (!plain) put_replication(out, replication);
-  if (!timed) return out;
+  if (!has_tail) return out;
   put_varint(out, window_ms);
   put_varint(out, retention_ms);
+  if (ranges_min != 0) put_varint(out, ranges_min);
   return out;
 }
 
@@ -106,6 +107,7 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
     r.window_ms = in.varint();
     r.retention_ms = in.varint();
   }
+  if (in.ok() && !in.at_end()) r.ranges_min = static_cast<uint32_t>(in.varint());
   if (!in.ok()) return std::nullopt;
   return r;
 }

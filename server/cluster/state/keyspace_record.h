@@ -70,6 +70,8 @@ struct KeyspaceRecord {
   uint64_t window_ms = 0;     // of twcs; 0: it follows from the retention, or is a day
   uint64_t retention_ms = 0;  // of samples; 0: for ever
 
+  uint32_t ranges_min = 0;  // From kSoleRangeLevel on; 0: as the keyspace was created.
+
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);
   friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;

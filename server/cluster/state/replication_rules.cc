@@ -46,6 +46,18 @@ size_t count_sites(const Directory& directory) {
   return sites.size();
 }
 
+std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level) {
+  if (record.ranges_min == 0) return {};
+  if (level < kSoleRangeLevel) {
+    return fmt::format("ranges_min needs level {}; docs/operating/upgrading.md tells when the level rises",
+                       kSoleRangeLevel);
+  }
+  if (whole) return "a keyspace with the sharding whole has one range";
+  const Protocol protocol = record.replication.protocol;
+  if (protocol == Protocol::kRaft) return {};
+  return fmt::format("the ranges of {} keep their bounds, so it has no ranges_min", to_string(protocol));
+}
+
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};

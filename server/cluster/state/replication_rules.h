@@ -12,4 +12,7 @@ size_t count_sites(const Directory& directory);  // of the nodes that stay
 // Why the keyspace cannot be replicated as its record says. Empty: it can.
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory);
 
+// Why the keyspace cannot have its ranges_min. Empty: it can. `whole` says that it has the sharding whole.
+std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level);
+
 }  // namespace cairn::server

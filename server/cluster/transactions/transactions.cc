@@ -63,8 +63,10 @@ bool fits_into_group(const Transactions::Member& member) {
 bool Transactions::execute(const CommandCall& call, RespWriter& reply) {
   const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
-      read_at_once(call, reply))
+      read_at_once(call, reply)) {
+    tally(call);
     return true;
+  }
   submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
   return false;
 }
@@ -120,8 +122,20 @@ bool Transactions::may_join_others(const Member& member) const {
 void Transactions::submit(Member member) {
   if (stopped_) return answer(member, kStopsUnapplied);
   const uint64_t session = member.command.target().id;
+  std::vector<std::string_view> argv;
+  tally(member.command.call(argv));
   lines_[session].waiting.push_back(std::move(member));
   advance(session);
+}
+
+// A transaction counts as one command of the range of its first key.
+void Transactions::tally(const CommandCall& call) {
+  std::string_view first;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
+  const std::optional<RangeId> range = sender_for(call.place.keyspace).range_of(first);
+  if (!range) return;
+  TransactionTally& counted = tallies_[*range];
+  if (counted.count++ == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
 }
 
 void Transactions::advance(uint64_t session) {

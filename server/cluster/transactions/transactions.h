@@ -6,6 +6,7 @@
 #include <map>
 
 #include "server/cluster/transactions/transaction_attempt.h"
+#include "server/cluster/wire/range_facts.h"
 
 namespace cairn::server {
 
@@ -35,6 +36,8 @@ class Transactions : ShardPart {
   void submit(Member member);  // it may be done inside this call
   StepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
 
+  TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }  // for RangeReports
+
   void tick();
   void stop();
 
@@ -59,6 +62,7 @@ class Transactions : ShardPart {
     std::list<Member> waiting = {};
   };
 
+  void tally(const CommandCall& call);
   void advance(uint64_t session);
   void run(std::vector<Member> members);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
@@ -84,6 +88,7 @@ class Transactions : ShardPart {
   std::map<uint64_t, Group> groups_;
   std::map<KeyName, uint64_t> claims_;  // the group that has the key, or is about to
   uint64_t last_number_ = 0;            // of groups and attempts
+  TransactionTallies tallies_;
   bool stopped_ = false;
 };
 

@@ -1,8 +1,46 @@
 #include "server/cluster/wire/range_facts.h"
 
+#include <algorithm>
+#include <ranges>
+
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
+namespace {
+// Group 0 is never reported, so its id can end the middle keys and announce the mixes and tallies.
+constexpr RangeId kMixesFollow{0};
+
+void put_mixes(std::string& out, const RangeFactsFrame& frame) {
+  const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
+  const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
+  if (mixes == 0 && frame.transactions.empty()) return;
+  put_varint(out, kMixesFollow.value);
+  put_varint(out, mixes);
+  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_mix)) {
+    for (const uint64_t number : {range.value, facts.mix.writes, facts.mix.crossing}) put_varint(out, number);
+    put_u8(out, facts.mix.too_large ? 1 : 0);
+    put_bytes(out, facts.mix.prefix);
+  }
+  put_varint(out, frame.transactions.size());
+  for (const auto& [range, tally] : frame.transactions) {
+    put_varint(out, range.value);
+    put_varint(out, tally.count);
+    put_bytes(out, tally.key);
+  }
+}
+
+void get_mixes(Decoder& in, RangeFactsFrame& frame) {
+  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
+    const auto facts = frame.ranges.find(in.number<RangeIdTag>());
+    if (facts == frame.ranges.end()) return void(in.fail());
+    facts->second.mix = {in.varint(), in.varint(), in.u8() != 0, std::string(in.bytes())};
+  }
+  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
+    TransactionTally& tally = frame.transactions[in.number<RangeIdTag>()];
+    tally = {in.varint(), std::string(in.bytes())};
+  }
+}
+}  // namespace
 
 std::string RangeFactsFrame::encode() const {
   std::string out = begin(FrameKind::kRangeFacts);
@@ -18,6 +56,7 @@ std::string RangeFactsFrame::encode() const {
     put_varint(out, range.value);
     put_bytes(out, facts.middle);
   }
+  put_mixes(out, *this);
   return out;
 }
 
@@ -32,7 +71,12 @@ std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
     facts.healthy = in.u8() != 0;
   }
   while (in.ok() && !in.at_end()) {
-    const auto facts = f.ranges.find(in.number<RangeIdTag>());
+    const RangeId range = in.number<RangeIdTag>();
+    if (range == kMixesFollow) {
+      get_mixes(in, f);
+      break;
+    }
+    const auto facts = f.ranges.find(range);
     if (facts == f.ranges.end()) return std::nullopt;
     facts->second.middle = in.bytes();
   }

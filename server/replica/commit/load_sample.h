@@ -1,4 +1,4 @@
-// How many commands a range has served, and where its load divides. Pure.
+// How many commands a range has served, how many of them cross slots, and where its load divides. Pure.
 #pragma once
 
 #include <algorithm>
@@ -24,11 +24,40 @@ class LoadSample {
     keys_.resize(kKept);
     keys_[commands_ / kEvery % kKept] = key.substr(0, kKeyBytes);
   }
-  uint64_t commands() const { return commands_; }
+  void count_write() { ++writes_; }  // A counted command writes.
+
+  // The totals since the replica began.
+  struct Counts {
+    uint64_t commands = 0, writes = 0, crossing = 0, too_large = 0;
+  };
+  Counts counts() const { return {commands_ + transactions_, writes_, crossing_, too_large_}; }
 
   // A counted command has used several slots or has listed keys, so a split would make a transaction of it. `key` is
   // its first key, or empty. `too_large` says that it has exceeded the limits of a transaction.
-  void count_crossing(std::string_view /*key*/, bool /*too_large*/) { ++crossing_; }
+  void count_crossing(std::string_view key, bool too_large) {
+    ++crossing_;
+    too_large_ += too_large ? 1 : 0;
+    note_crossing_key(key);
+  }
+  // Transactions across ranges have begun whose first keys lie in this range. `key` is the first key of one of them.
+  void count_transactions(uint64_t count, std::string_view key) {
+    transactions_ += count;
+    crossing_ += count;
+    note_crossing_key(key);
+  }
+
+  // The longest prefix that most of the recent crossing commands share, up to its last colon if it has one.
+  std::string crossing_prefix() const {
+    std::vector<std::string_view> sorted(crossing_keys_.begin(), crossing_keys_.end());
+    std::ranges::sort(sorted);
+    std::string_view longest;
+    for (size_t first = 0, last = sorted.size() / 2; last < sorted.size(); ++first, ++last) {
+      const std::string_view shared(sorted[first].begin(), std::ranges::mismatch(sorted[first], sorted[last]).in1);
+      if (shared.size() > longest.size()) longest = shared;
+    }
+    const size_t colon = longest.rfind(':');
+    return std::string(colon == std::string_view::npos ? longest : longest.substr(0, colon + 1));
+  }
 
   // The slot from which on about half of the recent commands in [first, last] lie. 0: a split would not help, because
   // one slot has nearly all of them.
@@ -48,7 +77,15 @@ class LoadSample {
     return halve(std::move(inside));
   }
 
+  static constexpr size_t kPrefixBytes = 64;  // of crossing_prefix(), at most
+
  private:
+  void note_crossing_key(std::string_view key) {
+    if (key.empty()) return;
+    if (crossing_keys_.size() < kCrossingKept) crossing_keys_.emplace_back();
+    crossing_keys_[crossing_samples_++ % kCrossingKept] = key.substr(0, kPrefixBytes);
+  }
+
   template <class Place>
   static Place halve(std::vector<Place> sorted) {
     std::ranges::sort(sorted);
@@ -63,10 +100,11 @@ class LoadSample {
   }
 
   static constexpr uint64_t kEvery = 61;  // a prime, so that it does not fall in step with a pipeline
-  static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256;
-  uint64_t commands_ = 0, crossing_ = 0;
+  static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256, kCrossingKept = 32;
+  uint64_t commands_ = 0;  // without the transactions
+  uint64_t transactions_ = 0, writes_ = 0, crossing_ = 0, too_large_ = 0, crossing_samples_ = 0;
   std::array<uint16_t, kKept> slots_{};
-  std::vector<std::string> keys_;
+  std::vector<std::string> keys_, crossing_keys_;
 };
 
 }  // namespace cairn::server

@@ -161,6 +161,8 @@ Result<void> DemoFiles::write_file(unsigned i) const {
     set_yaml(root, "peer.listen", on_loopback(port_ + kDemoPeerPorts + i - 1));
     set_yaml(root, "admin.listen", on_loopback(port_ + kDemoAdminPorts + i - 1));
     set_yaml(root, "cluster.sharding", sharding_);
+    // The lab shows what happens to many ranges, so it names their number, and they do not merge.
+    if (options_.lab) set_yaml(root, "cluster.ranges", std::to_string(config::NodeSettings().ranges));
     set_yaml(root, "log.file", "log");
   }
   if (options_.tls) {

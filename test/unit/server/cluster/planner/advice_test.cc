@@ -68,3 +68,28 @@ TEST_CASE("builds that differ are a note, and an address without an answer is a 
   CHECK(advice.notes.front().text.ends_with("0.1.0 (level 7) on node 2; 0.1.0 (level 8) on node 1"));
   CHECK(advice.warnings.front().text.ends_with("typo:7379"));
 }
+
+TEST_CASE("a split that is withheld is a note, and one that is near and will hurt is a warning") {
+  AdviceFacts facts;
+  facts.split_bytes = 1U << 20;
+  facts.keyspaces = {{"default", {.traffic = {.crosses = true}, .prefix = "bull:"}, 1, 1}};
+  AdviceFacts::Keyspace& keyspace = facts.keyspaces.front();
+  keyspace.largest_bytes = facts.split_bytes;
+  CHECK(advise(facts).notes.empty());
+  keyspace.largest_bytes = 6 * facts.split_bytes - 1;
+  CHECK(advise(facts).notes.at(0).name == "split_withheld");
+  CHECK(advise(facts).warnings.empty());
+  ++keyspace.largest_bytes;
+  const HealthMessage warning = advise(facts).warnings.at(0);
+  CHECK(
+      (warning.text.contains("bull:") && warning.text.contains("splits at 8.0 MiB") && !warning.text.contains("fail")));
+  CHECK(warning.hint.contains("cairnd keyspace set default --rebalancing fixed"));
+  keyspace.verdict.too_large = true;
+  CHECK(advise(facts).warnings.at(0).text.contains("will then fail"));
+
+  keyspace.largest_bytes = 0;
+  keyspace.hot_load = 30'000;
+  CHECK(advise(facts).notes.at(0).text.contains("no less busy node"));
+  keyspace.verdict.traffic.split_is_costly = true;
+  CHECK(advise(facts).notes.at(0).text.contains("bull:"));
+}

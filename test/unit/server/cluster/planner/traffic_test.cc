@@ -1,0 +1,207 @@
+// What the planner learns of the commands of a keyspace, and what it makes of that.
+#include <catch2/catch.hpp>
+
+#include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/traffic_watch.h"
+#include "server/replica/commit/load_sample.h"
+#include "test/support/model_cluster.h"
+#include "test/support/node_cluster.h"
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+// The watch and the planner under a load whose every figure wavers by a tenth from second to second.
+class SteadyLoad {
+ public:
+  struct Kind {
+    uint64_t commands = 0;  // a second, with sixteen ranges
+    uint64_t write_percent = 0, crossing_percent = 0;
+    bool closed_loop = false;  // The clients wait for their replies, so fewer ranges let them send more.
+  };
+
+  SteadyLoad(Kind kind, uint32_t nodes, uint32_t ranges, uint64_t mebibytes)
+      : kind_(kind), cluster_(sharding::Rebalancing::kDynamic, nodes, ranges, sharding::kSlots / ranges) {
+    settings_.settle_time = 120 * kSecond;  // So what waits for it happens within the test.
+    cluster_.options.ranges_min = 1;
+    cluster_.options.ranges_idle = 16;
+    for (sharding::RangeCondition& range : cluster_.facts.ranges) range.bytes = (mebibytes << 20) / ranges;
+  }
+
+  // Returns the number of orders.
+  size_t run_for(Duration time) {
+    size_t count = 0;
+    for (const Instant end = now_ + time; now_ < end; now_ += kSecond) {
+      measure();
+      const std::vector<sharding::Order> orders = sharding::plan(cluster_.facts, cluster_.options);
+      for (const sharding::Order& order : orders) {
+        decided_at_[order.range] = decided_at_[order.left] = now_;
+        hot_since_.erase(order.range);
+      }
+      const uint64_t last_id = cluster_.last_id;
+      cluster_.carry_out(orders);
+      for (uint64_t id = last_id + 1; id <= cluster_.last_id; ++id) decided_at_[RangeId{id}] = now_;
+      count += orders.size();
+    }
+    return count;
+  }
+
+ private:
+  uint64_t waver(uint64_t figure) { return random_.between(figure - figure / 10, figure + figure / 10); }
+
+  void measure() {
+    const uint64_t ranges = std::min<size_t>(cluster_.facts.ranges.size(), 16);
+    const uint64_t commands = kind_.closed_loop ? kind_.commands * 32 / (16 + ranges) : kind_.commands;
+    TrafficWatch::Second second;
+    for (sharding::RangeCondition& range : cluster_.facts.ranges) {
+      const uint32_t width = range.last_slot - range.first_slot + 1;
+      second.load += range.load = waver(commands * width / sharding::kSlots);
+      if (range.load <= settings_.split_load) hot_since_.erase(range.id);
+      const bool hot = now_ >= hot_since_.try_emplace(range.id, now_).first->second + settings_.split_load_time;
+      range.hot_split = hot ? range.first_slot + width / 2 : 0;
+      range.may_merge = !decided_at_.contains(range.id) || now_ >= decided_at_[range.id] + settings_.settle_time;
+    }
+    second.mix = {waver(second.load * kind_.write_percent / 100), waver(second.load * kind_.crossing_percent / 100)};
+    watch_.sample({{KeyspaceId{}, second}}, now_);
+    cluster_.facts.traffic = watch_.judge({}, false, settings_, now_).traffic;
+  }
+
+  const Kind kind_;
+  test::ModelCluster cluster_;
+  config::NodeSettings settings_;
+  TrafficWatch watch_;
+  SeededRandom random_{57};
+  Instant now_ = 0;
+  std::map<RangeId, Instant> decided_at_, hot_since_;
+};
+
+// Three nodes with the default number of ranges, and a client whose commands cross.
+struct CrossingClient : test::NodeCluster {
+  explicit CrossingClient(bool named)
+      : NodeCluster([named](size_t /*node*/, NodeOptions& options) {
+          options.ranges = 16;
+          options.ranges_named = named;
+        }) {}
+
+  const Directory& directory() { return nodes[0]->node->directory(); }
+  // It sends ten commands a second.
+  void send_for(Duration time, const std::string& command) {
+    for (const Instant end = h.machine.clock.now() + time; h.machine.clock.now() < end; ++sent) {
+      const Instant next = h.machine.clock.now() + 100 * kMillisecond;
+      const std::string number = std::to_string(sent % 100);
+      const std::string reply = ask(session, {command, "jobs:a" + number, "1", "jobs:b" + number, "2"});
+      if (reply.empty() || reply.starts_with('-')) FAIL(reply);
+      h.run_for(next - std::min(next, h.machine.clock.now()));
+    }
+  }
+
+  Session& session = client(*nodes[1]);
+  uint64_t sent = 0;
+};
+
+}  // namespace
+
+TEST_CASE("a steady load causes no order in ten minutes once the planner has settled", "[traffic]") {
+  // The thresholds are 1,000 writes, 10,000 and 20,000 commands a second, 5 % and 20 % that cross, and 1, 4 and 8 GiB.
+  for (const uint64_t commands : {10, 1000, 5000, 10'000, 20'000, 40'000, 160'000, 320'000}) {
+    for (const auto& [writes, crossing] : {std::pair(0U, 0U), {100U, 0U}, {50U, 5U}, {50U, 20U}, {0U, 100U}}) {
+      for (const auto& [nodes, ranges, mebibytes] : {std::tuple(3U, 16U, 10U),
+                                                     {3U, 1U, 10U},
+                                                     {5U, 16U, 10U},
+                                                     {3U, 16U, 1024U},
+                                                     {3U, 16U, 4095U},
+                                                     {3U, 1U, 8193U}}) {
+        const bool closed_loop = writes == 100;
+        CAPTURE(commands, writes, crossing, nodes, ranges, mebibytes);
+        SteadyLoad load({commands, writes, crossing, closed_loop}, nodes, ranges, mebibytes);
+        (void)load.run_for(600 * kSecond);
+        CHECK(load.run_for(600 * kSecond) == 0);
+      }
+    }
+  }
+}
+
+TEST_CASE("the watch judges crossing commands by the last five seconds, and remembers them", "[traffic]") {
+  TrafficWatch watch;
+  const config::NodeSettings settings;
+  Instant now = 0;
+  const auto after = [&](int seconds, uint64_t load, uint64_t crossing, bool recorded = false) {
+    for (; seconds > 0; --seconds) watch.sample({{KeyspaceId{}, {load, {.crossing = crossing}}}}, now += kSecond);
+    return watch.judge({}, recorded, settings, now).traffic;
+  };
+  CHECK(!after(10, 1, 1).crosses);
+  CHECK(after(1, 1, 1, true).crosses);  // Group 0 knows better than a node that has just started.
+  CHECK(!after(10, 1000, 49).split_is_costly);
+  CHECK(after(10, 1000, 50).split_is_costly);
+  CHECK(!after(10, 1000, 200).mostly_crosses);
+  CHECK(!after(2, 1000, 201).mostly_crosses);
+  CHECK(after(1, 1000, 201).mostly_crosses);
+  CHECK(!after(10, 4, 4).mostly_crosses);
+  const sharding::Traffic later = after(70, 1000, 0);
+  CHECK((later.crosses && !later.split_is_costly));
+  CHECK(!after(3600, 1000, 0, true).crosses);
+}
+
+TEST_CASE("a sample names the prefix that most crossing commands share", "[traffic]") {
+  LoadSample sample;
+  CHECK(sample.crossing_prefix().empty());
+  for (int i = 0; i < 100; ++i) sample.count_crossing(i % 4 == 0 ? "other" : "bull:mail:" + std::to_string(i), false);
+  CHECK(sample.crossing_prefix() == "bull:mail:");
+  sample.count_transactions(7, "x");
+  CHECK((sample.counts().commands == 7 && sample.counts().crossing == 107));
+}
+
+TEST_CASE("mixes and tallies travel behind the facts that older builds read", "[traffic]") {
+  RangeFactsFrame frame{"zone", {{RangeId{4}, {.generation = 1, .middle = "m"}}}};
+  const std::string older = frame.encode();
+  frame.ranges[RangeId{4}].mix = {5, 6, true, "bull:"};
+  frame.transactions[RangeId{9}] = {3, "key"};
+  CHECK(frame.encode().starts_with(older));
+  const RangeFactsFrame decoded = RangeFactsFrame::decode(frame.encode()).value();
+  CHECK(decoded.ranges.at(RangeId{4}).mix == frame.ranges[RangeId{4}].mix);
+  CHECK(decoded.encode() == frame.encode());
+}
+
+TEST_CASE("a transaction counts as one command that crosses, and named ranges stay", "[traffic]") {
+  CrossingClient c(true);
+  c.send_for(8 * kSecond, GENERATE("MSET", "MGET"));
+  uint64_t commands = 0, crossing = 0;
+  c.h.run_for(kSecond);
+  for (test::HarnessNode* n : c.nodes) {
+    for (const auto& [range, replica] : n->node->replicas()) {
+      if (range == kSystemRange) continue;
+      commands += replica->load().counts().commands;
+      crossing += replica->load().counts().crossing;
+    }
+  }
+  CHECK(commands == c.sent);
+  CHECK(crossing == c.sent);
+  CHECK(c.directory().ranges().size() == 16);
+  CHECK(c.directory().cluster()->crossing == std::set{KeyspaceId{}});
+}
+
+TEST_CASE("ranges whose commands cross merge within seconds, and then the planner rests", "[traffic]") {
+  CrossingClient c(false);
+  c.h.run_for(10 * kSecond);
+  CHECK(c.directory().ranges().size() == 16);
+  c.send_for(8 * kSecond, "MSET");
+  REQUIRE(c.directory().ranges().size() == 1);
+  const uint64_t version = c.directory().ranges_version(), epoch = c.directory().slot_map().version;
+  c.send_for(600 * kSecond, "MSET");
+  CHECK(c.directory().ranges_version() == version);
+  CHECK(c.directory().slot_map().version == epoch);
+
+  // The borrower of a slot and the leader serve it, and the third node sends cluster clients to the borrower.
+  const std::vector<sharding::LentSlot> lent = c.directory().slot_map().lent;
+  REQUIRE(lent.size() == 2);
+  std::string key;
+  for (int i = 0; sharding::key_slot(key) != lent[0].slot; ++i) key = std::to_string(i);
+  for (test::HarnessNode* n : c.nodes) {
+    const Topology topology = n->node->shard(0).router().topology();
+    CHECK(topology.slots_assigned == sharding::kSlots);
+    CHECK(std::ranges::none_of(topology.nodes, [](const TopologyNode& node) { return node.slots.empty(); }));
+    const std::string reply = c.ask(c.client(*n, "10.0.0.9:50001", true), {"SET", key, "1"});
+    CHECK(reply.starts_with(topology.self == lent[1].borrower ? "-MOVED" : "+OK"));
+  }
+}
