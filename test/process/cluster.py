@@ -177,6 +177,11 @@ def gone(pid):
     return process_state(pid) in (None, "Z", "X")
 
 
+# Ranges whose number nobody has named merge when commands cross them, and a test would then silently stop testing
+# transactions. So nodes and demos name it. The setting "cluster.ranges": None gives a cluster the product's default.
+NAMED_RANGES = "--cluster.ranges=16"
+
+
 class Node:
     """One `cairnd start`."""
 
@@ -189,12 +194,16 @@ class Node:
         values = {"data_dir": "data", "client.listen": "127.0.0.1:%d" % self.client, "log.file": "log",
                   "peer.listen": "127.0.0.1:%d" % self.peer, "admin.listen": "127.0.0.1:%d" % self.admin}
         values.update(settings or {})
+        self.names_ranges = "cluster.ranges" not in values
+        values = {key: value for key, value in values.items() if (key, value) != ("cluster.ranges", None)}
         if not os.path.exists(self.file):
             write_config(self.file, values)
 
     def start(self, prefix=(), binary=None, cwd="/"):
         self.out = open(os.path.join(self.directory, "out"), "ab")
-        self.process = subprocess.Popen([*prefix, binary or self.binary, "start", "--config", self.file, *self.flags],
+        names = self.names_ranges and "--bootstrap" in self.flags and not any("cluster.ranges" in flag for flag in self.flags)
+        flags = self.flags + [NAMED_RANGES] * names
+        self.process = subprocess.Popen([*prefix, binary or self.binary, "start", "--config", self.file, *flags],
                                         stdin=subprocess.DEVNULL, stdout=self.out, stderr=self.out, cwd=cwd)
         self.out.close()
         _nodes.add(self)
@@ -353,12 +362,14 @@ class Cluster:
 class Demo:
     """One `cairnd demo`."""
 
-    def __init__(self, directory, nodes=3, arguments=(), port=None, cwd="/", own_session=False, name_nodes=True):
+    def __init__(self, directory, nodes=3, arguments=(), port=None, cwd="/", own_session=False, name_nodes=True, name_ranges=True):
         self.nodes, self.port, self.directory = nodes, port or free_base(nodes), directory
         self.lines, self.began = [], time.monotonic()
         command = [BINARY, "demo"]
         if name_nodes:
             command += ["--nodes", str(nodes), "--port", str(self.port)]
+        if name_ranges and not any("cluster.ranges" in argument for argument in arguments):
+            command.append(NAMED_RANGES)
         if directory:
             command += ["--dir", directory]
         self.process = subprocess.Popen(command + list(arguments), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,

@@ -3,7 +3,8 @@
 
 BullMQ, Celery and RQ (the programs of run_libraries.py) work through one node, while ranges split and the other nodes are
 killed. They get no error, and every job runs exactly once. --full adds Sidekiq, Laravel's queue and cache, Django's cache,
-more kills, and all that with `cluster.sharding: whole`.
+more kills, and all that with `cluster.sharding: whole`. Everything runs both with 16 named ranges, where keys of several slots
+make transactions, and with the default settings, where the ranges merge to one before the first split and kill.
 
 The data commands of five job queues (recorded in test/process/applications) get the same replies from Cairn as from
 redis-server and leave the same keys. Exceptions, beside the order of unordered replies:
@@ -33,6 +34,7 @@ LIVE = [library for library in LIBRARIES if library.name in QUEUES] + [
     Library("laravel_cache", (), "many counter lock tags", [["php", "laravel_cache_app.php"]]),
     Library("django", (), "many counter add", [["/usr/bin/python3", "django_app.py"]])]
 SPLITS = 4  # before each kill
+DEFAULTS = {"cluster.ranges": None}
 
 
 def adapted(argv, last_ids):
@@ -125,12 +127,15 @@ def live(workspace, libraries, settings, kills):
     cluster = Cluster(workspace.path, 3, settings).start()
     environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORTS": str(cluster.nodes[0].client),
                    "CLIENT": "plain", "TAG": "", "STOCK": "1"}
-    chance, splits, faults = random.Random(1), 0, {}
+    chance, splits, faults, merged_by = random.Random(1), 0, {}, time.monotonic() + 90
     with contextlib.ExitStack() as stack:
         applications = [Application(library, workspace.path, environment) for library in libraries]
         for application in applications:
             stack.callback(application.stop)
         faults.update(settle(applications))
+        while settings == DEFAULTS and not faults and len(cluster.ranges()) > 1:
+            expect(time.monotonic() < merged_by, "the ranges have not merged to one")
+            faults.update(settle(applications))
         for kill in range(kills):
             victim = cluster.nodes[1 + kill % 2]
             splits += split_and_kill(cluster, victim, chance)
@@ -142,7 +147,7 @@ def live(workspace, libraries, settings, kills):
         if twice := sorted(application.ran_again & application.sent):
             faults.setdefault(application, "jobs have run twice: %s" % twice[:5])
     expect(not faults, "; ".join("%s: %s" % (application.library.name, fault) for application, fault in faults.items()))
-    expect(splits or settings, "no range has split")
+    expect(splits or "cluster.sharding" in settings, "no range has split")
     jobs = ", ".join("%s %d" % (one.library.name, len(one.due) or sum(one.done.values())) for one in applications)
     print("  %d kills, %d splits; jobs or requests, each done once: %s" % (kills, splits, jobs), flush=True)
 
@@ -151,10 +156,12 @@ def main():
     runner = Runner(__doc__)
     full = runner.arguments.full
     libraries = [library for library in LIVE if full or library.name not in HEAVY_PACKAGES]
-    layouts = {"hash": {}, **({"whole": {"cluster.sharding": "whole"}} if full else {})}
+    layouts = {"hash": {}, "default": DEFAULTS, **({"whole": {"cluster.sharding": "whole"}} if full else {})}
     for layout, settings in layouts.items():
+        # A replay ends before any range merges, so it begins with the one range that the default settings lead to.
+        replayed = {"cluster.ranges": 1} if settings == DEFAULTS else settings
         for name in QUEUES:
-            runner.check("applications_%s_%s" % (layout, name), lambda w: compare(w, name, settings))
+            runner.check("applications_%s_%s" % (layout, name), lambda w: compare(w, name, replayed))
         runner.check("applications_%s_live" % layout, lambda w: live(w, libraries, settings, runner.rounds(1, 10)))
     runner.finish()
 

@@ -248,11 +248,56 @@ def console(workspace):
         load.stop()
 
 
+def comes_together(workspace):
+    """Named ranges stay while commands cross them. Once their floor is lowered they merge, and every node keeps a slot."""
+    cluster = Cluster(workspace.path).start()
+    first, numbers = cluster.nodes[0], itertools.count()
+    with first.client_connection() as client:
+        def crossing_until(condition):
+            number = next(numbers)
+            expect(client("MSET", "jobs:mail:a%d" % number, 1, "jobs:mail:b%d" % number, 2) == "OK", "an MSET fails")
+            return condition()
+
+        def advice():
+            return next((note for note in get(cluster, "/v1/cluster")["notes"] if note["name"] == "ranges_cross"), None)
+
+        note = wait_for(lambda: crossing_until(advice), "the advice to lower the floor")
+        expect("jobs:mail:" in str(note) and "--ranges-min 1" in note["hint"] and len(cluster.ranges()) == 16, str(note))
+        status, keyspace, _ = call(first, "PATCH", "/v1/keyspaces/default", {"ranges_min": 1})
+        expect((status, keyspace["ranges_min"]) == (200, 1), str(keyspace))
+        wait_for(lambda: crossing_until(lambda: len(cluster.ranges()) == 1), "one range")
+        expect(client("DBSIZE") == 2 * next(numbers), "the merged range has all keys")
+        wait_for(lambda: len({entry[2][1] for entry in client("CLUSTER", "SLOTS")}) == 3, "every node in the slot map")
+    expect(call(first, "PATCH", "/v1/keyspaces/default", {"ranges_min": 4})[0] == 200, "the floor is raised")
+    wait_for(lambda: len(cluster.ranges()) == 4, "splits up to the floor")
+
+
+def floors(workspace):
+    cluster = Cluster(workspace.path, 1, {"cluster.ranges": None}).start()
+    node = cluster.nodes[0]
+    for body, floor in (({}, 1), ({"ranges": 16}, 16), ({"ranges": 4, "ranges_min": 2}, 2), ({"consensus": "zab", "ranges": 1}, None)):
+        status, keyspace, _ = call(node, "POST", "/v1/keyspaces", {"name": "k%s" % floor, "number": 100 + (floor or 0), **body})
+        expect((status, keyspace["ranges_min"]) == (201, floor), "%s gives %s" % (body, keyspace))
+    for body in ({"sharding": "whole"}, {"consensus": "zab"}):
+        expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "ranges_min": 2, **body})[0] == 409, "a floor with %s" % body)
+    with node.client_connection() as client:
+        client.pipeline([("SELECT", 3), ("SET", "k", 1)])
+    for name in ("default", "db3"):
+        keyspace = get(cluster, "/v1/keyspaces/" + name)
+        expect((keyspace["ranges"], keyspace["ranges_min"]) == (16, 1), str(keyspace))
+    node.terminate()
+    node.flags.append("--cluster.sharding=whole")
+    node.start().wait_ready()
+    wait_for(lambda: "`cluster.sharding` counts only when a cluster is created" in node.tail(200), "a word on the changed setting")
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("reshapes", lambda w: reshapes(w, runner.rounds(8, 50)))
     runner.check("refusals", refusals)
     runner.check("grows", grows)
+    runner.check("comes_together", comes_together)
+    runner.check("floors", floors)
     runner.check("joins_and_leaves", joins_and_leaves)
     runner.check("dies_for_good", dies_for_good)
     runner.check("under_faults", lambda w: under_faults(w, runner.rounds(1, 10)))

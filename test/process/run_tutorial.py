@@ -43,7 +43,7 @@ def run_step(command, wanted, directory, admin):
 def tutorial(workspace, lab=False):
     os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
     base = free_base(4, lab)
-    Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base).wait_ready()
+    Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base, name_ranges=False).wait_ready()
     all_steps, jobs = steps(lab), []
     expect(len(all_steps) > (10 if lab else 30), "the tutorial has only %d commands" % len(all_steps))
     expect(not any("curl" in step[0] for step in all_steps), "the tutorial needs curl")
