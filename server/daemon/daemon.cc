@@ -307,6 +307,7 @@ class Daemon {
     loop_.post([this] { watch_ready(); });
     loop_.post([this] { feed_watchdog(); });
     loop_.post([this] { sample(); });
+    loop_.post([this] { compare_with_cluster(); });
     log_line(LogLevel::kInfo, fmt::format("clients on {}, peers on {}, admin on {}", client_ports_text(config_),
                                           config_.peer_listen, config_.admin_listen));
     loop_.run([this] {
@@ -605,12 +606,16 @@ class Daemon {
     log_line(LogLevel::kInfo, fmt::format("configuration reloaded, {} changes", done->applied.size()));
   }
 
+  // It waits until the node has read the row of its cluster.
+  void compare_with_cluster() {
+    if (stopping_) return;
+    if (!node_.ready(nullptr) || !node_.directory().cluster())
+      return void(loop_.run_after(500 * kMillisecond, [this] { compare_with_cluster(); }));
+    for (const std::string_view key : unheeded_keys(config_, node_.directory())) log_unheeded(key);
+  }
+
   void sample() {
     facts_.sample();
-    if (!compared_with_cluster_ && node_.ready(nullptr) && node_.directory().cluster()) {
-      compared_with_cluster_ = true;
-      for (const std::string_view key : unheeded_keys(config_, node_.directory())) log_unheeded(key);
-    }
     if (!stopping_) credentials_.watch().look(config_, node_.admin(), data_net_);
     credentials_.report_to(node_.admin());
     memory_.trim(pool_, clock_.now());
@@ -639,7 +644,6 @@ class Daemon {
   MemoryTrimmer memory_;
   UserRecords records_{config_.data_dir, clock_};
   bool stopping_ = false;
-  bool compared_with_cluster_ = false;  // unheeded_keys() has been asked.
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
   backup::Backups backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,

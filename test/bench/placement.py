@@ -7,6 +7,8 @@
   reshape   longest wait of a key's writes during a transfer, split, merge and move, at half of the highest load
   steady    changes of leaders in --seconds at the highest load
   join      a fourth node joins --gib of data under 30 % of the highest load
+  crossing  time until the default ranges have merged to one under MSETs of two slots, and the longest wait of a client
+  writes    processor time of a SET after a minute of them from 64 clients, with default settings and with 16 named ranges
   idle      processor time, memory and restart of three nodes with 10,000 ranges"""
 import argparse
 import base64
@@ -290,9 +292,52 @@ def idle(_options: argparse.Namespace) -> None:
         print("restart to ready: %.1f s" % (time.monotonic() - began))
 
 
+@contextlib.contextmanager
+def redis_benchmarks(cluster: Cluster, clients: int, requests: int, *command: str) -> Iterator[list["subprocess.Popen[bytes]"]]:
+    """Each node gets a third of the clients and of the requests."""
+    loads = [subprocess.Popen(["redis-benchmark", "-p", str(node.client), "-c", str((clients + i) // 3), "-n", str(requests // 3),
+                               "-r", "100000", "-q", *command], stdout=subprocess.DEVNULL) for i, node in enumerate(cluster.nodes)]
+    try:
+        yield loads
+    finally:
+        for load in loads:
+            load.kill()
+            load.wait()
+
+
+def crossing(options: argparse.Namespace) -> None:
+    for _ in range(options.rounds or 3):
+        with cairn({"cluster.ranges": None}) as cluster, cluster.nodes[0].client_connection() as client:
+            began, longest, first_merge = time.monotonic(), 0.0, 0.0
+            with redis_benchmarks(cluster, 9, 3_000_000, "MSET", "a:__rand_int__", "1", "b:__rand_int__", "2"):
+                while (count := get(cluster, "/v1/keyspaces/default")["ranges"]) > 1:
+                    sent = time.monotonic()
+                    expect(client("MSET", "a:probe", 1, "b:probe", 2) == b"OK" and sent < began + 60, "an error, or no merge")
+                    longest = max(longest, time.monotonic() - sent)
+                    first_merge = first_merge or (sent - began if count < 16 else 0.0)
+            print("first merge after %.1f s, one range after %.1f s, longest wait %.0f ms" %
+                  (first_merge, time.monotonic() - began, 1000 * longest), flush=True)
+
+
+def writes(options: argparse.Namespace) -> None:
+    command, requests = ("SET", "key:__rand_int__", "x" * 64), 60_000
+    with cairn({"cluster.ranges": None}) as default, cairn({"cluster.ranges": 16}) as named:
+        with redis_benchmarks(default, 64, 300_000_000, *command):
+            time.sleep(60)
+        costs: dict[Cluster, list[float]] = {default: [], named: []}
+        for cluster in [default, named] * (options.rounds or 3):
+            before = sum(processor_seconds(node.pid) for node in cluster.nodes)
+            with redis_benchmarks(cluster, 64, requests, *command) as loads:
+                expect(all(load.wait() == 0 for load in loads), "redis-benchmark has failed")
+            costs[cluster].append((sum(processor_seconds(node.pid) for node in cluster.nodes) - before) / requests)
+        for cluster, each in costs.items():
+            print("%d ranges: %.0f us a SET" % (len(cluster.ranges()), 1e6 * median(each)))
+        print("ratio: %.2f" % (median(costs[default]) / median(costs[named])))
+
+
 def main() -> None:
     sections = {"kill": kill, "pause": pause, "cut": cut, "reshape": reshape, "steady": steady, "join": join_fourth,
-                "idle": idle}
+                "crossing": crossing, "writes": writes, "idle": idle}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("section", choices=sections)
     parser.add_argument("--rounds", type=int, default=0)

@@ -255,7 +255,7 @@ def comes_together(workspace):
     with first.client_connection() as client:
         def crossing_until(condition):
             number = next(numbers)
-            expect(client("MSET", "jobs:mail:a%d" % number, 1, "jobs:mail:b%d" % number, 2) == "OK", "an MSET fails")
+            expect(client("MSET", "jobs:mail:a%d" % number, 1, "jobs:mail:b%d" % number, 2) == b"OK", "an MSET fails")
             return condition()
 
         def advice():
