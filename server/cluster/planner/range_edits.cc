@@ -58,7 +58,10 @@ void RangeEdits::fence(const RangeDescriptor& row, const std::vector<std::string
   next.index_version = indexes.record.version;
   next.indexes = indexes.catalog_bytes;
   const std::string_view what = row.fenced != prefixes ? "the prefix rules" : "its indexes";
-  next.decision = {facts_.wall_ms, false, fmt::format("the ranges of {} follow {}", row.keyspace, what)};
+  // What an operator has made of the range must stay protected from the planner.
+  const bool pinned =
+      row.decision.by_operator && facts_.wall_ms < row.decision.time_ms + facts_.settings->settle_time / kMillisecond;
+  next.decision = {facts_.wall_ms, pinned, fmt::format("the ranges of {} follow {}", row.keyspace, what)};
   put(std::move(next));
 }
 
