@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/clock.h"
+#include "base/coroutines.h"
 #include "base/executor.h"
 #include "base/random.h"
 #include "server/call/agreed_time.h"
@@ -24,6 +25,7 @@ struct LoopEnvironment {
   BackgroundExecutor* long_commands = nullptr;          // their slices take seconds; null: `background`
   BackgroundExecutor* long_scripts = nullptr;           // likewise
   std::function<void(LogLevel, std::string_view)> log;  // any loop
+  Coroutines* coroutines = nullptr;  // Without them a script across ranges runs again after each missing row.
 };
 
 // No task runs after stop(), or after the loop is destroyed. So a part that lives as long as its loop may capture
@@ -53,6 +55,7 @@ class Loop {
   void run_long_command(Task work, Task done) const;
   // Scripts have threads of their own, so that one that never ends holds up no command.
   void run_long_script(Task work, Task done) const;
+  Coroutines* coroutines() const { return env_.coroutines; }  // may be null
 
   void stop() { *running_ = false; }
   bool stopped() const { return !*running_; }

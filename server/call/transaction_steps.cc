@@ -1,9 +1,12 @@
 // The formats of the steps, and what they do with rows. The Participant of a leader decides whether they may.
 #include "server/call/transaction_steps.h"
 
+#include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
+#include "server/commands/rows/glob.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
+#include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
 
@@ -14,7 +17,9 @@ constexpr char kAnswerTag = 'R';
 constexpr size_t kAnswerBytes = 4U << 20;  // no further row or page begins behind them
 constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
 // What follows in an answer.
-enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage };
+enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys };
+// The bits of the third byte of a request.
+constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4;
 
 storage::RowPage decode_page(Decoder& in) {
   storage::RowPage page{std::string(in.bytes()), std::string(in.bytes()), in.u8() != 0, in.u8() != 0};
@@ -67,6 +72,30 @@ bool append_page(RowView& rows, const storage::RowPage& page, std::string& out) 
   return state != RowState::kNeedsRows;
 }
 
+// False: they are not in memory.
+bool append_keys(EvalContext& ctx, const KeysRequest& request, std::string& out) {
+  const sharding::RangeDescriptor& range = *ctx.rows.range;
+  std::string key;
+  const auto append = [&](std::string_view row_key, std::string_view value) {
+    if (!sharding::user_key_of_meta_row(row_key, key)) return true;
+    if (request.pattern != "*" && !glob_matches(request.pattern, key)) return true;
+    put_item(out, Item::kRowOfPage);
+    put_bytes(out, row_key);
+    put_bytes(out, value);
+    return true;
+  };
+  RowView::PageEnd end;
+  if (range.contains(request.start_after)) {
+    const uint64_t rows_max = std::clamp<uint64_t>(request.rows_max, 1, kScanPageKeysMax);
+    storage::RowPage page = page_of_meta_rows(ctx.keyspace, request.start_after, rows_max);
+    page.bound = range.end_key;
+    if (ctx.rows.page(page, append, end) == RowState::kNeedsRows) return false;
+  }
+  put_item(out, Item::kKeys);
+  put_bytes(out, end.complete ? range.end_key : end.reached);
+  return true;
+}
+
 EvalStatus read_rows(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
   const auto request = RowRequest::decode(step.body);
@@ -78,7 +107,11 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
   for (const uint64_t part : {ctx.rows.now_ms(), moment.range, moment.term, moment.leadership, moment.number})
     put_varint(out, part);
   put_u8(out, has_changed(ctx, request->marks) ? 1 : 0);
-  bool complete = true, begun = false;
+  if (request->wants_script_time) {
+    put_item(out, Item::kScriptTime);
+    put_varint(out, ctx.rows.script_time_us());
+  }
+  bool complete = !request->keys || append_keys(ctx, *request->keys, out), begun = false;
   const auto has_room = [&] { return !std::exchange(begun, true) || out.size() < end; };
   for (const std::string& row : request->rows) {
     if (has_room()) complete = append_row(ctx.rows, row, request->without_text, out) && complete;
@@ -165,8 +198,13 @@ std::string RowRequest::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(mode));
   put_u8(out, watches ? 1 : 0);
-  put_u8(out, without_text ? 1 : 0);
+  put_u8(out, (without_text ? kWithoutText : 0) | (wants_script_time ? kWantsScriptTime : 0) | (keys ? kWantsKeys : 0));
   put_bytes(out, marks);
+  if (keys) {
+    put_bytes(out, keys->start_after);
+    put_varint(out, keys->rows_max);
+    put_bytes(out, keys->pattern);
+  }
   put_varint(out, rows.size());
   for (const std::string& row : rows) put_bytes(out, row);
   for (const storage::RowPage& page : pages) out += encode_page(page);
@@ -175,7 +213,12 @@ std::string RowRequest::encode() const {
 
 std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
   Decoder in(bytes);
-  RowRequest request{static_cast<LockMode>(in.u8()), in.u8() != 0, in.u8() != 0, std::string(in.bytes())};
+  RowRequest request{static_cast<LockMode>(in.u8()), in.u8() != 0};
+  const uint8_t options = in.u8();
+  request.without_text = (options & kWithoutText) != 0;
+  request.wants_script_time = (options & kWantsScriptTime) != 0;
+  request.marks = in.bytes();
+  if ((options & kWantsKeys) != 0) request.keys = {std::string(in.bytes()), in.varint(), std::string(in.bytes())};
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) request.rows.emplace_back(in.bytes());
   while (!in.at_end()) request.pages.push_back(decode_page(in));
   return in.ok() ? std::optional(std::move(request)) : std::nullopt;
@@ -207,6 +250,11 @@ std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
     } else if (item == Item::kRowOfPage) {
       const std::string_view key = in.bytes();
       page.rows.emplace_back(key, in.bytes());
+    } else if (item == Item::kScriptTime) {
+      answer.script_time_us = in.varint();
+    } else if (item == Item::kKeys) {
+      page.end.reached = in.bytes();
+      answer.keys = std::exchange(page, {});
     } else {
       page.end = {item == Item::kLastPage, std::string(in.bytes())};
       answer.pages.push_back(std::exchange(page, {}));
@@ -240,6 +288,11 @@ uint64_t writer_of_step(Argv argv) {
   Decoder in(TransactionStep::of(argv).body);
   in.u8();
   return in.varint();
+}
+
+uint64_t step_word(const TransactionStep& step, StepWord word) {
+  const auto at = static_cast<size_t>(word);
+  return at < step.keys.size() && !step.keys[at].empty() ? Decoder(step.keys[at]).varint() : 0;
 }
 
 const CommandSpec kLockStep = step_spec("\x01LOCK", kReadOnly, &read_rows, true);

@@ -32,6 +32,13 @@ struct TransactionStep {
 // The numbers are on the wire.
 enum class LockMode : uint8_t { kShared = 0, kExclusive = 1, kWholeRange = 2 };
 
+// Asks the leader of a wholly locked range for the meta rows of the next keys.
+struct KeysRequest {
+  std::string start_after;
+  uint64_t rows_max = 0;  // to look at
+  std::string pattern;
+};
+
 struct RowRequest {
   LockMode mode = LockMode::kShared;
   bool watches = false;       // its keys
@@ -39,6 +46,9 @@ struct RowRequest {
   std::string marks = {};     // of watched keys, as in EXEC
   std::vector<std::string> rows = {};
   std::vector<storage::RowPage> pages = {};
+  // These two need kSoleRangeLevel.
+  bool wants_script_time = false;
+  std::optional<KeysRequest> keys = {};
 
   std::string encode() const;
   static std::optional<RowRequest> decode(std::string_view bytes);
@@ -58,6 +68,10 @@ struct RowAnswer {
   bool changed = false;    // a marked key
   std::vector<std::optional<std::string>> rows;
   std::vector<Page> pages;
+  uint64_t script_time_us = 0;  // No script of the range has seen a later TIME.
+  // For a KeysRequest: the keys that match. `end.reached` is the last row that was looked at, or the end of the range.
+  // It is empty if the range does not have the position.
+  std::optional<Page> keys;
 
   static std::string head(std::string_view token, uint64_t version_counter);  // the evaluation appends the rest
   static std::optional<RowAnswer> decode(std::string_view reply);
@@ -79,6 +93,13 @@ struct Share {
 std::string resolution(bool commits, uint64_t writer = 0);
 uint64_t writer_of_step(Argv argv);
 
+// The words that follow the body of a share or a release, in the place of keys. Each is a varint.
+enum class StepWord : uint8_t {
+  kCatalogVersion = 0,  // of the indexes that the origin knows
+  kScriptTime = 1,      // the last TIME that a script has seen, in microseconds
+};
+uint64_t step_word(const TransactionStep& step, StepWord word);  // 0: the step does not have it
+
 // Body: a RowRequest. Reply: a RowAnswer. It takes all keys or none, and waits for them.
 extern const CommandSpec kLockStep;
 extern const CommandSpec kTryStep;   // the same, but it never waits for a key. With a token it adds to those locks
@@ -88,8 +109,7 @@ extern const CommandSpec kReleaseStep;
 // A body says that a long script runs. With the token kAwaitsLocks it keeps the place of a kLockStep in its queue.
 extern const CommandSpec kRenewStep;
 inline constexpr std::string_view kAwaitsLocks = "awaits";
-// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent. If the origin
-// knows of indexes, the version of its catalog follows in the place of the keys.
+// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
 extern const CommandSpec kResolveStep;        // body: resolution()

@@ -55,7 +55,7 @@ std::optional<FieldExpiries::Ahead> FieldExpiries::look_ahead() {
                         .rows_max = kRowsAtOnce};
   const auto look = [&](std::string_view row, std::string_view) {
     const uint64_t ms = get_big_u64(row.data() + page.prefix.size());
-    ms <= ctx_.rows.now_ms() ? ++ahead.due : ahead.next_ms = ms;
+    ms <= ctx_.rows.expiry_clock_ms() ? ++ahead.due : ahead.next_ms = ms;
     return ahead.next_ms == 0;
   };
   for (RowView::PageEnd end; !end.complete && ahead.next_ms == 0; page.start_included = false) {

@@ -37,6 +37,7 @@
 #include "server/runtime/event_loop.h"
 #include "server/runtime/polled_reads.h"
 #include "server/runtime/spare_memory.h"
+#include "server/runtime/thread_coroutines.h"
 #include "server/runtime/thread_priority.h"
 #include "server/runtime/thread_writer.h"
 #include "server/runtime/uring_reader.h"
@@ -188,6 +189,11 @@ struct Signals {
   boost::asio::signal_set stop, early_stop, hang_up;
 };
 
+struct ScriptThreads {
+  BackgroundPool long_runs{2, 0};
+  ThreadCoroutines waiting_runs;
+};
+
 // Everything of the process, in the order in which it has to go away again.
 class Daemon {
  public:
@@ -308,7 +314,7 @@ class Daemon {
     http_.close();
     data_net_.close_all();
     backups_.stop();
-    long_scripts_.stop();
+    script_threads_.long_runs.stop();
     long_commands_.stop();
     pool_.stop();
     log_line(LogLevel::kInfo, "stopped");
@@ -413,7 +419,8 @@ class Daemon {
     env.loop = &loop_;
     env.background = &pool_;
     env.long_commands = &long_commands_;
-    env.long_scripts = &long_scripts_;
+    env.long_scripts = &script_threads_.long_runs;
+    env.coroutines = &script_threads_.waiting_runs;
     env.fs = fs_.get();
     env.writer = writer_.get();
     reader_ = UringReader::create(loop_, thread_reader_);
@@ -599,7 +606,8 @@ class Daemon {
   std::unique_ptr<storage::FileSystem> fs_;  // tasks that loops and pool forget at their end may still close files
   EventLoop loop_, link_loop_, admin_loop_;
   BackgroundPool pool_;
-  BackgroundPool long_commands_{2, 0}, long_scripts_{2, 0};
+  BackgroundPool long_commands_{2, 0};
+  ScriptThreads script_threads_;
   std::unique_ptr<storage::DurableWriter> writer_;
   storage::BackgroundReader thread_reader_{pool_, loop_};
   std::unique_ptr<UringReader> reader_;

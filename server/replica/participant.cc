@@ -253,6 +253,7 @@ bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCo
     const size_t start = reply.size();
     return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
   }
+  if (spec == &kReleaseStep) note_script_time(step);
   const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
   const bool in_memory = holder != nullptr && holder->intent_order == 0;
   const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
@@ -334,6 +335,7 @@ bool Participant::take_share(const CommandCall& call, RespWriter& reply, Waiting
       holder->keys.empty() || misses_index(step))
     return say(reply, kLocksLost);
   runner_.evaluator().reserve_versions(share->last_version);
+  note_script_time(step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
@@ -350,10 +352,17 @@ bool Participant::take_share(const CommandCall& call, RespWriter& reply, Waiting
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
+// The next script here sees a later TIME than that of the transaction. A clock that is far ahead does not spread.
+void Participant::note_script_time(const TransactionStep& step) {
+  const uint64_t time_us = step_word(step, StepWord::kScriptTime);
+  if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
+    replica_.script_us = time_us;
+}
+
 // The origin has older definitions than this range, and they may have made it publish too little or too much.
 bool Participant::misses_index(const TransactionStep& share) {
   const auto indexes = runner_.evaluator().indexes();
-  if (!indexes || Decoder(share.keys.empty() ? "" : share.keys[0]).varint() >= indexes->version) return false;
+  if (!indexes || step_word(share, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
   const auto effects = Share::decode(share.body).value_or(Share()).effects;
   storage::BatchReader reader(effects);

@@ -75,6 +75,7 @@ class Participant {
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  void note_script_time(const TransactionStep& step);
   bool misses_index(const TransactionStep& share);
   bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   std::string_view drain_for_cut(const TransactionStep& step);

@@ -37,8 +37,9 @@ constexpr std::array<std::string_view, 4> kCostNames{"words", "change", "value",
 struct GrowthOptions {
   uint64_t items = 10'000;
   uint64_t forms = 4;
-  std::string only;  // names of commands, with commas between
-  bool all = false;  // prints every probe
+  std::string only;     // names of commands, with commas between
+  bool all = false;     // prints every probe
+  bool across = false;  // It runs the commands with several keys as transactions across ranges.
 };
 
 struct Probe {
@@ -61,6 +62,7 @@ bool read_growth_options(std::span<char*> arguments, GrowthOptions& options) {
     if (argument.starts_with("--items=")) return number(options.items, 100) && options.items <= 500'000;
     if (argument.starts_with("--forms=")) return number(options.forms, 1);
     if (argument.starts_with("--only=")) return !(options.only = fmt::format(",{},", value)).empty();
+    if (argument == "--across") return options.across = true;
     return options.all = argument == "--all";
   });
 }
@@ -113,10 +115,15 @@ void add_probes(GrowthNode& node, GrowthKeys& keys, const CommandSpec& spec, Gro
   if (probes.size() == start && form.type.empty() && !form.many) probes.push_back(probe);
 }
 
+bool may_have_several_keys(const CommandSpec& spec) {
+  return spec.first_key != spec.last_key || spec.movable_keys.kind != server::MovableKeys::Kind::kNone;
+}
+
 std::vector<Probe> draw_probes(GrowthNode& node, GrowthKeys& keys, const GrowthOptions& options) {
   std::vector<Probe> probes;
   for (const CommandSpec& spec : server::command_table()) {
     if (!options.only.empty() && !options.only.contains(fmt::format(",{},", spec.name))) continue;
+    if (options.across && !may_have_several_keys(spec)) continue;
     const auto subcommands = static_cast<uint64_t>(
         std::ranges::count(server::subcommand_table(), spec.name, &server::SubcommandSpec::container));
     const bool has_keys = server::key_positions(spec).any();
@@ -134,7 +141,7 @@ std::vector<Probe> draw_probes(GrowthNode& node, GrowthKeys& keys, const GrowthO
 // The first call draws the probes.
 std::array<std::vector<Runs>, kStates.size()> run_size(uint64_t items, const GrowthOptions& options,
                                                        std::vector<Probe>& probes) {
-  GrowthNode node;
+  GrowthNode node(options.across);
   GrowthKeys keys(node, items);
   node.rest();
   if (probes.empty()) probes = draw_probes(node, keys, options);

@@ -69,11 +69,9 @@ constexpr auto kSizedVocabulary = std::to_array<Vocable>({
 
 std::string name_of(uint64_t item) { return fmt::format("m{:07}", item); }
 std::string id_of(uint64_t item) { return std::to_string(kFirstId + item); }
-std::string key_of(std::string_view type, uint64_t number) { return fmt::format("{{t}}{}{}", type, number); }
-std::string small_key(std::string_view type, uint64_t number) { return fmt::format("{{t}}{}:{:06}", type, number); }
 
 std::string_view type_of(std::string_view key) {
-  key.remove_prefix(std::min(key.size(), key.find('}') + 1));
+  key.remove_prefix(std::min(key.size(), key.find_first_of("})") + 1));
   const auto* const type = std::ranges::find_if(kTypes, [&](std::string_view name) { return key.starts_with(name); });
   return type == kTypes.end() ? std::string_view() : *type;
 }
@@ -81,13 +79,22 @@ std::string_view type_of(std::string_view key) {
 
 std::span<const std::string_view> GrowthKeys::types() { return kTypes; }
 
-GrowthKeys::GrowthKeys(GrowthNode& node, uint64_t items) : node_(node), items_(items) {
+std::string GrowthKeys::key_of(std::string_view type, uint64_t number) const {
+  return fmt::format("{}{}{}", prefix_, type, number);
+}
+
+std::string GrowthKeys::small_key(std::string_view type, uint64_t number) const {
+  return fmt::format("{}{}:{:06}", prefix_, type, number);
+}
+
+GrowthKeys::GrowthKeys(GrowthNode& node, uint64_t items)
+    : node_(node), items_(items), prefix_(node.across() ? "(t)" : "{t}") {
   for (const std::string_view type : kTypes) {
     fill(type, key_of(type, 1), 0, items);
     fill(type, key_of(type, 2), items / 2, items);
     for (uint64_t i = 0; i < items / kSmallItems; ++i) fill(type, small_key(type, i), i * kSmallItems, kSmallItems);
   }
-  for_each_piece({"MSET"}, 0, items, [](uint64_t i) { return Words{"{t}" + name_of(i), "1"}; });
+  for_each_piece({"MSET"}, 0, items, [this](uint64_t i) { return Words{prefix_ + name_of(i), "1"}; });
   node.require({"SCRIPT", "LOAD", sim::crossing::kScript});
   node.require({"FUNCTION", "LOAD", sim::crossing::kLibrary});
   const std::string reply = node.ask({"DUMP", key_of("zset", 1)});
@@ -163,7 +170,7 @@ void GrowthKeys::delete_most() {
     for_each_piece({"XACK", key_of("stream", number), "g"}, first, end, id);
     for_each_piece({"XDEL", key_of("stream", number)}, first, end, id);
   }
-  for_each_piece({"DEL"}, kKept, items_ - kKept, [](uint64_t i) { return Words{"{t}" + name_of(i)}; });
+  for_each_piece({"DEL"}, kKept, items_ - kKept, [this](uint64_t i) { return Words{prefix_ + name_of(i)}; });
   for (const std::string_view type : kTypes)
     for_each_piece({"DEL"}, 0, items_ / kSmallItems, [&](uint64_t i) { return Words{small_key(type, i)}; });
 }
@@ -195,7 +202,7 @@ std::string GrowthKeys::expand(std::string_view word) const {
 
 Words GrowthKeys::draw(const server::CommandSpec& spec, const Form& form) const {
   SeededRandom random(form.seed);
-  CommandDraw::Setting setting{.key_prefix = "{t}", .databases = "1", .spoils = false};
+  CommandDraw::Setting setting{.key_prefix = prefix_, .databases = "1", .spoils = false};
   setting.repetitions = form.many ? items_ / kSmallItems : 1 + form.seed % 2;
   setting.vocabulary = kSizedVocabulary;
   setting.expand = [this](std::string_view word) { return expand(word); };
@@ -205,7 +212,7 @@ Words GrowthKeys::draw(const server::CommandSpec& spec, const Form& form) const 
   std::string_view type = form.type;
   uint64_t keys = 0, names = 0;
   for (std::string& word : words | std::views::drop(1)) {
-    if (word.starts_with("{t}") && !word.contains('*')) {
+    if (word.starts_with(prefix_) && !word.contains('*')) {
       if (type.empty()) type = type_of(word);
       const uint64_t number = form.seed % 8 == 7 ? kAbsent : 1 + (keys + (word.ends_with('1') ? 0 : 1)) % 2;
       word = form.many && !one_key ? small_key(type, keys % (items_ / kSmallItems)) : key_of(type, number);

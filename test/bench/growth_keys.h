@@ -30,10 +30,13 @@ class GrowthKeys {
  private:
   void fill(std::string_view type, const std::string& key, uint64_t first, uint64_t count);
   void for_each_piece(const Words& head, uint64_t first, uint64_t end, const std::function<Words(uint64_t)>& item);
+  std::string key_of(std::string_view type, uint64_t number) const;
+  std::string small_key(std::string_view type, uint64_t number) const;
   std::string expand(std::string_view word) const;
 
   GrowthNode& node_;
   const uint64_t items_;
+  const std::string prefix_;  // of all keys; it is a hash tag unless commands are to cross ranges
   std::string dumped_;
   bool deleting_ = false;
 };

@@ -13,11 +13,12 @@
 namespace cairn::bench {
 namespace {
 constexpr Duration kPatience = 2 * kSecond;
+constexpr uint32_t kRangesAcross = 4;
 
 uint64_t processor_micros() { return static_cast<uint64_t>(std::clock()) * 1'000'000 / CLOCKS_PER_SEC; }
 }  // namespace
 
-GrowthNode::GrowthNode() {
+GrowthNode::GrowthNode(bool across) : across_(across) {
   harness_.background = this;
   harness_.writers["growth"] = this;
   start();
@@ -27,7 +28,10 @@ GrowthNode::GrowthNode() {
 void GrowthNode::start() {
   server::NodeOptions options = test::NodeHarness::options("growth");
   options.bootstrap = true;
-  options.whole = true;
+  options.whole = !across_;
+  if (across_) options.ranges = kRangesAcross;
+  options.balance = options.balance && !across_;
+  options.replica.origin_rows_max = 512;
   options.replica.whole_bytes_max = 4096;
   options.replica.chunk_bytes = 1024;
   options.replica.work_here_max = 1024;
@@ -50,9 +54,13 @@ void GrowthNode::restart() {
 void GrowthNode::rest() { harness_.run_for(20 * kSecond); }
 
 void GrowthNode::move_to_disk() {
-  bool done = false;
-  node_->node->replicas().rbegin()->second->tablet().compact([&](const Result<void>& /*result*/) { done = true; });
-  if (!harness_.run_until([&] { return done; }, 600 * kSecond)) throw std::runtime_error("the compaction does not end");
+  for (const auto& [range, replica] : node_->node->replicas()) {
+    if (range.value == 0) continue;
+    bool done = false;
+    replica->tablet().compact([&](const Result<void>& /*result*/) { done = true; });
+    if (!harness_.run_until([&] { return done; }, 600 * kSecond))
+      throw std::runtime_error("the compaction does not end");
+  }
   harness_.fs.set_cold(true);
   rest();
 }

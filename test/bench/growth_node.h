@@ -23,8 +23,10 @@ struct Spent {
 
 class GrowthNode final : private BackgroundExecutor, private storage::DurableWriter {
  public:
-  GrowthNode();
+  // `across`: the keyspace has several ranges, and keys have no hash tag.
+  explicit GrowthNode(bool across);
 
+  bool across() const { return across_; }
   std::string ask(const Words& command);  // The reply is empty if none comes.
   void require(const Words& command);     // It throws an error reply.
   // Leaves `change` to the caller, unless the reply is a number.
@@ -38,6 +40,7 @@ class GrowthNode final : private BackgroundExecutor, private storage::DurableWri
   void submit(JobPriority priority, Slice slice) override;
   void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override;
 
+  const bool across_;
   test::NodeHarness harness_;
   test::HarnessNode* node_ = nullptr;
   uint64_t background_steps_ = 0, upkeep_steps_ = 0;  // the second are a part of the first

@@ -27,7 +27,7 @@ int main(int argc, char** argv) {
         "         [--key-style decimal|binary] [--rounds N] [--strategy NAME] [--cache-mb N] [--memtable-mb N]\n"
         "         [--block-kb N] [--reads uring|threads] [--polled-reads on|off]\n"
         "         [--keep-data] [--dir D] [--before OLDER_CAIRN_BENCH]\n"
-        "       cairn-bench growth [--items=10000] [--forms=4] [--only=SADD,XADD] [--all]\n"
+        "       cairn-bench growth [--items=10000] [--forms=4] [--only=SADD,XADD] [--all] [--across]\n"
         "       cairn-bench series FILE...\n"
         "       cairn-bench switch [--data-mb=1024] [--value-bytes=400] [--puts-per-s=40000] [--memtable-mb=16] "
         "[--dir=D]\n"

@@ -145,6 +145,7 @@ bool SimMachine::start() {
   env.loop = life.loop.get();
   env.background = life.background.get();
   env.long_scripts = life.script_threads.get();
+  env.coroutines = &life.coroutines;
   env.fs = &faulty_;
   env.writer = life.writer.get();
   env.data = life.data.get();

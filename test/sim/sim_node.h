@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/cluster/node.h"
+#include "server/runtime/thread_coroutines.h"
 #include "storage/io/faulty_file_system.h"
 #include "storage/io/memory_file_system.h"
 #include "storage/log/durable_writer.h"
@@ -126,6 +127,7 @@ class SimMachine {
     std::unique_ptr<SimExecutor> loop, link_loop;
     std::unique_ptr<SimBackground> background;
     std::unique_ptr<SimScriptThreads> script_threads;
+    server::ThreadCoroutines coroutines;
     std::unique_ptr<SimWriter> writer;
     std::unique_ptr<SimTransport> data, link;
     std::unique_ptr<SeededRandom> random;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/cluster/node.h"
+#include "server/runtime/thread_coroutines.h"
 #include "server/session/session.h"
 #include "storage/io/memory_file_system.h"
 #include "storage/log/durable_writer.h"
@@ -55,7 +56,8 @@ class NodeHarness {
   storage::MemoryFileSystem fs;  // outlives the jobs that the machine still has
   storage::test::Machine machine;
   storage::InlineDurableWriter writer;
-  std::map<std::string, HarnessNode> nodes;  // by peer address
+  server::ThreadCoroutines coroutines{/*keeps_threads=*/false};  // `cairn-bench growth` forks.
+  std::map<std::string, HarnessNode> nodes;                      // by peer address
   // Of nodes with a disk or a clock of their own, by data_dir.
   std::map<std::string, storage::FileSystem*> disks;
   std::map<std::string, const Clock*> clocks;
@@ -91,6 +93,7 @@ class NodeHarness {
     env.random = &machine.random;
     env.loop = loops.contains(options.data_dir) ? loops[options.data_dir] : &machine.loop;
     env.background = background;
+    env.coroutines = &coroutines;
     env.fs = disk != disks.end() ? disk->second : &fs;
     env.writer = writers.contains(options.data_dir) ? writers[options.data_dir] : &writer;
     env.data = n.data.get();

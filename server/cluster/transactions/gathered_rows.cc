@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/key_place.h"
+#include "server/commands/generic/scan.h"
 #include "server/commands/rows/row_format.h"
 #include "server/replica/evaluation/own_rows.h"
 #include "sharding/key_encoding.h"
@@ -17,6 +19,7 @@ constexpr size_t kRowsAtOnce = 2048, kPagesAtOnce = 64;
 constexpr uint64_t kPageRows = 8192, kPageBytes = 1U << 20;
 // Each trip repeats the evaluation. Once that costs more than some bytes, it brings twice as many bytes of the key.
 constexpr uint64_t kBytesOfLook = 256, kReadAheadFrom = 16U << 10, kReadAheadMax = 256U << 20;
+constexpr uint64_t kFirstPageBytes = 16U << 10, kAllFirstPagesBytes = 32U << 20;
 
 constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta), kMark = static_cast<char>(sharding::RowKind::kMark);
 
@@ -63,6 +66,11 @@ void scan(const PageRows& rows, const storage::RowPage& page, See see) {
 
 }  // namespace
 
+std::string stand_in_key(KeyspaceId keyspace, std::string_view position) {
+  if (is_ordered(keyspace)) return sharding::key_of_bound(position).value_or("");
+  return "\x01{" + std::string(tag_of_slot(slot_of_cursor(cursor_of_row(position)))) + "}";
+}
+
 GatheredRows::GatheredRows(KeyspaceId keyspace, uint32_t rows_max)
     : keyspace_(keyspace),
       rows_at_once_(std::min<uint64_t>(kRowsAtOnce, rows_max)),
@@ -76,9 +84,19 @@ storage::RowPage GatheredRows::bounded(storage::RowPage page) const {
   return page;
 }
 
-bool Key::lacks_something() const {
-  if (!has_meta) return true;
-  return !all.end.complete && (!wanted_rows.empty() || !wanted_pages.empty() || all_bytes < wanted_bytes);
+bool GatheredRows::reads_ahead(const Key& key) const {
+  return key.all_bytes < key.wanted_bytes && bytes_ < kReadAheadMax;
+}
+
+bool GatheredRows::lacks_something(const Key& key) const {
+  if (!key.has_meta) return true;
+  return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || reads_ahead(key));
+}
+
+// Of two pages with the same next piece only the first is kept. The evaluation then misses the other one again.
+void GatheredRows::want_page(Key& key, WantedPage page) const {
+  std::string piece = encode_page(bounded(page.rest));
+  key.wanted_pages.try_emplace(std::move(piece), std::move(page));
 }
 
 Key& GatheredRows::want(std::string_view name) {
@@ -115,6 +133,7 @@ void GatheredRows::miss(Key& key) {
 
 void GatheredRows::begin_evaluation() {
   for (auto& [prefix, key] : keys_) key.seen_bytes = 0;
+  new_due_ms_.clear();
 }
 
 RowResult GatheredRows::get(std::string_view row_key) {
@@ -138,8 +157,7 @@ RowResult GatheredRows::get(std::string_view row_key) {
 
 RowState GatheredRows::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
   Key* key = key_of(page.prefix);
-  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix))
-    key->wanted_pages.emplace(encode_page(bounded(page)), page);
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix)) want_page(*key, {page, page});
   if (key == nullptr || !key->has_meta || has_none(*key, page.prefix)) {
     end.complete = true;
     return RowState::kFound;
@@ -154,7 +172,7 @@ RowState GatheredRows::page(const storage::RowPage& page, const RowVisit& visit,
   key->seen_bytes += kBytesOfLook;
   const auto known = key->pages.find(encode_page(page));
   if (known == key->pages.end()) {
-    key->wanted_pages.emplace(encode_page(bounded(page)), page);
+    want_page(*key, {page, page});
     miss(*key);
     return RowState::kNeedsRows;
   }
@@ -170,11 +188,37 @@ std::vector<Key*> GatheredRows::take_missed() {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
-    if (came_back && key->seen_bytes >= read_ahead_from_ && bytes_ < kReadAheadMax)
-      key->wanted_bytes = key->all_bytes + 2 * key->seen_bytes;
+    if (came_back && key->seen_bytes >= read_ahead_from_)
+      key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
   }
-  std::ranges::sort(missed_, {}, &Key::prefix);
+  if (missed_.size() == keys_.size()) {
+    std::ranges::transform(keys_, missed_.begin(), [](auto& entry) { return &entry.second; });
+  } else {
+    std::ranges::sort(missed_, {}, &Key::prefix);
+  }
   return std::exchange(missed_, {});
+}
+
+// A string in chunks is too long to be read on a guess.
+bool GatheredRows::want_first_pages() {
+  std::vector<Key*> unread;
+  for (auto& [prefix, key] : keys_) {
+    MetaRow meta;
+    if (key.has_more_rows && key.wanted_bytes == 0 && key.meta && decode_meta_row(*key.meta, meta) &&
+        meta.type() != ValueType::kString)
+      unread.push_back(&key);
+  }
+  for (Key* key : unread) {
+    key->wanted_bytes =
+        std::clamp<uint64_t>(kAllFirstPagesBytes / unread.size(), 1, std::min(kFirstPageBytes, read_ahead_from_));
+    if (reads_ahead(*key)) miss(*key);
+  }
+  return !missed_.empty();
+}
+
+bool GatheredRows::has_new_key_due(uint64_t after_ms, uint64_t until_ms) {
+  return std::ranges::any_of(std::exchange(new_due_ms_, {}),
+                             [&](uint64_t due_ms) { return due_ms > after_ms && due_ms <= until_ms; });
 }
 
 void GatheredRows::ask_for(std::span<Key* const> keys, RowRequest& request) const {
@@ -186,15 +230,16 @@ void GatheredRows::ask_for(std::span<Key* const> keys, RowRequest& request) cons
       request.rows.push_back(*row);
     for (auto page = key->wanted_pages.begin();
          page != key->wanted_pages.end() && request.pages.size() < pages_at_once_; ++page)
-      request.pages.push_back(bounded(page->second));
-    if (key->all_bytes >= key->wanted_bytes || request.pages.size() >= pages_at_once_) continue;
+      request.pages.push_back(bounded(page->second.rest));
+    if (!reads_ahead(*key) || request.pages.size() >= pages_at_once_) continue;
     request.pages.push_back(bounded({.prefix = std::string(key->prefix),
                                      .start_after = key->all.end.reached,
                                      .bytes_max = key->wanted_bytes - key->all_bytes}));
   }
 }
 
-void GatheredRows::take(const RowRequest& request, RowAnswer& answer) {
+bool GatheredRows::take(const RowRequest& request, RowAnswer& answer) {
+  bool found_key = false;
   for (size_t i = 0; i < std::min(request.rows.size(), answer.rows.size()); ++i) {
     const std::string& row_key = request.rows[i];
     std::optional<std::string>& row = answer.rows[i];
@@ -204,6 +249,8 @@ void GatheredRows::take(const RowRequest& request, RowAnswer& answer) {
       MetaRow meta;
       key.has_meta = true;
       key.has_more_rows = row && decode_meta_row(*row, meta) && meta.has_more_rows();
+      if (meta.due_ms() != 0) new_due_ms_.push_back(meta.due_ms());
+      found_key = found_key || row.has_value();
       key.meta = std::move(row);
     } else {
       key.wanted_rows.erase(row_key);
@@ -212,15 +259,13 @@ void GatheredRows::take(const RowRequest& request, RowAnswer& answer) {
   }
   for (size_t i = 0; i < std::min(request.pages.size(), answer.pages.size()); ++i)
     take_page(request.pages[i], std::move(answer.pages[i]));
+  return found_key;
 }
 
-void GatheredRows::drop_rows() {
-  for (auto& [prefix, key] : keys_) {
-    key.meta.reset();
-    key.rows.clear();
-    key.pages.clear();
-    PageRows().swap(key.all.rows);
-  }
+void GatheredRows::clear() {
+  missed_.clear();
+  keys_.clear();
+  listing_.clear();
 }
 
 void GatheredRows::take_page(const storage::RowPage& asked, RowAnswer::Page page) {
@@ -228,23 +273,30 @@ void GatheredRows::take_page(const storage::RowPage& asked, RowAnswer::Page page
   uint64_t bytes = 0;
   for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();
   bytes_ += bytes;
-  const auto wanted = key.wanted_pages.extract(encode_page(asked));
+  auto wanted = key.wanted_pages.extract(encode_page(asked));
   if (!wanted) {
     key.all_bytes += bytes;
     std::ranges::move(page.rows, std::back_inserter(key.all.rows));
     key.all.end = std::move(page.end);
     return;
   }
-  // A page that is too long for one trip is read from all rows of its key.
-  const storage::RowPage& whole = wanted.mapped();
+  auto& [whole, rest, rows] = wanted.mapped();
+  // A leader also ends a page early where rows are deleted but not committed. Only a reader of all rows cannot go on
+  // from there by itself.
   const bool unbounded = whole.rows_max == kUnbounded && whole.bytes_max == kUnbounded;
-  const bool cut_short = !page.end.complete && !whole.full(page.rows.size(), bytes) &&
+  const bool cut_short = !page.end.complete && !rest.full(page.rows.size(), bytes) &&
                          (unbounded || 2 * page.rows.size() >= page_rows_ || 2 * bytes >= kPageBytes);
-  if (cut_short) {
-    key.wanted_bytes = kUnbounded;
-  } else {
-    key.pages[encode_page(whole)] = std::move(page);
+  const size_t count = page.rows.size();
+  std::ranges::move(page.rows, std::back_inserter(rows));
+  if (!cut_short) {
+    key.pages.try_emplace(encode_page(whole), std::move(rows), std::move(page.end));
+    return;
   }
+  rest.start_after = std::move(page.end.reached);
+  rest.start_included = false;
+  rest.rows_max -= count;
+  rest.bytes_max -= bytes;
+  want_page(key, std::move(wanted.mapped()));
 }
 
 }  // namespace cairn::server

@@ -6,14 +6,25 @@
 #include <span>
 
 #include "server/call/transaction_steps.h"
+#include "server/cluster/transactions/key_listing.h"
 #include "server/replica/evaluation/committed_rows.h"
 
 namespace cairn::server {
+
+// Steps find their range by a key, and a range that is only listed has none of the transaction. This key stands in: it
+// lies in the range of `position`, which is a row key or the bound of a range.
+std::string stand_in_key(KeyspaceId keyspace, std::string_view position);
 
 // Nobody changes a key while it is locked, so what was read stays right. Thread safety: one thread at a time.
 class GatheredRows {
  public:
   static constexpr size_t kNoShare = SIZE_MAX;
+  // A page that is too long for one trip comes in pieces.
+  struct WantedPage {
+    storage::RowPage whole;
+    storage::RowPage rest;  // what has not come yet
+    PageRows rows = {};
+  };
   struct Key {
     std::string name;
     std::string_view prefix = {};
@@ -32,9 +43,8 @@ class GatheredRows {
 
     bool listed = false;  // in missed_
     std::set<std::string> wanted_rows = {};
-    std::map<std::string, storage::RowPage> wanted_pages = {};
-    uint64_t wanted_bytes = 0;  // of `all`
-    bool lacks_something() const;
+    std::map<std::string, WantedPage> wanted_pages = {};  // by encode_page() of the next piece
+    uint64_t wanted_bytes = 0;                            // of `all`, which is read ahead
   };
   using Keys = std::map<std::string, Key, std::less<>>;  // by prefix, which is the order of the ranges
 
@@ -42,7 +52,8 @@ class GatheredRows {
 
   const Keys& keys() const { return keys_; }
   size_t name_bytes() const { return name_bytes_; }
-  uint64_t bytes() const { return bytes_; }
+  uint64_t bytes() const { return bytes_ + listing_.bytes(); }
+  KeyListing& listing() { return listing_; }
   Key& want(std::string_view name);
   Key* key_of(std::string_view row_key);  // it is wanted from now on. Null: the row belongs to no key
 
@@ -50,24 +61,33 @@ class GatheredRows {
   void begin_evaluation();
   RowResult get(std::string_view row_key);
   RowState page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
-  size_t misses() const { return missed_.size(); }
+  size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
   std::vector<Key*> take_missed();  // in the order of their rows
+  // Wants the first rows of each key that has rows beside its meta row, once. False: there is no such key left.
+  bool want_first_pages();
+  bool lacks_something(const Key& key) const;
+  // True: a key expires in (`after_ms`, `until_ms`] whose meta row has come since the last call or begin_evaluation().
+  bool has_new_key_due(uint64_t after_ms, uint64_t until_ms);
 
   // A request may leave some of what these keys lack to the next one.
   void ask_for(std::span<Key* const> keys, RowRequest& request) const;
-  void take(const RowRequest& request, RowAnswer& answer);
-  void drop_rows();  // the names of the keys stay
+  bool take(const RowRequest& request, RowAnswer& answer);  // True: it has brought the meta row of a key that exists.
+  void clear();                                             // Frees all keys and rows.
 
  private:
   Key* find(std::string_view row_key);
   void miss(Key& key);
   storage::RowPage bounded(storage::RowPage page) const;
+  bool reads_ahead(const Key& key) const;
+  void want_page(Key& key, WantedPage page) const;
   void take_page(const storage::RowPage& asked, RowAnswer::Page page);
 
   const KeyspaceId keyspace_;
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
   std::vector<Key*> missed_;
+  std::vector<uint64_t> new_due_ms_;
+  KeyListing listing_{page_rows_};
   size_t name_bytes_ = 0;
   uint64_t bytes_ = 0;
 };

@@ -16,6 +16,10 @@
 
 namespace cairn::server {
 
+// A run that misses a row either guesses or waits. One that guesses takes a key that is not locked yet for absent, and
+// goes on to name more of what is missing. Its result is void. One that waits pauses in a coroutine until the row has
+// come. Invariant: after its first guess a run waits no more.
+//
 // Thread safety: one thread at a time, but for cancel() and time_passed().
 class GroupEvaluation final : private ReplicaView {
  public:
@@ -37,7 +41,16 @@ class GroupEvaluation final : private ReplicaView {
   };
   enum class Result : uint8_t { kDone, kNeedsRows, kTooLong };
 
+  struct Time {
+    uint64_t now_ms = 0;
+    uint64_t script_us = 0;  // TIME in a script answers more than this.
+  };
+
   GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts);
+  ~GroupEvaluation() override { end_paused_run(); }
+
+  const Facts& facts() const { return facts_; }
+  std::vector<std::string_view> named_keys() const;  // The views are valid as long as this object.
 
   GatheredRows& rows() { return rows_; }
   void want(std::string_view key);  // before the first run
@@ -46,8 +59,14 @@ class GroupEvaluation final : private ReplicaView {
   std::vector<Part>& parts() { return parts_; }  // by share
   void note_changed_watch() { watch_changed_ = true; }
 
-  // `loop`: it runs there, and ends with kTooLong above its budget. Null: it runs in the background.
-  Result run(uint64_t now_ms, const Loop* loop);
+  // The next run waits for what it misses, if a coroutine is free. Requires: !is_paused().
+  void let_wait(Coroutines& coroutines);
+  // Begins a run, or goes on with the one that is paused. `loop`: it runs there, and returns kTooLong above its budget.
+  // Null: it runs in the background.
+  Result run(Time time, const Loop* loop);
+  bool is_paused() const { return coroutine_ != nullptr; }
+  bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
+  void end_paused_run();                         // Cancels the evaluation, and gives its coroutine back.
   void cancel() { cancelled_ = true; }
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
@@ -56,20 +75,31 @@ class GroupEvaluation final : private ReplicaView {
   const std::string& messages() const { return messages_; }  // the notices that are about no key
   const KeyLookups& lookups() const { return lookups_; }
   const std::vector<std::string>& script_calls() const { return script_calls_; }
+  uint64_t last_script_time_us() const { return read_time_ ? script_us_ : 0; }  // 0: no script has asked for TIME
 
  private:
   // The reply of a refused command stands, and its effects are left out.
   enum class Refusal : uint8_t { kNone, kByCommand, kByIndex };
 
+  Result run_to_end();
   Result run_commands();
   void remember_refusal(size_t command);
   void share_out();
-  Part* part_of(std::string_view row_key);  // null: its key is not locked yet
+  bool is_void() const { return rows_.misses() > 0 || outdated_; }
+  WorkBudget budget() const;
+  void pause(Result reason);
+  bool await_missed();  // True: rows were missing, and have come.
+  bool await_fetch();
+  void adapt_patience();
+  GatheredRows::Key* key_of(std::string_view row_key);  // as in GatheredRows, but it may wait for the key
+  Part* part_of(std::string_view row_key);              // null: its key is not locked yet
   bool guesses_too_long() const;
   bool takes_write(std::string_view row_key, bool is_prefix = false);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
+  RowState page_of_keys(const storage::RowPage& page, std::string_view pattern, const RowVisit& visit,
+                        PageEnd& end) override;
   bool has_marks(std::string_view key_prefix) const override;
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;
@@ -86,14 +116,16 @@ class GroupEvaluation final : private ReplicaView {
   void end_command() override;
   Moment watch(std::string_view key_prefix) override;
   bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return watch_changed_; }
-  uint64_t now_ms() const override { return now_ms_; }
+  uint64_t now_ms() const override { return given_.now_ms; }
   uint64_t random() override { return random_->next(); }
+  bool use_key(std::string_view key) override;
+  void await_used_keys() override;
   bool script_may_go_on() override;
   uint64_t script_time_us() override;
 
   const std::vector<OwnedCommand> commands_;
   const Facts facts_;
-  mutable GatheredRows rows_;  // every look at a key makes it wanted
+  GatheredRows rows_;  // every look at a key makes it wanted
   std::vector<Part> parts_;
   bool watch_changed_ = false;
   std::vector<std::string> replies_;
@@ -103,10 +135,20 @@ class GroupEvaluation final : private ReplicaView {
   std::vector<std::string> script_calls_;
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
+  bool fits_loop_ = true;
+  uint64_t patience_;  // A run waits so many times, and guesses from then on.
   // The present run
+  std::unique_ptr<Coroutine> coroutine_;
+  Result result_ = Result::kDone;  // of the coroutine, or why it has paused
+  Time given_;                     // to the last call of run()
+  uint64_t waits_ = 0, commands_run_ = 0;
+  uint64_t checks_ = 0;    // calls of script_may_go_on() since the last pause
+  bool outdated_ = false;  // A key that it has waited for expired after the run had begun.
+  bool read_time_ = false;
+  std::vector<std::string> used_keys_;  // of the next command of a script
   const Loop* loop_ = nullptr;
   Instant script_until_ = kNever;
-  uint64_t now_ms_ = 0, script_us_ = 0;
+  uint64_t script_us_ = 0;
   uint64_t guesses_ = 0;  // steps of scripts behind the first miss
   std::optional<SeededRandom> random_;
   std::optional<OwnRows> own_;

@@ -13,13 +13,25 @@ constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the deci
 }  // namespace
 
 void Settlement::commit(const StepSender& sender, const std::string& id, const std::string& anchor,
-                        const std::vector<std::string>& others, uint64_t writer, Task done) {
-  auto resolved = [this, sender, id, anchor, done = std::make_shared<Task>(std::move(done))](bool all) {
-    if (all) forget(sender, id, anchor);
-    if (*done) (*done)();
-  };
+                        const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
   if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
-  sender.resolve(id, others, resolution(true, writer), std::move(resolved));
+  tell_ranges(
+      std::make_shared<Commit>(sender, id, anchor, resolution(true, writer), others, ranges_at_once, std::move(done)));
+}
+
+void Settlement::tell_ranges(const std::shared_ptr<Commit>& commit) {
+  std::vector<std::string>& untold = commit->untold;
+  const auto end = untold.begin() + static_cast<ptrdiff_t>(std::min(untold.size(), commit->ranges_at_once));
+  const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
+  untold.erase(untold.begin(), end);
+  ++commit->unanswered;
+  commit->sender.resolve(commit->id, keys, commit->resolution, [this, commit](bool all) {
+    commit->all_followed = commit->all_followed && all;
+    if (--commit->unanswered > 0 || !commit->untold.empty()) return;
+    if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);
+    if (commit->done) commit->done();
+  });
+  if (!untold.empty()) loop_.run_later([this, commit] { tell_ranges(commit); });
 }
 
 void Settlement::forget(const StepSender& sender, const std::string& id, const std::string& anchor) {

@@ -13,9 +13,11 @@ class Settlement : ShardPart {
   Settlement(const ShardPart& part, Ranges& ranges, RangeRouter& router)
       : ShardPart(part), ranges_(ranges), router_(router) {}
 
-  // The anchor has committed. `done` runs when the other ranges have answered.
+  // The anchor has committed. `done` runs when the other ranges have answered. One turn of the loop tells
+  // `ranges_at_once` of them.
   void commit(const StepSender& sender, const std::string& id, const std::string& anchor,
-              const std::vector<std::string>& others, uint64_t writer = 0, Task done = {});
+              const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
+              size_t ranges_at_once = SIZE_MAX);
   void tick();  // for the ranges that are led here
 
  private:
@@ -24,6 +26,17 @@ class Settlement : ShardPart {
     std::string key;
     std::vector<std::string> ids = {};
   };
+  // A committed transaction whose other ranges are being told.
+  struct Commit {
+    StepSender sender;
+    std::string id, anchor, resolution;
+    std::vector<std::string> untold;  // a key of each range
+    size_t ranges_at_once = 0;
+    Task done;
+    size_t unanswered = 0;
+    bool all_followed = true;
+  };
+  void tell_ranges(const std::shared_ptr<Commit>& commit);
   void forget(const StepSender& sender, const std::string& id, const std::string& anchor);
 
   Ranges& ranges_;

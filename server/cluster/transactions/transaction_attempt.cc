@@ -19,7 +19,10 @@ using Evaluated = GroupEvaluation::Result;
 constexpr Duration kSilenceMax = 1500 * kMillisecond;
 constexpr Duration kFirstSilenceMax = 100 * kMillisecond;  // of a first attempt, which waits for no key
 constexpr Duration kAskAnchorFor = 500 * kMillisecond;
-constexpr uint32_t kEvaluationsInMovingTime = 3;  // a script may make keys of the time
+// A script may make names of the time, and such keys are new each time that it runs again. So after this many
+// evaluations a key that does not exist no longer moves the time.
+constexpr uint32_t kEvaluationsTimedByAbsentKeys = 3;
+constexpr size_t kKeysInTurnMax = 1000;
 constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
 
@@ -43,6 +46,8 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, Settlement& settlement,
       plan_(std::move(plan)),
       evaluation_(std::move(evaluation)),
       owner_(std::move(owner)),
+      keys_in_turn_max_(std::min<size_t>(kKeysInTurnMax, evaluation_->facts().options.origin_rows_max)),
+      time_{.script_us = plan_.script_time_us},
       began_(loop.now()),
       renew_at_(began_ + kLockRenewal) {}
 
@@ -51,18 +56,15 @@ GroupEvaluation& TransactionAttempt::evaluation() {
   return *evaluation_;
 }
 
-// A run may add keys, but it changes no name of one that is there.
-KeyNames TransactionAttempt::asked_keys() const {
-  KeyNames names;
-  for (const RangeShare& share : shares_) {
-    for (const std::string_view key : share.keys) names.emplace(key);
-  }
-  return names;
+size_t TransactionAttempt::listed_ranges() const {
+  return static_cast<size_t>(std::ranges::count_if(shares_, &RangeShare::has_listed));
 }
 
-void TransactionAttempt::start(const KeyNames& keys) {
-  for (const std::string& key : keys) evaluation().want(key);
-  gather();
+void TransactionAttempt::start(KeyNames further_keys) {
+  further_keys_ = std::move(further_keys);
+  unwanted_ = evaluation().named_keys();
+  unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
+  want_first_keys();
 }
 
 void TransactionAttempt::abandon() {
@@ -72,68 +74,103 @@ void TransactionAttempt::abandon() {
 
 // ---- locks and rows ----
 
+void TransactionAttempt::want_first_keys() {
+  for (; !unwanted_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unwanted_.pop_back())
+    evaluation().want(unwanted_.back());
+  if (unwanted_.empty()) return gather();
+  if (!ends_at_limit()) go_on_later(&TransactionAttempt::want_first_keys);
+}
+
 // It waits only for a range above all those that it holds. So no two transactions wait for each other.
 void TransactionAttempt::gather() {
-  if (!place_missed_keys()) return;
-  if (std::ranges::all_of(shares_, [](const RangeShare& share) { return share.lacking.empty(); })) return evaluate();
-  const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
-  begin_round(&TransactionAttempt::gather);
-  if (evaluations_ == 0 && unlocked != shares_.end() && (plan_.in_order || shares_.size() == 1)) {
-    ask_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep);
-  } else {
-    for (size_t share = 0; share < shares_.size() && !trouble_; ++share) {
-      if (!shares_[share].lacking.empty()) ask_rows(share, kTryStep);
-    }
+  if (ends_at_limit()) return;
+  if (unplaced_.empty()) {
+    unplaced_ = evaluation().rows().take_missed();
+    std::ranges::reverse(unplaced_);
   }
+  for (; !unplaced_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unplaced_.pop_back())
+    place(*unplaced_.back());
+  if (!unplaced_.empty()) return go_on_later(&TransactionAttempt::gather);
+  evaluation().parts().resize(shares_.size());
+  if (!place_listing()) return end(plan_.is_group ? End::kApart : End::kLists);
+  if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate();
+  const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
+  const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
+  begin_round(&TransactionAttempt::gather);
+  if (evaluations_ > 0 || unlocked == shares_.end() || !(plan_.in_order || one_small_share))
+    return send_to_shares(&TransactionAttempt::try_share);
+  unlocked->whole = plan_.mode == LockMode::kWholeRange;
+  ask_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
   answered();
 }
 
-// False: the attempt has ended.
-bool TransactionAttempt::place_missed_keys() {
-  GatheredRows& rows = evaluation().rows();
+bool TransactionAttempt::ends_at_limit() {
+  const GatheredRows& rows = evaluation().rows();
   if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
     end(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
     end(End::kFailed, kReadsTooMuch);
   }
-  if (over_) return false;
-  for (Key* key : rows.take_missed()) {
-    if (key->share == GatheredRows::kNoShare) {
-      const std::optional<RangeId> range = sender_.range_of(key->name);
-      const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
-      key->share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
-      if (key->share == shares_.size()) shares_.push_back({range});
-      shares_[key->share].keys.emplace_back(key->name);
-    }
-    shares_[key->share].lacking.push_back(key);
-  }
-  evaluation().parts().resize(shares_.size());
-  return true;
+  return over_;
 }
 
-void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec) {
+void TransactionAttempt::place(Key& key) {
+  if (key.share == GatheredRows::kNoShare) {
+    const std::optional<RangeId> range = sender_.range_of(key.name);
+    const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
+    key.share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
+    if (key.share == shares_.size()) shares_.push_back({range, key.name});
+    shares_[key.share].keys.emplace_back(key.name);
+    if (evaluations_ > 0) further_keys_.emplace(key.name);
+  }
+  shares_[key.share].lacking.push_back(&key);
+}
+
+// False: a script lists the keys of a range that is not locked wholly. The next attempt locks it in its turn.
+bool TransactionAttempt::place_listing() {
+  const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
+  if (!wanted) return true;
+  std::string stand_in = stand_in_key(sender_.keyspace(), wanted->start_after);
+  const auto share = std::ranges::find(shares_, sender_.range_of(stand_in), &RangeShare::range);
+  if (share != shares_.end() && share->whole) return share->lists = share->has_listed = true;
+  further_keys_.insert(std::move(stand_in));
+  return false;
+}
+
+size_t TransactionAttempt::try_share(size_t share) {
+  if (!shares_[share].needs_rows()) return 0;
+  const size_t key_count = std::min(shares_[share].lacking.size(), keys_in_turn_max_);
+  ask_rows(share, kTryStep, key_count);
+  return key_count;
+}
+
+// The step is about the first `key_count` keys that the share lacks something of.
+void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t key_count) {
   RangeShare& asked = shares_[share];
   const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
   RowRequest request{mode, plan_.watches, plan_.without_text};
+  request.wants_script_time = plan_.runs_scripts && evaluation().facts().level >= kSoleRangeLevel;
+  if (std::exchange(asked.lists, false)) request.keys = evaluation().rows().listing().wanted();
+  const auto lacking = std::span(asked.lacking).first(key_count);
   std::vector<std::string_view> keys;
-  for (const Key* key : asked.lacking) {
+  for (const Key* key : lacking) {
     if (key->locked) continue;
     keys.emplace_back(key->name);
     if (const auto mark = plan_.marks.find(key->name); mark != plan_.marks.end())
       append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
   }
-  evaluation().rows().ask_for(asked.lacking, request);
+  evaluation().rows().ask_for(lacking, request);
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
-  sender_.send(spec, asked.keys.front(), {plan_.id, token, body, keys},
-               [self = shared_from_this(), share, request = std::move(request)](std::string_view reply) {
-                 self->take_rows(share, request, reply);
+  sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
+               [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
+                 self->take_rows(share, key_count, request, reply);
                  self->answered();
                });
 }
 
-void TransactionAttempt::take_rows(size_t share, const RowRequest& request, std::string_view reply) {
+void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply) {
   RangeShare& asked = shares_[share];
   asked.asked = kNever;
   auto answer = RowAnswer::decode(reply);
@@ -143,37 +180,60 @@ void TransactionAttempt::take_rows(size_t share, const RowRequest& request, std:
   if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) note_trouble(kLocksLost);
   asked.token = answer->token;
   if (over_) return let_go();
-  for (Key* key : asked.lacking) {
+  for (Key* key : std::span(asked.lacking).first(key_count)) {
     if (std::exchange(key->locked, true)) continue;
     key->versions = answer->version_counter;
     key->moment = answer->moment;
   }
   evaluation().parts()[share].version_counter = answer->version_counter;
-  if (evaluations_ < kEvaluationsInMovingTime) now_ms_ = std::max(now_ms_, answer->now_ms);
   if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
-  evaluation().rows().take(request, *answer);
-  std::erase_if(asked.lacking, [](const Key* key) { return !key->lacks_something(); });
+  GatheredRows& rows = evaluation().rows();
+  if (rows.take(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
+    time_.now_ms = std::max(time_.now_ms, answer->now_ms);
+    time_.script_us = std::max(time_.script_us, answer->script_time_us);
+  }
+  // The range has other bounds than this node believes.
+  if (request.keys && !(answer->keys && rows.listing().take(std::move(*answer->keys)))) note_trouble(kLocksLost);
+  const auto end = asked.lacking.begin() + static_cast<ptrdiff_t>(key_count);
+  const auto is_complete = [&](const Key* key) { return !rows.lacks_something(*key); };
+  asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
 }
 
 // ---- the evaluation ----
 
-void TransactionAttempt::evaluate() {
+// False: the run is going to wait for rows one by one, so the first rows of all its keys are fetched before, in one
+// trip. A group only guesses, for then each trip serves all its members.
+bool TransactionAttempt::begin_run() {
+  const bool waits = plan_.runs_scripts && !plan_.is_group && !shares_.empty() && loop_.coroutines() != nullptr &&
+                     evaluations_ >= evaluation().facts().options.guessing_runs;
+  if (waits && evaluation().rows().want_first_pages()) return false;
   ++evaluations_;
-  const uint64_t now_ms = now_ms_ != 0 ? now_ms_ : loop_.wall_ms();
-  const Evaluated here = script_began_ == kNever ? evaluation().run(now_ms, &loop_) : Evaluated::kTooLong;
+  if (!waits) return true;
+  evaluation().let_wait(*loop_.coroutines());
+  script_began_ = std::min(script_began_, loop_.now());
+  return true;
+}
+
+void TransactionAttempt::evaluate() {
+  if (!evaluation().is_paused() && !begin_run()) return gather();
+  const GroupEvaluation::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
+  evaluation().time_passed(0);
+  const Evaluated here = evaluation().fits_loop() ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
   if (here != Evaluated::kTooLong) return evaluated(here);
   if (plan_.is_group && plan_.runs_scripts) return end(End::kApart);
   if (shares_.empty()) return take_any_range();
   run_began_ = loop_.now();
-  if (std::exchange(script_began_, std::min(script_began_, run_began_)) == kNever && plan_.runs_scripts) renew();
+  script_began_ = std::min(script_began_, run_began_);
+  if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew();
   if (over_) return;
   lent_ = true;
   const auto result = std::make_shared<Evaluated>();
   const auto run = plan_.runs_scripts ? &Loop::run_long_script : &Loop::run_long_command;
-  (loop_.*run)([evaluation = evaluation_, result, now_ms] { *result = evaluation->run(now_ms, nullptr); },
+  (loop_.*run)([evaluation = evaluation_, result, time] { *result = evaluation->run(time, nullptr); },
                [self = shared_from_this(), result] {
                  self->run_began_ = kNever;
                  self->lent_ = false;
+                 self->keys_in_turn_ = 0;
                  self->over_ ? self->free_rows() : self->evaluated(*result);
                });
 }
@@ -209,21 +269,39 @@ void TransactionAttempt::evaluated(Evaluated result) {
 // All locks were held at one moment, if each leader still has its own.
 void TransactionAttempt::confirm() {
   begin_round(&TransactionAttempt::commit);
-  for (RangeShare& share : shares_) {
-    const std::string token = std::exchange(share.token, {});
-    sender_.send(kReleaseStep, share.keys.front(), {plan_.id, token, {}, {}}, expect_done());
-  }
-  answered();
+  send_to_shares(&TransactionAttempt::release_share);
+}
+
+size_t TransactionAttempt::release_share(size_t share) {
+  RangeShare& released = shares_[share];
+  const std::string token = std::exchange(released.token, {});
+  const std::vector<std::string> words = step_words();
+  const std::vector<std::string_view> views(words.begin(), words.end());
+  sender_.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, expect_done());
+  return released.keys.size();
+}
+
+// Returns the StepWords, as far as they say something.
+std::vector<std::string> TransactionAttempt::step_words() {
+  const indexing::Catalog* indexes = evaluation().indexes();
+  const uint64_t time_us = evaluation().facts().level >= kSoleRangeLevel ? evaluation().last_script_time_us() : 0;
+  std::vector<std::string> words;
+  if (indexes != nullptr || time_us != 0) put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
+  if (time_us != 0) put_varint(words.emplace_back(), time_us);
+  return words;
 }
 
 // A range that was only read gets an intent too. Followers and scans see no other locks.
 void TransactionAttempt::prepare() {
   preparing_ = true;
   begin_round(&TransactionAttempt::decide);
-  for (size_t share = 0; share < shares_.size(); ++share) {
-    if (share != anchor_) send_share(share, expect_done());
-  }
-  answered();
+  send_to_shares(&TransactionAttempt::prepare_share);
+}
+
+size_t TransactionAttempt::prepare_share(size_t share) {
+  if (share == anchor_) return 0;
+  send_share(share, expect_done());
+  return shares_[share].keys.size();
 }
 
 void TransactionAttempt::decide() {
@@ -239,15 +317,14 @@ void TransactionAttempt::send_share(size_t share, ReplyDone done) {
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
   for (size_t other = 0; other < shares_.size(); ++other) {
-    if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].keys.front());
+    if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].first_key);
   }
   const std::string body =
       Share{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}.encode();
-  std::string version;
-  if (const indexing::Catalog* indexes = evaluation().indexes()) put_varint(version, indexes->version);
-  const std::string_view word = version;
-  sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.keys.front(),
-               {plan_.id, sent.token, body, Argv(&word, word.empty() ? 0 : 1)}, std::move(done));
+  const std::vector<std::string> words = step_words();
+  const std::vector<std::string_view> views(words.begin(), words.end());
+  sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
+               std::move(done));
 }
 
 // Forwarding has asked what became of a lost step. Where nobody could tell, the anchor may still have its decision.
@@ -266,22 +343,25 @@ void TransactionAttempt::decided(std::string_view reply) {
       self->sender_.resolve(self->plan_.id, self->others(), resolution(decision == kCommitted), {});
     self->end(End::kUnknown, error);
   };
-  sender_.send(kAskAnchorStep, shares_[anchor_].keys.front(), {plan_.id, {}, {}, {}}, std::move(told),
+  sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
                loop_.now() + kAskAnchorFor);
 }
 
 void TransactionAttempt::commit() {
   if (!deciding_ || shares_.size() == 1) return end(End::kDone);
   Task resolved = plan_.awaits_all ? Task([self = shared_from_this()] { self->end(End::kDone); }) : Task();
-  settlement_.commit(sender_, plan_.id, std::string(shares_[anchor_].keys.front()), others(), plan_.writer,
-                     std::move(resolved));
+  size_t keys = 0;
+  for (const RangeShare& share : shares_) keys += share.keys.size();
+  const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
+  settlement_.commit(sender_, plan_.id, shares_[anchor_].first_key, others(), plan_.writer, std::move(resolved),
+                     ranges_at_once);
   if (!plan_.awaits_all) end(End::kDone);
 }
 
 std::vector<std::string> TransactionAttempt::others() const {
   std::vector<std::string> keys;
   for (const RangeShare& share : shares_) {
-    if (&share != &shares_[anchor_]) keys.emplace_back(share.keys.front());
+    if (&share != &shares_[anchor_]) keys.push_back(share.first_key);
   }
   return keys;
 }
@@ -291,7 +371,7 @@ void TransactionAttempt::let_go() {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
     const std::string body = preparing_ ? resolution(false) : "";
-    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.keys.front(), {plan_.id, token, body, {}});
+    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}});
   }
 }
 
@@ -306,11 +386,19 @@ void TransactionAttempt::end(End how, std::string_view error) {
   free_rows();
 }
 
-// It may have millions of rows to free. The evaluation does not come back from that.
+// It may have millions of rows to free, and a paused script with its memory. The evaluation does not come back from
+// that.
 void TransactionAttempt::free_rows() {
-  if (lent_ || unanswered_ > 0 || evaluation().rows().bytes() <= kFreedOnLoopMax) return;
+  if (lent_) return;
+  const GatheredRows& rows = evaluation().rows();
+  const bool clears = unanswered_ == 0 && (rows.bytes() > kFreedOnLoopMax || rows.keys().size() > kKeysInTurnMax);
+  if (!clears && !evaluation().is_paused()) return;
   lent_ = true;
-  loop_.run_long_command([evaluation = evaluation_] { evaluation->rows().drop_rows(); }, [] {});
+  auto free = [evaluation = evaluation_, clears] {
+    evaluation->end_paused_run();
+    if (clears) evaluation->rows().clear();
+  };
+  loop_.run_long_command(std::move(free), [] {});
 }
 
 // ---- rounds of steps ----
@@ -318,6 +406,19 @@ void TransactionAttempt::free_rows() {
 void TransactionAttempt::begin_round(Next next) {
   next_ = next;
   ++unanswered_;
+}
+
+void TransactionAttempt::send_to_shares(Send send, size_t first) {
+  for (size_t share = first; share < shares_.size() && !trouble_ && !over_; ++share) {
+    if (keys_in_turn_ >= keys_in_turn_max_) {
+      return loop_.run_later([self = shared_from_this(), send, share] {
+        self->keys_in_turn_ = 0;
+        self->send_to_shares(send, share);
+      });
+    }
+    keys_in_turn_ += (this->*send)(share);
+  }
+  answered();
 }
 
 ReplyDone TransactionAttempt::expect_done() {
@@ -331,9 +432,14 @@ ReplyDone TransactionAttempt::expect_done() {
 void TransactionAttempt::answered() {
   if (--unanswered_ > 0 || over_) return;
   if (trouble_) return end(*trouble_, std::string(error_));
-  if (++rounds_ % kRoundsInOneTurn != 0) return (this->*next_)();
-  loop_.run_later([self = shared_from_this()] {
-    if (!self->over_) ((*self).*(self->next_))();
+  if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();
+  go_on_later(next_);
+}
+
+void TransactionAttempt::go_on_later(Next next) {
+  loop_.run_later([self = shared_from_this(), next] {
+    self->keys_in_turn_ = 0;
+    if (!self->over_) ((*self).*next)();
   });
 }
 
@@ -376,13 +482,13 @@ void TransactionAttempt::renew() {
   for (size_t share = 0; share < shares_.size() && !over_; ++share) {
     const bool awaits = may_wait && shares_[share].asked != kNever;
     if ((shares_[share].token.empty() && !awaits) || std::exchange(shares_[share].renewing, true)) continue;
-    sender_.send(kRenewStep, shares_[share].keys.front(), {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
+    sender_.send(kRenewStep, shares_[share].first_key, {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
                  [self = shared_from_this(), share](std::string_view reply) {
                    RangeShare& renewed = self->shares_[share];
                    renewed.renewing = false;
                    if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
                    if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
-                   if (reply == kLocksLost && self->run_began_ != kNever) self->end(End::kAgain);
+                   if (reply == kLocksLost && (self->lent_ || self->evaluation().is_paused())) self->end(End::kAgain);
                  });
   }
 }

@@ -12,6 +12,7 @@
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/audience.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
 #include "server/session/parts/command_stats.h"
@@ -27,6 +28,9 @@ constexpr size_t kClaimsMax = 32;                     // of one command
 constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
 constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
 constexpr Duration kPauseMax = 20 * kMillisecond;
+// One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
+constexpr uint32_t kRangesListedSinglyMax = 2;
+constexpr size_t kListingScriptsMax = 1000;  // Then the node learns them anew.
 
 constexpr std::string_view kNeverLocked =
     "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
@@ -49,6 +53,14 @@ bool needs_no_text(const CommandSpec& spec) {
 
 std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
   return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
+}
+
+// None: the members are not just one script.
+std::optional<uint64_t> script_of(const std::vector<Transactions::Member>& members) {
+  const CommandSpec& spec = *members.front().command.spec();
+  if (members.size() > 1 || is_exec(spec) || (spec.flags & kRunsScripts) == 0) return std::nullopt;
+  std::vector<std::string_view> argv;
+  return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::identity);
 }
 
 // A group has one set of marks, and one consistency.
@@ -220,11 +232,12 @@ void Transactions::start(uint64_t number) {
     groups_.erase(number);
   } else {
     std::vector<OwnedCommand> commands;
-    for (const Member& member : group.members) {
-      commands.push_back(member.command);
-      for_each_key(member.command, [&](std::string_view key) { group.keys.emplace(key); });
-    }
+    for (const Member& member : group.members) commands.push_back(member.command);
     const KeyspaceId keyspace = commands.front().place().keyspace;
+    const auto script = listing_scripts_.empty() ? std::nullopt : script_of(group.members);
+    if (script && listing_scripts_.contains(*script))
+      group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
+    if (group.listings > kRangesListedSinglyMax) add_all_ranges(group, keyspace);
     const StepSender sender = sender_for(keyspace, commands.front().target().consistency);
     const auto all_wanted = [this, number] {
       return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
@@ -233,9 +246,16 @@ void Transactions::start(uint64_t number) {
         loop_, settlement_, sender, plan_for(group),
         std::make_shared<GroupEvaluation>(std::move(commands), facts_of(keyspace)),
         TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
-    attempt->start(std::exchange(group.keys, {}));
+    attempt->start(std::exchange(group.further_keys, {}));
   }
   for (Member& member : unwanted) answer(member, "-" + std::string(kClientClosed) + "\r\n");
+}
+
+void Transactions::add_all_ranges(Group& group, KeyspaceId keyspace) const {
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
+    const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
+    group.further_keys.insert(stand_in_key(keyspace, start));
+  }
 }
 
 TransactionAttempt::Plan Transactions::plan_for(const Group& group) {
@@ -252,7 +272,9 @@ TransactionAttempt::Plan Transactions::plan_for(const Group& group) {
     plan.takes_room = plan.takes_room || (spec.flags & kDenyOom) != 0;
     plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
   }
-  const bool whole = group.collisions >= kCollisionsMax;
+  // A time that is far ahead has come from a wrong clock, and is not passed on.
+  if (script_time_us_ / 1000 <= loop_.wall_ms() + RangeClock::kFarAheadMs) plan.script_time_us = script_time_us_;
+  const bool whole = group.collisions >= kCollisionsMax || group.listings > 0;
   plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
   plan.in_order = group.in_order || whole;
   const OwnedCommand& command = group.members.front().command;
@@ -290,7 +312,7 @@ void Transactions::ended(uint64_t number, End how) {
   // A WATCH that has deleted an expired key would take that for a change.
   if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
     how = End::kAgain;
-  const bool again = how == End::kAgain || how == End::kCollision || how == End::kWrites;
+  const bool again = how == End::kAgain || how == End::kCollision || how == End::kLists || how == End::kWrites;
   if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
   Group group = std::move(groups_.extract(number).mapped());
   release_followers(group);
@@ -303,6 +325,7 @@ void Transactions::ended(uint64_t number, End how) {
     for (const std::string& calls : attempt->evaluation().script_calls()) {
       hub_.script_has_run(calls);
     }
+    learn_from_scripts(group, *attempt);
   }
   for (size_t i = 0; i < group.members.size(); ++i) {
     Member& member = group.members[i];
@@ -316,13 +339,27 @@ void Transactions::ended(uint64_t number, End how) {
   }
 }
 
+void Transactions::learn_from_scripts(const Group& group, TransactionAttempt& attempt) {
+  if (const uint64_t time_us = attempt.evaluation().last_script_time_us(); time_us != 0) {
+    const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
+    script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
+  }
+  const std::optional<uint64_t> script = group.listings > 0 ? script_of(group.members) : std::nullopt;
+  if (!script) return;
+  if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
+  listing_scripts_.erase(*script);
+  if (attempt.listed_ranges() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
+}
+
 void Transactions::try_again(Group& group, End how) {
   counters_.transactions.retries.add_owned();
-  group.keys.merge(group.attempt->asked_keys());
+  group.further_keys = group.attempt->take_further_keys();
   group.attempt.reset();
   for (Member& member : group.members) member.held_up = std::min(member.held_up, loop_.now());
   group.writes = group.writes || how == End::kWrites;
   group.collisions += how == End::kCollision ? 1 : 0;
+  // An attempt that has locked all ranges can lack one only if the ranges have changed.
+  if (how == End::kLists && group.listings++ > kRangesListedSinglyMax) how = End::kAgain;
   // After a first conflict it waits in line. Further ones come from ranges that drain, or have just changed.
   const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
   start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);

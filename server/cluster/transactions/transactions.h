@@ -4,6 +4,7 @@
 
 #include <list>
 #include <map>
+#include <unordered_set>
 
 #include "server/cluster/transactions/transaction_attempt.h"
 
@@ -46,9 +47,10 @@ class Transactions : ShardPart {
     uint64_t number = 0;
     std::vector<Member> members = {}, followers = {};
     std::vector<KeyName> claimed = {};
-    KeyNames keys = {};  // also those that earlier attempts have found
+    KeyNames further_keys = {};  // Earlier attempts have found them.
     bool in_order = false, writes = false;
     uint32_t attempts = 0, collisions = 0;
+    uint32_t listings = 0;  // So many attempts have ended at a range whose keys a script lists.
     Instant began = 0;
     std::shared_ptr<TransactionAttempt> attempt = {};
   };
@@ -67,6 +69,8 @@ class Transactions : ShardPart {
   Group& add_group(std::vector<Member> members, bool claims);
   void start_later(const Group& group, Duration delay);
   void start(uint64_t number);
+  void add_all_ranges(Group& group, KeyspaceId keyspace) const;
+  void learn_from_scripts(const Group& group, TransactionAttempt& attempt);
   TransactionAttempt::Plan plan_for(const Group& group);
   GroupEvaluation::Facts facts_of(KeyspaceId keyspace) const;
   void ended(uint64_t number, End how);
@@ -84,6 +88,9 @@ class Transactions : ShardPart {
   std::map<uint64_t, Group> groups_;
   std::map<KeyName, uint64_t> claims_;  // the group that has the key, or is about to
   uint64_t last_number_ = 0;            // of groups and attempts
+  // The ScriptCall::identity() of the scripts whose last run has listed many ranges. They lock all ranges at once.
+  std::unordered_set<uint64_t> listing_scripts_;
+  uint64_t script_time_us_ = 0;  // the last TIME that a script has seen
   bool stopped_ = false;
 };
 

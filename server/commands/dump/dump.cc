@@ -176,7 +176,7 @@ class Dump {
       if (!expiry) call_.rows_missing();
       std::string_view text;
       field.value.whole = field.whole;
-      const bool due = expiry && *expiry != 0 && *expiry <= call_.ctx.rows.now_ms();
+      const bool due = expiry && *expiry != 0 && *expiry <= call_.ctx.rows.expiry_clock_ms();
       if (!due && call_.take(element_text(call_.ctx, key.key_prefix(), key.meta().version, field.value, text)))
         add_field(field.name, text, expiry.value_or(0));
     }

@@ -77,7 +77,7 @@ EvalStatus time_of(EvalContext& ctx, Argv argv, bool seconds, uint64_t since) {
   if (const Answered answered = load_key(ctx, key)) return *answered;
   if (!key.found()) return answer(ctx, -2);
   if (key.meta().expire_ms == 0) return answer(ctx, -1);
-  const uint64_t ms = key.meta().expire_ms - since;
+  const uint64_t ms = std::max(key.meta().expire_ms, since) - since;
   return answer(ctx, static_cast<int64_t>(seconds ? (ms + 500) / 1000 : ms));
 }
 

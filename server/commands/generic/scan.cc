@@ -23,6 +23,7 @@ namespace {
 constexpr uint64_t kPageBytesMax = 1u << 20;  // of one evaluation, but for its last row
 constexpr uint64_t kMetaBytesRead = 64;       // of a meta row: its type, expiry and numbers
 constexpr uint64_t kRowsExpected = 64;        // memory is taken for at once
+constexpr size_t kCursorBytes = 6;            // the slot and the hash in a row key
 constexpr std::string_view kEveryKey = "*";
 constexpr std::string_view kInvalidSlot = "ERR Invalid slot";
 // A SCAN that asks for more has turns of the loop of its own.
@@ -140,11 +141,6 @@ std::vector<SlotTag> make_slot_tags() {
   return tags;
 }
 
-std::string_view tag_of_slot(uint16_t slot) {
-  static const std::vector<SlotTag> kTags = make_slot_tags();
-  return {kTags[slot].data(), kTags[slot].size()};
-}
-
 bool is_of_type(const MetaRow& meta, std::string_view type) {
   const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
   return std::ranges::equal(type, to_string(meta.type()), {}, lower, lower);
@@ -193,7 +189,7 @@ RowState walk_keys(EvalContext& ctx, const ScanOptions& options, uint64_t& curso
                    KeysFound& found) {
   Walk walk;
   sharding::append_keyspace_prefix(walk.prefix, ctx.keyspace);
-  walk.width = 6;
+  walk.width = kCursorBytes;
   walk.position = cursor;
   walk.end = uint64_t{std::max(ctx.rows.slots_end(), ctx.slot + 1u)} << 32;
   walk.rows = rows_to_look_at(options);
@@ -319,12 +315,46 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
 
 }  // namespace
 
+std::string_view tag_of_slot(uint16_t slot) {
+  static const std::vector<SlotTag> kTags = make_slot_tags();
+  return {kTags[slot].data(), kTags[slot].size()};
+}
+
+bool is_row_of_key(std::string_view row_key) { return !sharding::key_prefix_of(row_key).empty(); }
+
+uint64_t cursor_of_row(std::string_view row_key) {
+  constexpr size_t kPositionAt = 5;  // behind the keyspace and the kind of its rows
+  uint64_t cursor = 0;
+  for (size_t at = kPositionAt; at < kPositionAt + kCursorBytes; ++at)
+    cursor = cursor << 8 | (at < row_key.size() ? static_cast<uint8_t>(row_key[at]) : 0U);
+  return cursor;
+}
+
+std::string row_before_cursor(KeyspaceId keyspace, uint64_t cursor) {
+  Walk walk;
+  sharding::append_keyspace_prefix(walk.prefix, keyspace);
+  walk.width = is_ordered(keyspace) ? 0 : kCursorBytes;
+  return first_row(walk, cursor);
+}
+
+storage::RowPage page_of_meta_rows(KeyspaceId keyspace, std::string start_after, uint64_t rows_max) {
+  storage::RowPage page{.prefix = {},
+                        .start_after = std::move(start_after),
+                        .rows_max = rows_max,
+                        .bytes_max = kPageBytesMax,
+                        .value_bytes_max = kMetaBytesRead,
+                        .skip = &sharding::meta_row_behind,
+                        .written_from_ms = storage::kNoBlocks};
+  sharding::append_keyspace_prefix(page.prefix, keyspace);
+  return page;
+}
+
 bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
               std::string& key) {
   if (!sharding::user_key_of_meta_row(row_key, key)) return false;
   MetaRow meta;
   const bool known = decode_meta_row(row_value, meta);
-  if (known && meta.is_due(ctx.rows.now_ms())) return false;
+  if (known && meta.is_due(ctx.rows.expiry_clock_ms())) return false;
   if (options.type && !(known && is_of_type(meta, *options.type))) return false;
   return passes_pattern(options.pattern, key);
 }

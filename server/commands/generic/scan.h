@@ -22,6 +22,15 @@ constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
   return kKeptCursor | (random % kKeptCursor & ~kSlotOfCursor) | uint64_t{slot} << 32;
 }
 
+// Returns the position of a row, or of the bound of a range, in a keyspace that is not ordered.
+uint64_t cursor_of_row(std::string_view row_key);
+// Returns what lies just before the rows of that position. In an ordered keyspace that is the start of all rows.
+std::string row_before_cursor(KeyspaceId keyspace, uint64_t cursor);
+// The next meta rows behind `start_after`, with as much of their values as is_shown() needs.
+storage::RowPage page_of_meta_rows(KeyspaceId keyspace, std::string start_after, uint64_t rows_max);
+bool is_row_of_key(std::string_view row_key);  // False for the bound of a range.
+std::string_view tag_of_slot(uint16_t slot);   // Keys with this hash tag lie in that slot.
+
 // True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
 bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
               std::string& key);

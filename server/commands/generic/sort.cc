@@ -28,8 +28,10 @@ class Sort {
     std::vector<std::optional<std::string>> results;
     for (const Element& element :
          std::span(elements_).subspan(static_cast<size_t>(first), static_cast<size_t>(count))) {
-      for (size_t i = 0; i < gets_.size() && call_.hold(element.name.size()); ++i)
-        results.push_back(look_up(gets_[i], element.name));
+      for (size_t i = 0; i < gets_.size() && (call_.hold(element.name.size()) || names_further_rows()); ++i) {
+        std::optional<std::string> result = look_up(gets_[i], element.name);
+        if (call_.ok()) results.push_back(std::move(result));
+      }
     }
     if (target_) return store(*target_, results);
     call_.reply.array(results.size());
@@ -95,7 +97,7 @@ class Sort {
   bool sort() {
     for (Element& element : elements_) {
       element.text = look_up(by_, element.name);
-      if (!call_.ok()) return false;
+      if (!call_.ok() && !names_further_rows()) return false;
       if (alpha_ || !element.text) continue;
       char* rest = nullptr;
       errno = 0;
@@ -103,6 +105,7 @@ class Sort {
       if (*rest != '\0' || errno == ERANGE || std::isnan(element.number))
         return call_.reject("ERR One or more scores can't be converted into double");
     }
+    if (!call_.ok()) return false;
     const auto less = [&](const Element& a, const Element& b) {
       return alpha_ ? a.text < b.text : std::tie(a.number, a.name) < std::tie(b.number, b.name);
     };
@@ -110,6 +113,9 @@ class Sort {
                              [&](const Element& a, const Element& b) { return descending_ ? less(b, a) : less(a, b); });
     return true;
   }
+
+  // Across ranges each fetch is a trip. So after a missing row the command goes on, and names all that it lacks.
+  bool names_further_rows() const { return lacks_rows_ && !call_.ctx.rows.work.exceeded(); }
 
   // "#" is the element, "a*b" a string, and "a*b->field" a field of a hash.
   std::optional<std::string> look_up(std::string_view pattern, const std::string& element) {
@@ -126,16 +132,19 @@ class Sort {
       call_.refuse("ERR a pattern of SORT names a key of another keyspace; nothing was changed");
       return std::nullopt;
     }
+    const bool was_ok = call_.ok();
     const auto text = read_value(name, field);
-    // The command does not hold these keys, so they may change between two fetches. Pinned rows do not.
-    if (!call_.ok()) call_.expect(WorkBudget::kBackground);
+    lacks_rows_ = lacks_rows_ || (call_.ctx.rows.across_ranges && was_ok && !call_.ok());
+    // A leader does not hold these keys, so they may change between two fetches. Pinned rows do not.
+    if (!call_.ok() && !lacks_rows_) call_.expect(WorkBudget::kBackground);
     return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
   }
 
   std::optional<std::string_view> read_value(const std::string& name, std::string_view field) {
     KeyAccess key(call_.ctx, name);
     std::optional<std::string_view> text;
-    if (!call_.take(key.peek())) return text;
+    const KeyState state = key.peek();
+    if (!call_.take(state) && (!lacks_rows_ || state != KeyState::kFound)) return text;
     if (!key.found()) {
       notify(call_.ctx, kKeyMissEvent, "keymiss", name);
       return text;
@@ -165,6 +174,7 @@ class Sort {
   Call& call_;
   const bool may_store_;
   bool sorted_ = true, descending_ = false, alpha_ = false;
+  bool lacks_rows_ = false;  // of a key that a pattern names, across ranges
   int64_t offset_ = 0, limit_ = -1;
   std::string_view by_ = "#";
   std::vector<std::string_view> gets_;

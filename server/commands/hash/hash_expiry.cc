@@ -80,8 +80,9 @@ void for_expiring_fields(Call& call, Fn with_expiry) {
 
 void answer_field_times(Call& call, const TimeForm& form) {
   const uint64_t base = form.relative ? call.ctx.rows.now_ms() : 0;
-  for_expiring_fields(
-      call, [&](HashView&, std::string_view, uint64_t ms) { return (ms - base + form.unit_ms - 1) / form.unit_ms; });
+  for_expiring_fields(call, [&](HashView&, std::string_view, uint64_t ms) {
+    return (std::max(ms, base) - base + form.unit_ms - 1) / form.unit_ms;
+  });
 }
 
 struct SetExOptions {

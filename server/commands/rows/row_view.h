@@ -2,6 +2,7 @@
 // and, in tests, by an in-memory view.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -90,6 +91,13 @@ class RowView {
     PageEnd end;
   };
   virtual bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found);
+  // A page of meta rows, for a script that lists keys. The view may leave out the keys that do not match `pattern`.
+  // The page may end before it is full; then `end.reached` need not be the key of a row.
+  virtual RowState page_of_keys(const storage::RowPage& rows, std::string_view /*pattern*/,
+                                const std::function<bool(std::string_view key, std::string_view value)>& visit,
+                                PageEnd& end) {
+    return page(rows, visit, end);
+  }
   // The slot behind the last one of the range.
   virtual uint32_t slots_end() const { return 16384; }
 
@@ -167,13 +175,18 @@ class RowView {
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;
-  uint64_t expired_by_ms() const { return importing ? 0 : now_ms(); }  // The source of an import says what expires.
+  // The time of a script across ranges rises while it runs. Yet a key that it has seen alive must stay alive.
+  uint64_t expiry_clock_ms() const { return std::min(now_ms(), expiry_stops_at_ms); }
+  // The source of an import says what expires.
+  uint64_t expired_by_ms() const { return importing ? 0 : expiry_clock_ms(); }
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
   // Scripts and rules of time series call use_key() before they use a key that the command may not have named. False:
   // another command holds it, so they give up.
   virtual bool use_key(std::string_view /*key*/) { return true; }
+  // A script has called use_key() for all keys of its next command. The view may fetch them together.
+  virtual void await_used_keys() {}
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
 
@@ -192,6 +205,8 @@ class RowView {
   uint32_t level = kBuildLevel;                // of the cluster
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
   RowSteps* steps = nullptr;                   // in a convergent range
+
+  uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()
 
   uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
   bool importing = false;  // It follows one, and this evaluation may write.

@@ -5,87 +5,117 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
-#include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
+#include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
 
-// The keys of the range, a page at a time.
-class KeyPages {
+constexpr uint64_t kEveryKeyCount = UINT64_MAX;
+
+// Walks over the keys of the keyspace in the order of their rows, a page at a time.
+class KeyWalk {
  public:
-  KeyPages(EvalContext& ctx, uint64_t cursor, const ScanOptions& options) : ctx_(ctx), options_(options) {
-    this->cursor = std::min(cursor, kScanCursorEnd - 1);
-  }
+  KeyWalk(EvalContext& ctx, uint64_t cursor, const ScanOptions& options)
+      : ctx_(ctx),
+        options_(options),
+        page_(page_of_meta_rows(ctx.keyspace, row_before_cursor(ctx.keyspace, cursor), 0)) {}
 
-  // False: the script has to leave the loop. Pages from the disk would grow old, for nobody holds their keys.
-  bool read(uint64_t count) {
-    std::string text;
-    RespWriter page(text, 2);
-    const std::string from = std::to_string(cursor), most = std::to_string(std::min(count, kScanPageKeysMax));
-    const std::string_view type = options_.type == "" ? "none" : options_.type.value_or("");
-    const std::string_view argv[] = {kScanRangeCommand.name, from, most, options_.pattern.value_or("*"), type};
-    EvalContext inner{ctx_.rows, page, ctx_.keyspace, static_cast<uint16_t>(cursor >> 32)};
-    if (kScanRangeCommand.evaluate(inner, Argv(argv)) != EvalStatus::kDone) {
-      ctx_.rows.work.expect(WorkBudget::kBackground);
-      return false;
+  // Calls `take(key)` for each key that is shown. The walk ends when that returns false, or at the first position
+  // behind `count` keys. False: rows are missing, or the script has to leave the loop.
+  template <class Take>
+  bool run(uint64_t count, Take take) {
+    uint64_t looked_at = 0, position = cursor_of_row(page_.start_after);
+    bool more = true;
+    std::string key;
+    const auto visit = [&](std::string_view row_key, std::string_view value) {
+      if (std::exchange(position, cursor_of_row(row_key)) != position && looked_at >= count) {
+        next_cursor_ = position;
+        return more = false;
+      }
+      ++looked_at;
+      return more = !is_shown(ctx_, options_, row_key, value, key) || take(key);
+    };
+    for (RowView::PageEnd end;; page_.start_after = std::move(end.reached)) {
+      const uint64_t before = looked_at;
+      page_.rows_max = looked_at > count ? kScanPageKeysMax : std::min(count - looked_at, kScanPageKeysMax - 1) + 1;
+      end = {};
+      // On a leader, pages from the disk would grow old, for nobody holds their keys.
+      if (ctx_.rows.page_of_keys(page_, options_.pattern.value_or("*"), std::ref(visit), end) != RowState::kFound) {
+        ctx_.rows.work.expect(WorkBudget::kBackground);
+        return false;
+      }
+      if (!ctx_.rows.work.spend(WorkBudget::kSeek + 2 * (looked_at - before))) return false;
+      if (!more || end.complete) break;
+      // A page that ends at a key was full, also if the view has left out what does not match.
+      if (is_row_of_key(end.reached)) looked_at = std::max(looked_at, before + page_.rows_max);
+      if (looked_at < count || cursor_of_row(end.reached) == position) continue;
+      next_cursor_ = cursor_of_row(end.reached);
+      break;
     }
-    std::string_view rest = text;
-    ReplyHead heads[4];  // the whole, keys looked at, cursor, keys
-    for (ReplyHead& head : heads) {
-      if (read_reply_head(rest, head) == ReplyState::kComplete) rest.remove_prefix(head.bytes);
-    }
-    cursor = 0;
-    (void)parse_scan_cursor(heads[2].text, cursor);
-    looked_at += static_cast<uint64_t>(heads[1].number);
-    found += heads[3].children;
-    keys += rest;
-    return ctx_.rows.work.spend(WorkBudget::kSeek + 2 * static_cast<uint64_t>(heads[1].number));
+    return true;
   }
-
-  uint64_t cursor = 0;  // 0: the end
-  uint64_t looked_at = 0, found = 0;
-  std::string keys;  // as bulk strings
+  uint64_t next_cursor() const { return next_cursor_; }  // 0: the walk has come to the end
 
  private:
   EvalContext& ctx_;
   const ScanOptions& options_;
+  storage::RowPage page_;
+  uint64_t next_cursor_ = 0;
 };
 
+// A script cannot keep a position under a drawn cursor. So its SCAN never ends among the keys of one tag, and returns
+// all keys of an ordered keyspace at once. Given such a cursor, it begins early enough to miss no key.
 EvalStatus list_keys(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return fail(ctx, error);
-  ScanOptions options{.count = ~uint64_t{0}, .pattern = {}, .type = {}, .slot = {}};
+  ScanOptions options{.count = kEveryKeyCount, .pattern = {}, .type = {}, .slot = {}};
   uint64_t cursor = 0;
   if (spec.form == CommandForm::kKeys) options.pattern = argv[1];
   if (spec.form == CommandForm::kScan) {
     (void)parse_scan_cursor(argv[1], cursor);
     (void)parse_scan_options(argv.subspan(2), true, options = {});
+    if (is_compound(ctx.keyspace) && is_kept_cursor(cursor)) cursor &= kSlotOfCursor;
   }
-  KeyPages pages(ctx, cursor, options);
-  do {
-    if (!pages.read(options.count - pages.looked_at)) return EvalStatus::kNeedsRows;
-    if (spec.form == CommandForm::kKeyCount) pages.keys.clear();
-    if (!ctx.reply.has_room(pages.keys.size())) return refuse_long_reply(ctx);
-  } while (pages.cursor != 0 && pages.looked_at < options.count);
-  if (spec.form == CommandForm::kKeyCount) return answer(ctx, static_cast<int64_t>(pages.found));
+  std::string keys;
+  RespWriter writer(keys, 2);
+  uint64_t found = 0;
+  const auto take = [&](std::string_view key) {
+    ++found;
+    if (spec.form != CommandForm::kKeyCount) writer.bulk(key);
+    return ctx.reply.has_room(keys.size());
+  };
+  KeyWalk walk(ctx, std::min(cursor, kScanCursorEnd - 1), options);
+  if (!walk.run(is_ordered(ctx.keyspace) ? kEveryKeyCount : options.count, take)) return EvalStatus::kNeedsRows;
+  if (!ctx.reply.has_room(keys.size())) return refuse_long_reply(ctx);
+  if (spec.form == CommandForm::kKeyCount) return answer(ctx, static_cast<int64_t>(found));
   if (spec.form == CommandForm::kScan) {
     ctx.reply.array(2);
-    ctx.reply.bulk(std::to_string(pages.cursor));
+    ctx.reply.bulk(std::to_string(walk.next_cursor()));
   }
-  ctx.reply.array(pages.found);
-  ctx.reply.raw(pages.keys);
+  ctx.reply.array(found);
+  ctx.reply.raw(keys);
   return EvalStatus::kDone;
 }
 
-// The first key behind a random position, or else the first one of all.
+// The first key behind a random position, or else the first one of all. Where many keys share a position, it draws
+// one of a page.
 EvalStatus random_key(EvalContext& ctx) {
   const ScanOptions all;
+  const size_t choices = is_ordered(ctx.keyspace) || is_compound(ctx.keyspace) ? kScanPageKeysMax : 1;
+  std::vector<std::string> keys;
+  const auto take = [&](std::string_view key) {
+    keys.emplace_back(key);
+    return keys.size() < choices;
+  };
   for (const uint64_t start : {ctx.rows.random() % kScanCursorEnd, uint64_t{0}}) {
-    KeyPages pages(ctx, start, all);
+    // A small count keeps the pages small, and each walk goes on where the last one has ended.
+    uint64_t cursor = start;
     do {
-      if (!pages.read(all.count)) return EvalStatus::kNeedsRows;
-    } while (pages.found == 0 && pages.cursor != 0);
-    if (ReplyHead key; read_reply_head(pages.keys, key) == ReplyState::kComplete) return answer(ctx, key.text);
+      KeyWalk walk(ctx, cursor, all);
+      if (!walk.run(is_ordered(ctx.keyspace) ? kEveryKeyCount : all.count, take)) return EvalStatus::kNeedsRows;
+      cursor = walk.next_cursor();
+    } while (keys.empty() && cursor != 0);
+    if (!keys.empty()) return answer(ctx, keys[ctx.rows.random() % keys.size()]);
   }
   return answer(ctx, std::nullopt);
 }
@@ -103,18 +133,20 @@ EvalStatus count_database(EvalContext& ctx, Argv argv) { return list_keys(ctx, *
 
 const CommandSpec kCountDatabaseCommand = internal_command("\x01KEYCOUNT", 1, kReadOnly | kWorksLong, &count_database);
 
+bool lists_keys(const CommandSpec& spec) {
+  const CommandForm form = spec.form;
+  return form == CommandForm::kKeys || form == CommandForm::kScan || form == CommandForm::kKeyCount ||
+         form == CommandForm::kRandomKey;
+}
+
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole) {
   const std::string_view name = spec.name;
-  const CommandForm form = spec.form;
   const auto is = [&](std::string_view container, std::string_view subcommand) {
     return name == container && equals_ignoring_case(argv[1], subcommand);
   };
-  if (form == CommandForm::kKeys || form == CommandForm::kScan || form == CommandForm::kKeyCount ||
-      form == CommandForm::kRandomKey) {
-    if (!whole)
-      return fail(ctx, "ERR " + std::string(name) + " concerns all ranges: a script needs `cluster.sharding: whole`");
+  if (lists_keys(spec)) {
     ctx.rows.crossed_slots = true;
-    return form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
+    return spec.form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
   }
   if (is("MEMORY", "USAGE")) return kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2));
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));

@@ -5,7 +5,10 @@
 
 namespace cairn::server {
 
-// The name and the number of the arguments are right. `whole`: the range has all keys.
+bool lists_keys(const CommandSpec& spec);  // KEYS, SCAN, DBSIZE and RANDOMKEY do.
+
+// The name and the number of the arguments are right. `whole`: the range has all keys. A command that lists keys
+// requires a view with all keys of its keyspace.
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole);
 
 }  // namespace cairn::server

@@ -73,10 +73,12 @@ class ScriptRun final : private lua::Host {
       calls_.note(command, false, std::string_view(text).substr(start));
       return true;
     }
+    if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
     inner.scripted = true;
     if (!use_keys(command, inner.slot)) return false;
+    ctx_.rows.await_used_keys();
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
@@ -144,7 +146,16 @@ class ScriptRun final : private lua::Host {
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
     if (bars_writes(ctx_.rows) && (flags & kWrite) != 0) return std::string(kFollowsImport);
-    return {};
+    return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
+  }
+
+  std::string objection_to_listing(std::string_view name) const {
+    if (in_foreign_keyspace())
+      return "ERR " + std::string(name) + " cannot list the selected keyspace: the transaction runs in another one";
+    if (sees_all_keys() && !ctx_.rows.across_ranges) return {};
+    if (!has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
+      return "ERR " + std::string(name) + " concerns all slots, and `cluster.cross_range: parts` keeps a script in one";
+    return ctx_.rows.level < kSoleRangeLevel ? needs_level(std::string(name) + " in a script") : "";
   }
 
   void show(Argv argv) {

@@ -27,6 +27,8 @@ struct ReplicaOptions {
   // Tests lower these two, to reach the limits of the product with little data.
   uint32_t entry_rows_max = UINT32_MAX;   // It caps the rows of kSharedEntryMax; twice as many cap kOwnEntryMax.
   uint32_t origin_rows_max = UINT32_MAX;  // It caps the rows and pages in one request of a transaction's origin.
+  // A script across ranges runs so many times with guesses for what is missing. Later runs wait for it.
+  uint32_t guessing_runs = 3;
 };
 
 }  // namespace cairn::server

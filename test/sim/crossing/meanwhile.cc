@@ -31,6 +31,7 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"keyspace deletion", &delete_keyspace},
     {"expiry", &expire_keys, Meanwhile::kAddsKeys},
     {"rival writers", &race_writers, Meanwhile::kAddsKeys},
+    {"renames and listings", &rename_and_list, Meanwhile::kAddsKeys, 2},
 });
 }  // namespace
 

@@ -122,6 +122,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"an ordered keyspace has no rules", &is_ordered},
     {"ERR the consistenc", &concerns_other_keyspace},
     {"concerns all ranges", &has_whole_command},
+    {"cannot list the selected keyspace", &has_keys_apart},
     {"cannot be part of a transaction", &has_node_command},
     {"DB index is out of range", &lacks_databases},
     {"cannot reach another keyspace", &lacks_databases},

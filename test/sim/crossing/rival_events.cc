@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace cairn::sim::crossing {
 namespace {
 using Rival = std::shared_ptr<Connection>;
@@ -133,6 +135,57 @@ std::optional<Happening> expire_keys(const Scene& scene) {
                        expect_value(*reader, key, "1", "after its expiry and one INCR");
                      delete_keys(stage, counted);
                    }};
+}
+
+// One client renames keys from range to range, while the script of another one counts them in three ways.
+std::optional<Happening> rename_and_list(const Scene& scene) {
+  static const std::string kCount = R"(
+    local scanned, cursor = {}, '0'
+    repeat
+      local page = redis.call('SCAN', cursor, 'MATCH', ARGV[1], 'COUNT', ARGV[2])
+      cursor = page[1]
+      for _, key in ipairs(page[2]) do scanned[key] = true end
+    until cursor == '0'
+    local listed, both = redis.call('KEYS', ARGV[1]), 0
+    for _, key in ipairs(listed) do both = both + (scanned[key] and redis.call('EXISTS', key) or 0) end
+    return {#listed, both, math.min(redis.call('DBSIZE'), #listed)})";
+  constexpr uint64_t kKeys = 4, kRounds = 3, kTags = 1000;
+  if (scene.flushes || scene.kills_scripts) return std::nullopt;
+  Stage& stage = scene.stage;
+  const Rival mover = rival_in(stage, stage.number()), counter = rival_in(stage, stage.number());
+  Words keys;
+  std::vector<Words> renames, counts;
+  for (uint64_t round = 0; round <= kRounds; ++round) {
+    for (uint64_t i = 0; i < kKeys; ++i) {
+      keys.push_back(stage.key_with_tag(stage.random().below(kTags), fmt::format("{}moves{}", kEventKey, keys.size())));
+      round == 0 ? void(mover->require({"SET", keys.back(), "1"}))
+                 : renames.push_back({"RENAME", keys[keys.size() - 1 - kKeys], keys.back()});
+    }
+    counts.push_back(
+        {"EVAL", kCount, "0", fmt::format("*{}moves*", kEventKey), std::to_string(stage.random().between(1, 30))});
+  }
+  stage.subject().settle();
+  // The trial may restart a node. Whichever renames fail by that, the number of keys stays.
+  const auto check = [=, &stage] {
+    bool failed = false;
+    for (const Words& rename : renames) {
+      const Reply reply = mover->receive();
+      failed = failed || reply.not_applied() || reply.in_doubt();
+      if (reply.error() && !failed) throw Violation(to_text(rename) + " of another client gets " + to_text(reply));
+    }
+    for (size_t left = counts.size(); left > 0; --left) {
+      const Reply reply = counter->receive();
+      const auto is_right = [](const Reply& count) { return count.number == kKeys; };
+      if (!reply.not_applied() && !reply.in_doubt() && std::ranges::count_if(reply.items, is_right) != 3)
+        throw Violation(fmt::format("while {} keys are renamed, a script counts {}", kKeys, to_text(reply)));
+    }
+    delete_keys(stage, keys);
+  };
+  return Happening{[=] {
+                     mover->send(renames);
+                     counter->send(counts);
+                   },
+                   [=] { return mover->has_all_replies() && counter->has_all_replies(); }, check};
 }
 
 // One of two writes wins, with its value and its expiry.

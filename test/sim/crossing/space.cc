@@ -34,9 +34,16 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kIndex] = {"index", {{"none", 2}, {"local"}, {"global"}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
   axes[kRetention] = {"retention", {{"for ever"}, {"by the clock"}}};
-  axes[kSize] = {
-      "size",
-      {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"small entries"}, {"all tiny", 2}}};
+  axes[kSize] = {"size",
+                 {{"as released"},
+                  {"chunked"},
+                  {"bulk"},
+                  {"long"},
+                  {"in parts"},
+                  {"paged"},
+                  {"small entries"},
+                  {"waiting"},
+                  {"all tiny", 2}}};
   axes[kUser] = {"user", {{"default", 2}, {"restricted"}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
   axes[kLevel] = {"level", values_of(server::kConsistencyNames)};
@@ -67,6 +74,8 @@ const std::vector<Exclusion> kExclusions{
     {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
     {kProtocol, "quorum|sites", kSharding, "range|compound", "a convergent keyspace is not ordered"},
     {kProtocol, "quorum|sites", kKeys, "any slots", "a convergent keyspace has no transactions"},
+    {kProtocol, "quorum|sites", kMeanwhile, "renames and listings",
+     "a convergent keyspace has no RENAME and no scripts"},
     {kProtocol, "quorum|sites", kIndex, "!none", "a convergent keyspace has no indexes"},
     {kSharding, "range", kIndex, "!none", "an ordered keyspace has no indexes"},
     {kSharding, "whole", kIndex, "global", "a whole keyspace has no global indexes"},

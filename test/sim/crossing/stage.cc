@@ -61,6 +61,7 @@ server::NodeOptions Stage::subject_options() {
     replica.batch_bytes_max = random_.between(1, 500);
   }
   if (is_tiny("small entries")) replica.entry_rows_max = static_cast<uint32_t>(random_.between(20, 200));
+  if (is_tiny("waiting")) replica.guessing_runs = 0;
   if (!life_.is(kSize, "as released")) replica.hinted_members_min = 0;
   if (is_tiny("paged")) {
     replica.applied_at_once_max = 0;

@@ -19,7 +19,7 @@ TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first 
     }
     CHECK(ask(session, {"EVAL", "redis.call('INCR', 'a') redis.pcall('INCR', 'b')", "0"}) == "$-1\r\n");
     CHECK(ask(session, {"MGET", "a", "b"}) == "*2\r\n$1\r\n2\r\n$1\r\n2\r\n");
-    CHECK(ask(session, {"EVAL", "return redis.call('KEYS', '*')", "0"}).contains("sharding: whole"));
+    CHECK(ask(session, {"EVAL", "return #redis.call('KEYS', '[a-d]')", "0"}) == ":4\r\n");
   }
 }
 

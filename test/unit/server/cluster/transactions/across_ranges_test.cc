@@ -21,6 +21,23 @@ struct SeveralRanges : test::QuietRange {
     send(session, commands);
     return replies(session, commands.size());
   }
+  uint64_t leader_evaluations() const {
+    uint64_t sum = 0;
+    for (test::HarnessNode* node : nodes) sum += node->node->shard(0).counters().replica.evaluations.get();
+    return sum;
+  }
+  // The value of each link names the next one. The last one names `end`.
+  void make_chain(Session& session, int links, const std::string& end) {
+    Words command{"MSET"};
+    for (int i = 0; i < links; ++i)
+      command.insert(command.end(), {"link" + std::to_string(i), i + 1 < links ? "link" + std::to_string(i + 1) : end});
+    REQUIRE(last_reply(session, {command}) == "+OK\r\n");
+  }
+  // `rest` finds the end of the chain in `k`.
+  static Words behind_chain(int links, const std::string& rest, const std::string& before = "") {
+    return {"EVAL", before + " local k = 'link0' for i = 1, ARGV[1] do k = redis.call('GET', k) end " + rest, "0",
+            std::to_string(links)};
+  }
   static std::string bulk(const std::string& text) {
     return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
   }
@@ -119,6 +136,160 @@ TEST_CASE_METHOD(SeveralRanges, "a transaction above its limits is refused, and 
   send(session, {{"SET", "a", "1"}});
   CHECK(replies(session, 1, 100 * kMillisecond)[0] == "+OK\r\n");
   CHECK(last_reply(session, {numbered({"DEL", "a"}, 10'000)}) == ":1\r\n");  // in parts
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a script lists the keys of all ranges, with its own writes") {
+  Session& session = any_client();
+  REQUIRE(last_reply(session, {{"EVAL", "return redis.call('RANDOMKEY')", "0"}}) == "$-1\r\n");
+  Words fill{"MSET"};
+  for (int i = 0; i < 5000; ++i)
+    fill.insert(fill.end(), {(i % 100 == 0 ? "rare:" : "other:") + std::to_string(i), "1"});
+  REQUIRE(last_reply(session, {fill}) == "+OK\r\n");
+  const Words script{"EVAL", R"(
+    redis.call('DEL', 'rare:0', 'rare:100', 'rare:200')
+    redis.call('HSET', 'rare:new', 'field', string.rep('x', 2000))
+    local seen, scanned, cursor = {}, 0, '0'
+    repeat
+      local page = redis.call('SCAN', cursor, 'MATCH', 'rare:*')
+      cursor = page[1]
+      for _, key in ipairs(page[2]) do scanned, seen[key] = scanned + (seen[key] and 0 or 1), true end
+    until cursor == '0'
+    return {scanned, #redis.call('KEYS', 'rare:*'), redis.call('DBSIZE'), redis.call('EXISTS', redis.call('RANDOMKEY')),
+            redis.call('SCAN', 0, 'TYPE', 'hash', 'COUNT', 9999)[2]})",
+                     "0"};
+  const std::string counts = "*5\r\n:48\r\n:48\r\n:4998\r\n:1\r\n*1\r\n" + bulk("rare:new");
+  CHECK(last_reply(session, {script}) == counts);
+  CHECK(last_reply(session, {{"MULTI"}, {"SET", "rare:0", "1"}, script, {"EXEC"}}) == "*2\r\n+OK\r\n" + counts);
+}
+
+TEST_CASE_METHOD(SeveralRanges, "one SCAN in a script locks only the range of its cursor") {
+  Session &session = client(*nodes[0]), &other = client(*nodes[0]);
+  REQUIRE(last_reply(session, {{"MSET", "b", "1", "{b}1", "1", "f", "1", "a", "1"}}) ==
+          "+OK\r\n");  // `a` is in the last range
+  h.background_hangs = true;
+  send(session, {{"EVAL", "local page = redis.call('SCAN', 0, 'COUNT', 1) for i = 1, 4e5 do end return page[2]", "0"}});
+  h.run_for(kSecond);
+  send(other, {{"GET", "a"}, {"SET", "b", "2"}});
+  CHECK(replies(other, 2, kSecond) == Words{bulk("1"), ""});
+  h.background_hangs = false;
+  CHECK(replies(session, 1)[0] == "*1\r\n" + bulk("f"));
+  CHECK(replies(other, 1)[0] == "+OK\r\n");
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a script waits for each key of a chain, and still guesses the keys that it can") {
+  Session& session = any_client();
+  make_chain(session, 300, "end");
+  const uint64_t asked = leader_evaluations();
+  CHECK(last_reply(session, {behind_chain(300, "return k")}) == bulk("end"));
+  CHECK(leader_evaluations() - asked < 320);
+  const uint64_t before = leader_evaluations();
+  CHECK(last_reply(session, {behind_chain(5, "for i = 1, 1000 do redis.call('GET', k .. i) end return k")}) ==
+        bulk("link5"));
+  CHECK(leader_evaluations() - before < 50);
+}
+
+TEST_CASE_METHOD(SeveralRanges, "more scripts than there are coroutines all come to their end") {
+  make_chain(client(*nodes[0]), 20, "end");
+  Words script = behind_chain(20, "return k");
+  script[0] = "EVAL_RO";
+  std::vector<Session*> sessions;
+  for (size_t i = 0; i < 2 * ThreadCoroutines::kCoroutinesMax; ++i)
+    send(*sessions.emplace_back(&client(*nodes[0])), {script});
+  for (Session* session : sessions) CHECK(replies(*session, 1)[0] == bulk("end"));
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a script that waits for rows ends by SCRIPT KILL, by a lost lock, or with its node") {
+  test::HarnessNode& origin = leader_of("b");
+  Session& session = client(origin);
+  make_chain(session, 5, "end");
+  h.background_hangs = true;  // The script is paused when its time on the loop is up.
+  send(session, {behind_chain(5, "for i = 1, 4e5 do end return redis.call('INCR', k)", "redis.call('GET', 'a')")});
+  h.run_for(kSecond);
+  REQUIRE_FALSE(h.machine.background.idle());
+  SECTION("SCRIPT KILL") {
+    CHECK(last_reply(client(origin), {{"SCRIPT", "KILL"}}) == "+OK\r\n");
+    CHECK_THAT(replies(session, 1)[0], Catch::Contains("killed"));
+    h.background_hangs = false;
+    CHECK(last_reply(session, {{"INCR", "end"}}) == ":1\r\n");
+  }
+  SECTION("a lost lock") {
+    const auto& retries = origin.node->shard(0).counters().transactions.retries;
+    const uint64_t before = retries.get();
+    REQUIRE(&origin != &leader_of("a"));
+    cut_off(leader_of("a"));
+    REQUIRE(h.run_until([&] { return retries.get() > before; }));
+    h.cut.clear();
+    h.background_hangs = false;
+    CHECK(replies(session, 1)[0] == ":1\r\n");
+  }
+  SECTION("the node stops") {}  // A coroutine asserts that its body has returned before it is destroyed.
+}
+
+TEST_CASE_METHOD(SeveralRanges, "the time of a script rises with the keys that it waits for, and a living key stays") {
+  Session &session = client(*nodes[0]), &other = client(*nodes[1]);
+  make_chain(session, 5, "series");
+  REQUIRE(last_reply(other, {{"SET", "brief", "1", "PX", "500"}, {"SET", "late", "1", "PX", "900"}}) == "+OK\r\n");
+  const bool reads_late = GENERATE(false, true);
+  h.background_hangs = true;
+  send(session, {behind_chain(4,
+                              std::string("for i = 1, 4e5 do end redis.call('TS.INCRBY', redis.call('GET', k), 1) ") +
+                                  "return {alive, redis.call('PTTL', 'brief')" +
+                                  (reads_late ? ", redis.call('EXISTS', 'late')}" : "}"),
+                              "local alive = redis.call('EXISTS', 'brief')")});
+  h.run_for(kSecond);
+  REQUIRE_THAT(last_reply(other, {{"TS.INCRBY", "series", "1"}}), Catch::StartsWith(":"));
+  h.background_hangs = false;
+  const std::string reply = replies(session, 1)[0];
+  if (reads_late) {
+    CHECK_THAT(reply, Catch::Equals("*3\r\n:1\r\n:0\r\n:0\r\n") || Catch::Equals("*3\r\n:0\r\n:-2\r\n:0\r\n"));
+  } else {
+    CHECK(reply == "*2\r\n:1\r\n:0\r\n");
+  }
+}
+
+TEST_CASE_METHOD(SeveralRanges, "TIME rises from script to script on the same keys, whichever node runs them") {
+  const std::string time = " local t for i = 1, 50 do t = redis.call('TIME') end return t[1] * 1000000 + t[2]";
+  const std::string command = GENERATE("GET", "INCR");
+  const Words across{"EVAL", "redis.call('" + command + "', 'a') redis.call('GET', 'b')" + time, "2", "a", "b"};
+  const Words in_slot{"EVAL", "redis.call('GET', 'b') local t = redis.call('TIME') return t[1] * 1000000 + t[2]", "1",
+                      "b"};
+  std::string last;
+  for (size_t round = 0; round < 9; ++round) {
+    const std::string now = last_reply(client(*nodes[round % 3]), {round % 4 == 3 ? in_slot : across});
+    REQUIRE_THAT(now, Catch::StartsWith(":"));
+    CHECK(now > std::exchange(last, now));
+  }
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a page of a stream, and the hashes of a SORT or a script, take few requests") {
+  Session& session = client(*nodes[0]);
+  const auto requests = [&](const Words& command, const std::string& reply_start) {
+    const uint64_t before = leader_evaluations();
+    CHECK(last_reply(session, {command}).starts_with(reply_start));
+    return leader_evaluations() - before;
+  };
+  for (int i = 1; i <= 120; ++i)
+    last_reply(session, {{"XADD", "a", std::to_string(i), "f", std::string(64 << 10, 'x')}});
+  CHECK(requests({"XREAD", "COUNT", "20", "STREAMS", "a", "b", "0", "0"}, "*1\r\n*2\r\n" + bulk("a") + "*20\r\n") <= 8);
+  Commands fill{numbered({"RPUSH", "ids"}, 200)};
+  for (int i = 0; i < 200; ++i)
+    fill.push_back({"HSET", "h" + std::to_string(i), "rank", std::to_string(-i), "text", std::string(2000, 'x')});
+  pipeline(session, fill);
+  CHECK(requests({"SORT", "ids", "BY", "h*->rank", "GET", "#", "GET", "h*->text"}, "*400\r\n" + bulk("199")) < 40);
+  CHECK(requests(
+            {"EVAL", "local n = 0 for i = 0, 199 do n = n + #redis.call('HGET', 'h' .. i, 'text') end return n", "0"},
+            ":400000\r\n") < 40);
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a subscriber gets rename_from before rename_to") {
+  Session &subscriber = client(*nodes[0]), &session = any_client();
+  REQUIRE(last_reply(session, {{"CONFIG", "SET", "notify-keyspace-events", "Eg"}}) == "+OK\r\n");
+  REQUIRE_FALSE(last_reply(subscriber, {{"PSUBSCRIBE", "__keyevent@0__:rename_*"}}).empty());
+  h.run_for(kSecond);
+  pipeline(session, {{"SET", "a", "value"}, {"RENAME", "a", "b"}});
+  const Words events = replies(subscriber, 2);
+  CHECK_THAT(events[0], Catch::EndsWith("rename_from\r\n" + bulk("a")));
+  CHECK_THAT(events[1], Catch::EndsWith("rename_to\r\n" + bulk("b")));
 }
 
 TEST_CASE_METHOD(SeveralRanges, "no rule of time series spans two slots") {
