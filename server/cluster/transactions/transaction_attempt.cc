@@ -23,6 +23,9 @@ constexpr Duration kAskAnchorFor = 500 * kMillisecond;
 // evaluations a key that does not exist no longer moves the time.
 constexpr uint32_t kEvaluationsTimedByAbsentKeys = 3;
 constexpr size_t kKeysInTurnMax = 1000;
+// A short script also seems long when the loop has lost its processor for a moment. If its group fell apart for that,
+// all who want the hot key would wait for as many commits as the group has members.
+constexpr uint32_t kOverrunsOfGroupMax = 3;
 constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
 
@@ -218,9 +221,12 @@ void TransactionAttempt::evaluate() {
   if (!evaluation().is_paused() && !begin_run()) return gather();
   const GroupEvaluation::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
-  const Evaluated here = evaluation().fits_loop() ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
+  const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
+  const Evaluated here =
+      evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
   if (here != Evaluated::kTooLong) return evaluated(here);
-  if (plan_.is_group && plan_.runs_scripts) return end(End::kApart);
+  if (is_group_of_scripts)
+    return ++overruns_ < kOverrunsOfGroupMax ? go_on_later(&TransactionAttempt::evaluate) : end(End::kApart);
   if (shares_.empty()) return take_any_range();
   run_began_ = loop_.now();
   script_began_ = std::min(script_began_, run_began_);

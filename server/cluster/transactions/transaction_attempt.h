@@ -132,6 +132,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   Instant script_began_ = kNever;  // to wait for rows, or to run in the background
   Instant run_began_ = kNever;     // in the background
   bool was_in_background_ = false;
+  uint32_t overruns_ = 0;  // So many runs of a group of scripts have taken too long.
   size_t unanswered_ = 0;
   Next next_ = nullptr;
   std::optional<End> trouble_;
