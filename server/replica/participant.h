@@ -79,6 +79,7 @@ class Participant {
   KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  void note_script_time(const TransactionStep& step);
   bool misses_index(const TransactionStep& share);
   bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   std::string_view drain_for_cut(const TransactionStep& step);
