@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "server/cluster/blocking/blocked_across.h"
+#include "server/cluster/blocking/replication_wait.h"
 #include "server/cluster/clients/empty_database.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
@@ -185,17 +187,12 @@ bool CommandRouter::block(const CommandCall& call) {
   const auto wait = wait_of(*call.spec, call.argv);
   if (!wait) return false;
   if (call.place.slot == kAcrossRanges) {
-    blocked_across_.add(call, deadline_in(wait->timeout_ms, loop_.now()));
+    const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());
+    blocked_.add(std::make_shared<BlockedAcross>(blocked_, transactions_, call, deadline));
   } else {
-    blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait,
-                 range_router_.range_at(call).value_or(kAnyRange));
+    blocked_.add(std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait));
   }
   return true;
-}
-
-bool CommandRouter::unblock(uint64_t session, Unblock reason) {
-  return blocked_.unblock(session, reason) || blocked_across_.unblock(session, reason) ||
-         copy_waits_.unblock(session, reason);
 }
 
 bool CommandRouter::answers_early(const WrittenSlots& written) const {
@@ -214,7 +211,7 @@ int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
 }
 
 bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) {
-  CopyWaits::Places ranges;
+  ReplicationWait::Places ranges;
   const auto add = [&](KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
     ranges.emplace_back(KeyPlace(keyspace, static_cast<uint16_t>(span.first_slot)),
                         sharding::key_of_bound(span.start_key).value_or(""));
@@ -227,7 +224,9 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
   }
   CopyRequest wanted = request;
   wanted.early = answers_early(written);
-  if (!ranges.empty()) copy_waits_.add(target_of({where.session, where.sequence}), wanted, ranges);
+  if (!ranges.empty())
+    blocked_.add(
+        std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));
   return !ranges.empty();
 }
 

@@ -5,9 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/cluster/clients/blocked_across.h"
-#include "server/cluster/clients/blocked_clients.h"
-#include "server/cluster/clients/copy_waits.h"
+#include "server/cluster/blocking/blocked_in_range.h"
 #include "server/cluster/clients/row_hints.h"
 #include "server/cluster/clients/series_clients.h"
 #include "server/cluster/indexes/index_clients.h"
@@ -49,7 +47,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
   bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
-  bool unblock(uint64_t session, Unblock reason) override;
+  bool unblock(uint64_t session, Unblock reason) override { return blocked_.unblock(session, reason); }
   int64_t certain_followers(const WrittenSlots& written) const override;
   bool await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) override;
   bool whole() const override;
@@ -104,9 +102,8 @@ class CommandRouter final : ShardPart, public CommandSink {
   SharedRows& shared_rows_;
   Transactions& transactions_;
   SessionHub& hub_;
-  BlockedAcross blocked_across_{*this, range_router_, transactions_};
-  BlockedClients blocked_{*this, ranges_, range_router_, blocked_across_};
-  CopyWaits copy_waits_{loop_, range_router_};
+  BlockedConnections blocked_{*this, range_router_};
+  BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
   IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
   SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
   RowHints hints_;

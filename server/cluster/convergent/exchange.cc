@@ -28,7 +28,7 @@ bool Exchange::ask(NodeId to, Note request, Answered answered) {
   const consensus::PeerLiveness& peer = node_.peer(to);
   if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
   const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
-  request.id = asked_.add({to, request.epoch, deadline, std::move(answered)});
+  request.id = asked_.add(to, deadline, {request.epoch, std::move(answered)});
   ++counters_of(request.range).messages;
   add(to, peer.incarnation, request);
   return true;
@@ -70,25 +70,11 @@ void Exchange::on_frame(const PeerIdentity& from, std::string_view frame,
       for_this_life ? serve(note, source) : answer(source, note.id, {});
       continue;
     }
-    const Asked* known = for_this_life ? asked_.find(note.id) : nullptr;
-    if (known == nullptr || known->to != from.node) continue;
-    source.epoch = known->epoch;
-    if (auto asked = asked_.take(note.id)) asked->answered(note, source);
+    if (auto asked = for_this_life ? asked_.take(from.node, note.id) : std::nullopt) {
+      source.epoch = asked->epoch;
+      asked->answered(note, source);
+    }
   }
-}
-
-void Exchange::give_up(const std::function<bool(const Asked&)>& test) {
-  for (const uint64_t id : asked_.ids_where(test)) {
-    if (auto asked = asked_.take(id)) asked->answered({}, {asked->to, {}, asked->epoch});
-  }
-}
-
-void Exchange::peer_lost(NodeId peer) {
-  give_up([&](const Asked& asked) { return asked.to == peer; });
-}
-
-void Exchange::tick(Instant now) {
-  give_up([&](const Asked& asked) { return now > asked.deadline; });
 }
 
 }  // namespace cairn::server

@@ -7,8 +7,8 @@
 
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/convergent/values/id_table.h"
 #include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/wire/pending_requests.h"
 #include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
@@ -34,14 +34,12 @@ class Exchange : ShardPart {
 
   void on_frame(const PeerIdentity& from, std::string_view frame,
                 const std::function<void(const Note& request, const Source& source)>& serve);
-  void peer_lost(NodeId peer);
-  void tick(Instant now);
+  void peer_lost(NodeId peer) { asked_.peer_lost(peer); }
+  void tick(Instant now) { asked_.tick(now); }
 
  private:
   struct Asked {
-    NodeId to;
     uint64_t epoch = 0;
-    Instant deadline = 0;
     Answered answered;
   };
   struct Outgoing {
@@ -50,11 +48,10 @@ class Exchange : ShardPart {
   };
   void add(NodeId to, Incarnation life, const Note& note);
   void send(NodeId to, Outgoing& outgoing);
-  void give_up(const std::function<bool(const Asked&)>& test);
 
   consensus::StampClock purged_;
   uint64_t sequence_ = 0;
-  IdTable<Asked> asked_;
+  PendingRequests<Asked> asked_{[](NodeId peer, Asked asked) { asked.answered({}, {peer, {}, asked.epoch}); }};
   std::map<NodeId, Outgoing> outgoing_;
 };
 

@@ -13,9 +13,9 @@
 #include "consensus/convergent/merkle_tree.h"
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/convergent/values/id_table.h"
 #include "server/cluster/convergent/values/large_changes.h"
 #include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/wire/id_table.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {

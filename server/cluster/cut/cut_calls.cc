@@ -12,8 +12,6 @@ namespace cairn::server {
 namespace {
 constexpr Duration kAnswerAwaited = 15 * kSecond;
 
-Error silence_of(NodeId node) { return {ErrorCode::kUnavailable, fmt::format("node {} does not answer", node.value)}; }
-
 Result<std::string> read_part(const storage::TabletImage& image, const CutRequest& request) {
   const sharding::RangeDescriptor& range = request.cut.parts.front().range;
   if (request.kind == CutRequest::Kind::kRows) return read_versioned_rows(*image.rows(), range, request.body);
@@ -29,12 +27,8 @@ Result<std::string> read_part(const storage::TabletImage& image, const CutReques
 
 void CutCalls::ask(NodeId node, const CutRequest& request, Done done) {
   if (node == node_.identity.node) return serve(request, std::move(done));
-  const uint64_t number = loop_.random();  // An answer to an earlier life of this node fits no request.
-  const bool reached = node_.reaches(node);
-  const TimerId timer =
-      loop_.run_after(reached ? kAnswerAwaited : 0, [this, number, node] { finish(number, silence_of(node)); });
-  open_[number] = {node, timer, std::move(done)};
-  if (reached) send(node, number, request);
+  if (!node_.reaches(node)) return report_silence(node, std::move(done));
+  send(node, pending_.add(node, loop_.now() + kAnswerAwaited, std::move(done)), request);
 }
 
 void CutCalls::tell_all(CutRequest::Kind kind, uint64_t cut) {
@@ -60,9 +54,10 @@ void CutCalls::on_frame(NodeId from, std::string_view frame) {
   const uint64_t number = in.u64();
   const uint8_t code = in.u8();
   if (!asks) {
-    if (!in.ok()) return;
+    const std::optional<Done> done = in.ok() ? pending_.take(from, number) : std::nullopt;
+    if (!done) return;
     std::string rest(in.rest());
-    return code == 0 ? finish(number, std::move(rest)) : finish(number, Error{ErrorCode::kUnavailable, rest});
+    return code == 0 ? (*done)(std::move(rest)) : (*done)(Error{ErrorCode::kUnavailable, rest});
   }
   const auto kind = static_cast<CutRequest::Kind>(code);
   auto cut = Cut::decode(in.bytes());
@@ -91,17 +86,10 @@ void CutCalls::serve(const CutRequest& request, Done done) {
   holdings_.open(request.cut.id, part.range.id, part.mark, std::move(read));
 }
 
-void CutCalls::finish(uint64_t number, Result<std::string> answer) {
-  const auto call = open_.extract(number);
-  if (!call) return;
-  loop_.cancel(call.mapped().timer);
-  call.mapped().done(std::move(answer));
-}
-
-void CutCalls::peer_lost(NodeId peer) {
-  for (const auto& [number, call] : open_) {
-    if (call.node == peer) loop_.run_later([this, lost = number, peer] { finish(lost, silence_of(peer)); });
-  }
+void CutCalls::report_silence(NodeId node, Done done) {
+  loop_.run_later([node, done = std::move(done)] {
+    done(Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", node.value)});
+  });
 }
 
 }  // namespace cairn::server

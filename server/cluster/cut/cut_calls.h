@@ -3,6 +3,7 @@
 
 #include "server/cluster/cut/cut.h"
 #include "server/cluster/cut/holdings.h"
+#include "server/cluster/wire/pending_requests.h"
 
 namespace cairn::server {
 
@@ -29,20 +30,16 @@ class CutCalls : ShardPart {
   void tell_all(CutRequest::Kind kind, uint64_t cut);
 
   void on_frame(NodeId from, std::string_view frame);
-  void peer_lost(NodeId peer);
+  void peer_lost(NodeId peer) { pending_.peer_lost(peer); }
+  void tick() { pending_.tick(loop_.now()); }
 
  private:
-  struct Open {
-    NodeId node;
-    TimerId timer = 0;
-    Done done;
-  };
   void send(NodeId node, uint64_t number, const CutRequest& request);
   void serve(const CutRequest& request, Done done);
-  void finish(uint64_t number, Result<std::string> answer);
+  void report_silence(NodeId node, Done done);
 
   Holdings& holdings_;
-  std::map<uint64_t, Open> open_;
+  PendingRequests<Done> pending_{std::bind_front(&CutCalls::report_silence, this), loop_.random()};
 };
 
 }  // namespace cairn::server

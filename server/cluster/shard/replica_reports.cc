@@ -67,7 +67,7 @@ std::set<NodeId> ReplicaReports::holders(RangeId range) const {
 void ReplicaReports::gather(RangeId range, Done done) {
   RangeReport found;
   if (auto report = own(range)) found.replicas.push_back(std::move(*report));
-  ask(holders(range), {.range = range}, {std::move(found), {}, std::move(done)});
+  ask(holders(range), {.range = range}, {std::move(found), std::move(done)});
 }
 
 std::vector<ReportedDenial> ReplicaReports::own_denials() const {
@@ -84,24 +84,23 @@ void ReplicaReports::gather_denials(Done done) {
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (record.membership != Membership::kLost) nodes.insert(id);
   }
-  ask(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, {}, std::move(done)});
+  ask(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, std::move(done)});
 }
 
 void ReplicaReports::ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
-  const uint64_t request = question.request = ++last_request_;
-  Gathering& gathering = gatherings_[request] = std::move(begun);
+  const auto gathering = std::make_shared<Gathering>(std::move(begun));
   const bool known = !question.of_denials || node_.level() >= kUsersLevel;
   for (const NodeId node : nodes) {
     if (node == node_.identity.node) continue;
     if (known && node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
-      gathering.awaited.insert(node);
+      ++gathering->awaited;
+      question.request = pending_.add(node, loop_.now() + kReportsAwaited, gathering);
       sender_.send(node, question.encode());
     } else {
-      gathering.found.unreachable.push_back(node);
+      gathering->found.unreachable.push_back(node);
     }
   }
-  if (gathering.awaited.empty()) return finish(request);
-  loop_.run_after(kReportsAwaited, [this, request] { finish(request); });
+  gathering->count_answer();
 }
 
 void ReplicaReports::on_request(NodeId from, std::string_view frame) {
@@ -114,18 +113,15 @@ void ReplicaReports::on_request(NodeId from, std::string_view frame) {
 
 void ReplicaReports::on_report(NodeId from, std::string_view frame) {
   auto told = ReportFrame::decode(frame);
-  const auto found = told ? gatherings_.find(told->request) : gatherings_.end();
-  if (found == gatherings_.end() || found->second.awaited.erase(from) == 0) return;
-  if (told->report && told->report->node == from) found->second.found.replicas.push_back(std::move(*told->report));
-  std::ranges::move(told->denials, std::back_inserter(found->second.found.denials));
-  if (found->second.awaited.empty()) finish(found->first);
+  const auto gathering = told ? pending_.take(from, told->request).value_or(nullptr) : nullptr;
+  if (!gathering) return;
+  if (told->report && told->report->node == from) gathering->found.replicas.push_back(std::move(*told->report));
+  std::ranges::move(told->denials, std::back_inserter(gathering->found.denials));
+  gathering->count_answer();
 }
 
-void ReplicaReports::finish(uint64_t request) {
-  auto taken = gatherings_.extract(request);
-  if (!taken) return;
-  auto& [found, awaited, done] = taken.mapped();
-  found.unreachable.insert(found.unreachable.end(), awaited.begin(), awaited.end());
+void ReplicaReports::Gathering::count_answer() {
+  if (--awaited > 0) return;
   std::ranges::sort(found.unreachable);
   std::ranges::sort(found.replicas, {}, &ReplicaReport::node);
   done(std::move(found));

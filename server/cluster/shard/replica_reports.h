@@ -3,11 +3,12 @@
 #pragma once
 
 #include <functional>
-#include <map>
+#include <memory>
 #include <optional>
 #include <set>
 
 #include "server/cluster/state/shard_part.h"
+#include "server/cluster/wire/pending_requests.h"
 #include "server/cluster/wire/replica_report.h"
 
 namespace cairn::server {
@@ -23,29 +24,33 @@ class ReplicaReports : ShardPart {
       : ShardPart(part), ranges_(ranges), relay_(relay), denials_(denials) {}
 
   std::optional<ReplicaReport> own(RangeId range) const;  // none: no replica of it is here
-  // `done` runs once, within a second, and maybe inside this call.
+  // `done` runs once, after a second at most, and maybe inside this call.
   void gather(RangeId range, Done done);
   void gather_denials(Done done);  // likewise
 
   void on_request(NodeId from, std::string_view frame);
   void on_report(NodeId from, std::string_view frame);
+  void tick() { pending_.tick(loop_.now()); }
 
  private:
   struct Gathering {
     RangeReport found;
-    std::set<NodeId> awaited;
     Done done;
+    size_t awaited = 1;  // Each node that has not answered counts, and so does ask() until it returns.
+    void count_answer();
   };
   std::set<NodeId> holders(RangeId range) const;
   std::vector<ReportedDenial> own_denials() const;
   void ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);
-  void finish(uint64_t request);
 
   const Ranges& ranges_;
   const Relay& relay_;
   const DenialLog& denials_;
-  std::map<uint64_t, Gathering> gatherings_;  // at most one for each connection of the admin API
-  uint64_t last_request_ = 0;
+  // Each connection of the admin API has at most one gathering.
+  PendingRequests<std::shared_ptr<Gathering>> pending_{[](NodeId node, const std::shared_ptr<Gathering>& gathering) {
+    gathering->found.unreachable.push_back(node);
+    gathering->count_answer();
+  }};
 };
 
 }  // namespace cairn::server

@@ -57,7 +57,9 @@ void Shard::tick(Instant now) {
   index_watch_.tick();
   if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
   holdings_.tick(log().has_room());
+  cuts_.calls().tick();
   exports_.tick();
+  reports_.tick();
   convergent_.tick(now);
   messaging_.tick(now);
   purge_.tick(log().pinning_groups(node_.options.log_budget_bytes));

@@ -1,0 +1,41 @@
+// WAIT and WAITAOF: a connection waits until enough followers have its writes on disk.
+#pragma once
+
+#include <vector>
+
+#include "server/cluster/blocking/blocked_connections.h"
+
+namespace cairn::server {
+
+// Each attempt asks the leaders how far their followers are. These must have what was committed when the wait began.
+// If the writes were answered early, they must have all that was in the log then.
+class ReplicationWait final : public BlockedCommand {
+ public:
+  // Each entry names a range by a place in it. In an ordered keyspace it takes a key too.
+  using Places = std::vector<std::pair<KeyPlace, std::string>>;
+  // `ranges` is not empty. The reply never leaves inside BlockedConnections::add().
+  ReplicationWait(BlockedConnections& table, const ReplyTarget& target, const CopyRequest& request,
+                  const Places& ranges);
+
+ private:
+  struct Range {
+    KeyPlace place;
+    std::string key;
+    RangeId id;
+    LogIndex wanted;  // It is 0 until the leader has answered.
+    int64_t followers = 0;
+    bool committed = true;
+  };
+  void attempt() override;
+  void heard(Range& range, std::string_view reply);
+  void answer();
+  int64_t followers() const { return std::ranges::min_element(ranges_, {}, &Range::followers)->followers; }
+  bool committed() const { return std::ranges::all_of(ranges_, &Range::committed); }
+
+  CopyRequest request_;
+  std::vector<Range> ranges_;
+  size_t unanswered_ = 0;
+  Duration pause_ = 0;
+};
+
+}  // namespace cairn::server
