@@ -10,14 +10,16 @@ constexpr std::string_view kMarkRows = "\xff\xff\xff\xff\x10";
 constexpr size_t kMarkBytesMax = 32;
 
 // The Participant answers them.
-constexpr CommandSpec cut_step(std::string_view name) {
-  return internal_command(name, TransactionStep::kWords, kReadOnly | kOfTransaction | kForRange, nullptr);
+constexpr CommandSpec cut_step(std::string_view name, StepKind kind) {
+  CommandSpec spec = internal_command(name, TransactionStep::kWords, kReadOnly | kForRange, nullptr);
+  spec.step_kind = kind;
+  return spec;
 }
 }  // namespace
 
-const CommandSpec kDrainStep = cut_step("\001DRAIN");
-const CommandSpec kMarkStep = cut_step("\x01MARK");
-const CommandSpec kUnmarkStep = cut_step("\x01UNMARK");
+const CommandSpec kDrainStep = cut_step("\001DRAIN", StepKind::kDrain);
+const CommandSpec kMarkStep = cut_step("\x01MARK", StepKind::kMark);
+const CommandSpec kUnmarkStep = cut_step("\x01UNMARK", StepKind::kUnmark);
 
 std::string cut_step_id(NodeId origin, uint64_t cut) {
   std::string id;

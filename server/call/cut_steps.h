@@ -13,6 +13,7 @@ extern const CommandSpec kDrainStep;
 extern const CommandSpec kMarkStep;
 // As kReleaseStep: +OK says that nothing was written since the mark, and that this is committed.
 extern const CommandSpec kUnmarkStep;
+inline constexpr std::array kCutSteps{&kDrainStep, &kMarkStep, &kUnmarkStep};
 
 std::string cut_step_id(NodeId origin, uint64_t cut);
 // The only operation of a mark deletes this row.

@@ -74,59 +74,26 @@ const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyO
 
 const CommandSpec* find_any_command(std::string_view name) {
   // These may come from another node, and so may the commands that a transaction holds.
-  static constexpr std::array kBetweenNodes{&kCountKeysCommand,
-                                            &kRangeStatusCommand,
-                                            &kReadIndexCommand,
-                                            &kProbeCommand,
-                                            &kPutRowCommand,
-                                            &kScanRangeCommand,
-                                            &kWatchCommand,
-                                            &kExecCommand,
-                                            &kExecDeletingCommand,
-                                            &kExecReadingCommand,
-                                            &kMemoryUsageCommand,
-                                            &kSlotKeysCommand,
-                                            &kAttemptCommand,
-                                            &kPublishCommand,
-                                            &kExecScriptingCommand,
-                                            &kKillScriptsCommand,
-                                            &kSwapRowCommand,
-                                            &kCountGenerationCommand,
-                                            &kFlushGenerationCommand,
-                                            &kRequestCommand,
-                                            &kOutcomeCommand,
-                                            &kSettleForUserCommand,
-                                            &kOrderedPageCommand,
-                                            &kSwapDatabasesCommand,
-                                            &kCountDatabaseCommand,
-                                            &series::kKeyPageCommand,
-                                            &series::kSamplePageCommand,
-                                            &series::kDeliveryCommand,
-                                            &series::kPlotCommand,
-                                            &indexing::kQueryPageCommand,
-                                            &indexing::kQueryKeysCommand,
-                                            &indexing::kDeletePageCommand,
-                                            &indexing::kTermOwnersCommand,
-                                            &indexing::kIndexStatusCommand,
-                                            &indexing::kIndexPassCommand,
-                                            &indexing::kIndexDrainCommand,
-                                            &kLockStep,
-                                            &kTryStep,
-                                            &kRowsStep,
-                                            &kReleaseStep,
-                                            &kRenewStep,
-                                            &kShareStep,
-                                            &kShareDeletingStep,
-                                            &kResolveStep,
-                                            &kAskAnchorStep,
-                                            &kForgetStep,
-                                            &kDrainStep,
-                                            &kMarkStep,
-                                            &kUnmarkStep,
-                                            &kListenStep};
+  static constexpr std::array kOfRanges{
+      &kCountKeysCommand, &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,   &kPutRowCommand,
+      &kSwapRowCommand,   &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand, &kOutcomeCommand};
+  static constexpr std::array kOfKeys{&kScanRangeCommand,     &kMemoryUsageCommand, &kSlotKeysCommand,
+                                      &kAttemptCommand,       &kPublishCommand,     &kKillScriptsCommand,
+                                      &kSettleForUserCommand, &kOrderedPageCommand, &kSwapDatabasesCommand,
+                                      &kCountDatabaseCommand};
+  static constexpr std::array kOfSeries{&series::kKeyPageCommand, &series::kSamplePageCommand,
+                                        &series::kDeliveryCommand, &series::kPlotCommand};
+  static constexpr std::array kOfIndexing{&indexing::kQueryPageCommand,   &indexing::kQueryKeysCommand,
+                                          &indexing::kDeletePageCommand,  &indexing::kTermOwnersCommand,
+                                          &indexing::kIndexStatusCommand, &indexing::kIndexPassCommand,
+                                          &indexing::kIndexDrainCommand};
   if (!is_internal(name)) return find_command(name);
-  const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);
-  return found != kBetweenNodes.end() ? *found : find_queued_command(name);
+  using Family = std::span<const CommandSpec* const>;
+  for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfRanges, kOfKeys,
+                                                           kOfSeries, kOfIndexing, kCutSteps}) {
+    if (const auto found = std::ranges::find(family, name, &CommandSpec::name); found != family.end()) return *found;
+  }
+  return find_queued_command(name);
 }
 
 std::string ReadIndex::encode() const {

@@ -1,4 +1,4 @@
-// What became of a call. Replies travel as the bytes that the client gets, and only outcome_of() reads it from them.
+// What became of a call. Replies travel as the bytes that the client gets, and only this file reads it from them.
 #pragma once
 
 #include <cstdint>
@@ -28,6 +28,11 @@ inline Outcome outcome_of(std::string_view reply) {
   if (reply.starts_with(kShortOfDurability)) return Outcome::kShortOfCopies;
   if (reply.starts_with("-INDETERMINATE")) return Outcome::kUnknown;
   return reply == kReshaped ? Outcome::kRangeChanged : Outcome::kDone;
+}
+
+// An outcome is unknown because too few nodes have answered, rather than because no leader can tell.
+inline bool tells_of_silence(std::string_view reply) {
+  return reply.contains("not answered in time") || reply.contains("too few replicas");
 }
 
 inline bool is_indeterminate(Outcome outcome) {

@@ -173,10 +173,12 @@ EvalStatus look_for_change(EvalContext& ctx, Argv argv) {
 
 EvalStatus touch_no_rows(EvalContext& ctx, Argv /*argv*/) { return answer_ok(ctx); }
 
-constexpr CommandSpec step_spec(std::string_view name, uint64_t flags, EvaluateFn evaluate, bool in_line = false) {
+constexpr CommandSpec step_spec(std::string_view name, StepKind kind, uint64_t flags, EvaluateFn evaluate,
+                                bool in_line = false) {
   constexpr int kWords = TransactionStep::kWords;
-  CommandSpec spec = internal_command(name, -kWords, flags | kOfTransaction | kPlacedByArgument, evaluate, in_line);
+  CommandSpec spec = internal_command(name, -kWords, flags | kPlacedByArgument, evaluate, in_line);
   spec.first_key = in_line ? kWords : 0;
+  spec.step_kind = kind;
   return spec;
 }
 
@@ -295,16 +297,16 @@ uint64_t step_word(const TransactionStep& step, StepWord word) {
   return at < step.keys.size() && !step.keys[at].empty() ? Decoder(step.keys[at]).varint() : 0;
 }
 
-const CommandSpec kLockStep = step_spec("\x01LOCK", kReadOnly, &read_rows, true);
-const CommandSpec kTryStep = step_spec("\x01TRYLOCK", kReadOnly, &read_rows);
-const CommandSpec kRowsStep = step_spec("\x01ROWS", kReadOnly, &read_rows);
-const CommandSpec kReleaseStep = step_spec("\x01RELEASE", kReadOnly, &touch_no_rows);
-const CommandSpec kRenewStep = step_spec("\x01RENEW", kReadOnly, &touch_no_rows);
-const CommandSpec kShareStep = step_spec("\x01SHARE", kWrite | kDenyOom, &take_share);
-const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", kWrite, &take_share);
-const CommandSpec kResolveStep = step_spec("\x01RESOLVE", kWrite, &resolve_intent);
-const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", kReadOnly, &touch_no_rows);
-const CommandSpec kForgetStep = step_spec("\001FORGET", kWrite, &forget_decisions);
-const CommandSpec kListenStep = step_spec("\x01LISTEN", kReadOnly, &look_for_change);
+const CommandSpec kLockStep = step_spec("\x01LOCK", StepKind::kLock, kReadOnly, &read_rows, true);
+const CommandSpec kTryStep = step_spec("\x01TRYLOCK", StepKind::kLock, kReadOnly, &read_rows);
+const CommandSpec kRowsStep = step_spec("\x01ROWS", StepKind::kRead, kReadOnly, &read_rows);
+const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kReadOnly, &touch_no_rows);
+const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &touch_no_rows);
+const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &take_share);
+const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &take_share);
+const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
+const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &touch_no_rows);
+const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &forget_decisions);
+const CommandSpec kListenStep = step_spec("\x01LISTEN", StepKind::kListen, kReadOnly, &look_for_change);
 
 }  // namespace cairn::server

@@ -2,6 +2,7 @@
 // The steps are internal commands, so they are routed, repeated and answered like any other.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <string>
 #include <vector>
@@ -125,6 +126,11 @@ inline constexpr std::string_view kKeysTaken = "-\x01TAKEN\r\n";  // or the rang
 inline constexpr std::string_view kKeyReserved = "+RESERVED\r\n";
 inline constexpr std::string_view kLocksLost = "-\x01LOST\r\n";
 
-inline bool is_transaction_step(const CommandSpec& spec) { return (spec.flags & kOfTransaction) != 0; }
+inline bool is_transaction_step(const CommandSpec& spec) { return spec.step_kind != StepKind::kNone; }
+
+// Other nodes may send these steps.
+inline constexpr std::array kTransactionSteps{&kLockStep,      &kTryStep,    &kRowsStep,          &kReleaseStep,
+                                              &kRenewStep,     &kShareStep,  &kShareDeletingStep, &kResolveStep,
+                                              &kAskAnchorStep, &kForgetStep, &kListenStep};
 
 }  // namespace cairn::server

@@ -120,9 +120,24 @@ enum CommandFlag : uint64_t {
   kFollowsRules = 1ull << 32,          // It may use the other key of a rule, which it does not name.
   kFollowsRulesIfLatest = 1ull << 33,  // The same with the word LATEST.
   kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
-  kOfTransaction = 1ull << 35,         // It is a step of a transaction across ranges.
   kOfIndexes = 1ull << 36,             // It is an FT command of clients.
   kEndsWithMember = 1ull << 37,        // Without options, it looks its last word up in a set or a sorted set.
+  // Rights, the audit log and imports go by these.
+  kNamesChannels = 1ULL << 38,     // All its arguments are channels.
+  kNamesPatterns = 1ULL << 39,     // All its arguments are patterns of channels.
+  kExports = 1ULL << 40,           // It reads all keys of all databases.
+  kMovesToDatabase = 1ULL << 41,   // Its second argument names a database.
+  kCopiesToDatabase = 1ULL << 42,  // The word DB may name a database.
+  kCompares = 1ULL << 43,          // With more arguments than its key, it tells of the value that it deletes.
+  kFlushes = 1ULL << 44,           // It empties or swaps databases.
+  kChangesUsers = 1ULL << 45,
+  kChangesConfig = 1ULL << 46,
+  kChangesCode = 1ULL << 47,  // It changes the libraries of functions, or loads a script.
+  kActsPerKey = 1ULL << 48,   // What it does to one key does not depend on the others.
+  // These tell which of its arguments are names without a secret, which the audit log may show.
+  kAuditsFirst = 1ULL << 49,
+  kAuditsEveryOther = 1ULL << 50,
+  kAuditsAll = 1ULL << 51,
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -225,6 +240,22 @@ enum class Cost : uint8_t {
   kKeyspace,  // all keys
 };
 
+// The handler of a leader's Participant that takes a step of a transaction or of a cut.
+enum class StepKind : uint8_t {
+  kNone,
+  kLock,
+  kRead,
+  kPrepare,
+  kResolve,
+  kForget,
+  kRelease,
+  kRenew,
+  kListen,
+  kDrain,
+  kMark,
+  kUnmark
+};
+
 struct CommandSpec {
   std::string_view name;  // upper case
   int arity = 0;          // as COMMAND says: exact, or minus the least number of arguments; the name counts
@@ -237,6 +268,7 @@ struct CommandSpec {
   MergeEffect effect = MergeEffect::kNone;
   MergeNeeds needs = MergeNeeds::kAll;
   Cost cost = Cost::kWords;
+  StepKind step_kind = StepKind::kNone;
   uint32_t categories = 0;  // bits of kAclCategories (command_table.cc)
   CommandPlace place = CommandPlace::kConnection;
   EvaluateFn evaluate = nullptr;  // kRange and kScatter
@@ -273,6 +305,9 @@ constexpr CommandSpec internal_command(std::string_view name, int arity, uint64_
 inline bool is_internal(std::string_view name) { return name.starts_with('\x01'); }
 inline bool is_exec(const CommandSpec& spec) { return (spec.flags & kCarriesTransaction) != 0; }
 inline bool is_attempt(const CommandSpec& spec) { return (spec.flags & kCarriesAttempt) != 0; }
+inline bool flushes_selected(const CommandSpec& spec) {  // FLUSHDB does.
+  return (spec.flags & kFlushes) != 0 && spec.place == CommandPlace::kEverywhere && spec.form == CommandForm::kPlain;
+}
 inline bool goes_by_slot(const CommandSpec& spec) {
   return spec.place != CommandPlace::kEverywhere && spec.evaluate != nullptr && (spec.flags & kForRange) == 0;
 }

@@ -53,7 +53,9 @@ extern const CommandSpec kWatchCommand;
 extern const CommandSpec kExecCommand;
 extern const CommandSpec kExecDeletingCommand;
 extern const CommandSpec kExecReadingCommand;
-extern const CommandSpec kExecScriptingCommand;   // with scripts or messages
+extern const CommandSpec kExecScriptingCommand;  // with scripts or messages
+inline constexpr std::array kExecCommands{&kWatchCommand, &kExecCommand, &kExecDeletingCommand, &kExecReadingCommand,
+                                          &kExecScriptingCommand};
 const CommandSpec& exec_command(uint64_t flags);  // `flags`: those of all its commands, or-ed
 
 // For one argument: key and mark of each, or the words of a command.

@@ -241,23 +241,35 @@ bool Participant::drain() {
 
 bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
+  const TransactionStep step = TransactionStep::of(call.argv);
+  switch (call.spec->step_kind) {
+    case StepKind::kLock: return lock(call, reply, waiting);
+    case StepKind::kRead: return read(call, reply, waiting);
+    case StepKind::kPrepare: return take_share(call, reply, waiting);
+    case StepKind::kResolve: return resolve(call, reply, waiting);
+    case StepKind::kForget: return forget(call, reply, waiting);
+    case StepKind::kRelease: return give_up_locks(call, reply);
+    case StepKind::kRenew: return say(reply, renew(step));
+    case StepKind::kListen: return listen(call, reply);
+    case StepKind::kDrain: return say(reply, drain_for_cut(step));
+    case StepKind::kMark: return say(reply, mark(step));
+    case StepKind::kUnmark: return unmark(call, reply);
+    case StepKind::kNone: break;
+  }
+  return say(reply, kLocksLost);
+}
+
+bool Participant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
+  released_ = true;
+  const size_t start = reply.size();
+  return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
+}
+
+// The origin releases its locks, or another node asks the anchor for its decision.
+bool Participant::give_up_locks(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
-  if (spec == &kLockStep || spec == &kTryStep) return lock(call, reply, waiting);
-  if (spec == &kRowsStep) return read(call, reply, waiting);
-  if (spec == &kShareStep || spec == &kShareDeletingStep) return take_share(call, reply, waiting);
-  if (spec == &kResolveStep) return resolve(call, reply, waiting);
-  if (spec == &kListenStep) return listen(call, reply);
-  if (spec == &kDrainStep) return say(reply, drain_for_cut(step));
-  if (spec == &kMarkStep) return say(reply, mark(step));
-  if (spec == &kUnmarkStep) return unmark(call, reply);
-  if (spec == &kRenewStep) return say(reply, renew(step));
-  if (spec == &kForgetStep) {
-    for (const std::string_view id : step.keys) decisions_.erase(std::string(id));
-    released_ = true;
-    const size_t start = reply.size();
-    return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
-  }
   if (spec == &kReleaseStep) note_script_time(step);
   const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
   const bool in_memory = holder != nullptr && holder->intent_order == 0;

@@ -82,6 +82,8 @@ class Participant {
   void note_script_time(const TransactionStep& step);
   bool misses_index(const TransactionStep& share);
   bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool give_up_locks(const CommandCall& call, RespWriter& reply);
   std::string_view drain_for_cut(const TransactionStep& step);
   std::string mark(const TransactionStep& step);
   bool unmark(const CommandCall& call, RespWriter& reply);

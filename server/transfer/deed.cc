@@ -21,17 +21,18 @@ Deed deed_of(const Command& command) {
   const auto between = [&](Deed::Kind kind, std::optional<uint64_t> from, std::string_view to) {
     return from && database_named(to) ? Deed{kind, &spec, *from, database_named(to)} : Deed();
   };
-  if (spec.name == "PING" || spec.place == CommandPlace::kHome) return {kNothing};
-  if (spec.name == "SCRIPT") return {found.subcommand->name == "LOAD" ? kCode : kNothing, &spec};
-  if (spec.name == "FUNCTION") return {(found.flags() & kWrite) != 0 ? kCode : kUnknown, &spec};
-  if (spec.name == "FLUSHALL") return {kFlushAll};
-  if (spec.name == "FLUSHDB") return {kFlush, &spec, command.database};
-  if (spec.name == "SWAPDB") return between(kSwap, database_named(argv[1]), argv[2]);
-  if (spec.name == "MOVE") return between(kMove, command.database, argv[2]);
-  for (size_t at = 3; spec.name == "COPY" && at + 1 < argv.size(); ++at) {
+  const auto has = [&](CommandFlag flag) { return (found.flags() & flag) != 0; };
+  if (spec.session == SessionCommand::kPing || spec.place == CommandPlace::kHome) return {kNothing};
+  if (has(kChangesCode)) return {kCode, &spec};
+  if (found.subcommand != nullptr && (found.subcommand->categories & kAclScripting) != 0) return {kNothing, &spec};
+  if (spec.form == CommandForm::kAllKeyspaces) return {kFlushAll};
+  if (flushes_selected(spec)) return {kFlush, &spec, command.database};
+  if (spec.session == SessionCommand::kSwapdb) return between(kSwap, database_named(argv[1]), argv[2]);
+  if (has(kMovesToDatabase)) return between(kMove, command.database, argv[2]);
+  for (size_t at = 3; has(kCopiesToDatabase) && at + 1 < argv.size(); ++at) {
     if (equals_ignoring_case(argv[at], "DB")) return between(kCopy, command.database, argv[at + 1]);
   }
-  if ((spec.name == "MSET" && argv.size() % 2 == 1) || spec.name == "DEL" || spec.name == "UNLINK")
+  if (has(kActsPerKey) && (argv.size() - 1) % static_cast<size_t>(spec.step) == 0)
     return {kSplit, &spec, command.database};
   const bool has_keys =
       spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter || spec.place == CommandPlace::kScript;

@@ -7,7 +7,7 @@
 namespace cairn::server {
 
 // It is for readers that leave alone what is due: effects are dropped. Thread safety: one thread at a time.
-class PinnedView final : public ReplicaView {
+class PinnedView final : public ReadOnlyView {
  public:
   PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : rows_(rows), now_ms_(now_ms) {}
 
@@ -27,20 +27,6 @@ class PinnedView final : public ReplicaView {
     return read ? RowState::kFound : RowState::kNeedsRows;
   }
   uint64_t now_ms() const override { return now_ms_; }
-
-  void put(std::string_view /*row_key*/, std::string_view /*value*/) override {}
-  void remove(std::string_view /*row_key*/) override {}
-  void remove_prefix(std::string_view /*prefix*/) override {}
-  void clear_all() override {}
-  ChunksWritten write_chunks(std::string_view /*key_prefix*/, uint64_t /*owner*/, std::string_view /*head*/,
-                             std::string_view /*tail*/) override {
-    return {};
-  }
-  uint64_t next_owner(std::string_view /*key_prefix*/) override { return 0; }
-  uint64_t next_version(std::string_view /*key_prefix*/) override { return 0; }
-  Effects written() const override { return {}; }
-  Moment watch(std::string_view /*key_prefix*/) override { return {}; }
-  bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return false; }
   uint64_t random() override { return 0; }
 
  private:

@@ -24,9 +24,7 @@ constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the ran
 void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) {
   const Outcome outcome = outcome_of(reply);
   if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
-  if (outcome != Outcome::kUnknown) return;
-  const bool silence = reply.contains("not answered in time") || reply.contains("too few replicas");
-  (silence ? metrics.no_majority : metrics.cannot_tell).add_owned();
+  if (outcome == Outcome::kUnknown) (tells_of_silence(reply) ? metrics.no_majority : metrics.cannot_tell).add_owned();
 }
 }  // namespace
 

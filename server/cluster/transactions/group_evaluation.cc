@@ -65,9 +65,7 @@ GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts
   across_ranges = true;
   level = facts_.level;
   audience = facts_.audience.get();
-  block_samples_min = facts_.options.block_samples_min;
-  first_page_rows = facts_.options.first_page_rows;
-  entry_rows_max = facts_.options.entry_rows_max;
+  set_limits(facts_.options);
   set_retention(facts_.retention);
   catalog = facts_.indexes.get();
   if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) upkeep_.emplace(static_cast<RowView&>(*this));

@@ -16,14 +16,14 @@ uint8_t need_of_flags(std::string_view flags) {
 
 Needs::Channels channels_of(const CommandSpec& spec) {
   if (spec.place == CommandPlace::kHome) return Needs::Channels::kFirst;
-  if (spec.name == "SUBSCRIBE" || spec.name == "SSUBSCRIBE") return Needs::Channels::kAll;
-  return spec.name == "PSUBSCRIBE" ? Needs::Channels::kPatterns : Needs::Channels::kNone;
+  if ((spec.flags & kNamesChannels) != 0) return Needs::Channels::kAll;
+  return (spec.flags & kNamesPatterns) != 0 ? Needs::Channels::kPatterns : Needs::Channels::kNone;
 }
 
 Needs::Unnamed unnamed_of(const CommandSpec& spec) {
   using enum Needs::Unnamed;
   if (reads_by_pattern(spec)) return kSortPatterns;
-  if (spec.session == SessionCommand::kImport || spec.name == "SYNC") return kAllKeys;
+  if (spec.session == SessionCommand::kImport || (spec.flags & kExports) != 0) return kAllKeys;
   if (spec.form == CommandForm::kKeyInterval) return kInterval;
   if ((spec.flags & kOfIndexes) != 0) return spec.arity == 1 ? kNone : kIndex;
   return spec.place == CommandPlace::kEverywhere && (spec.categories & kAclTimeSeries) != 0 ? kAllKeys : kNone;
@@ -32,13 +32,15 @@ Needs::Unnamed unnamed_of(const CommandSpec& spec) {
 Needs::Databases databases_of(const Invocation& command) {
   using enum Needs::Databases;
   const CommandSpec& spec = *command.spec;
-  if (spec.form == CommandForm::kAllKeyspaces || spec.session == SessionCommand::kImport || spec.name == "SYNC")
+  if (spec.form == CommandForm::kAllKeyspaces || spec.session == SessionCommand::kImport ||
+      (spec.flags & kExports) != 0)
     return kAll;
   if (spec.session == SessionCommand::kSelect) return kFirst;
   if (spec.session == SessionCommand::kSwapdb) return kFirstTwo;
-  if (spec.name == "MOVE") return kSecond;
-  if (spec.name == "COPY") return kBehindDb;
-  const bool of_slot = spec.name == "CLUSTER" && (command.flags() & kInRange) != 0;
+  if ((spec.flags & kMovesToDatabase) != 0) return kSecond;
+  if ((spec.flags & kCopiesToDatabase) != 0) return kBehindDb;
+  const bool of_slot = command.subcommand != nullptr && (command.flags() & kInRange) != 0 &&
+                       key_positions(*command.subcommand).first == 0;
   return of_slot || spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk ? kSelected : kNone;
 }
 
@@ -49,7 +51,7 @@ Needs derive_needs(const Invocation& command) {
   if (flags == "not_key") needs.keys = {};
   needs.of_first_key = need_of_flags(flags.substr(0, flags.find('|')));
   needs.of_other_keys = need_of_flags(flags.substr(flags.rfind('|') + 1));
-  needs.by_arguments = flags.contains("variable_flags") || spec.name == "DELEX" || spec.name == "DELIFEQ";
+  needs.by_arguments = flags.contains("variable_flags") || (spec.flags & kCompares) != 0;
   needs.channels = channels_of(spec);
   needs.unnamed = unnamed_of(spec);
   needs.databases = databases_of(command);
@@ -80,10 +82,8 @@ const Needs& needs_of(const Invocation& command) {
 }
 
 uint8_t need_by_arguments(const Invocation& command) {
-  if (command.spec->name == "BITFIELD") return need_of_bitfield(command.argv);
-  // A comparison tells of the value too.
-  if (command.spec->name == "DELEX" && command.argv.size() == 2) return kWrites;
-  if (command.spec->name != "SET") return kReadsAndWrites;
+  if ((command.spec->categories & kAclBitmap) != 0) return need_of_bitfield(command.argv);
+  if ((command.spec->flags & kCompares) != 0) return command.argv.size() == 2 ? kWrites : kReadsAndWrites;
   const auto reads = [](std::string_view word) {
     return equals_ignoring_case(word, "GET") || equals_ignoring_case(word.substr(0, 2), "IF");
   };

@@ -25,13 +25,13 @@ EvalStatus evaluate_type(EvalContext& ctx, Argv argv);
 
 // clang-format off
 inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
-    {.name = "COPY", .arity = -3, .flags = kWrite | kDenyOom | kWorksLong, .first_key = 1, .last_key = 2, .step = 1, .cost = Cost::kValue,
+    {.name = "COPY", .arity = -3, .flags = kWrite | kDenyOom | kWorksLong | kCopiesToDatabase, .first_key = 1, .last_key = 2, .step = 1, .cost = Cost::kValue,
      .categories = kAclKeyspace | kAclWrite | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_copy,
      .key_flags = "RO access|OW update",
      .arguments = "source:key destination:key1 [DB destination-db:int] [REPLACE]",
      .summary = "Copies a key", .since = "6.2.0",
      .differs = "DB needs [databases](keyspaces.md#databases)"},
-    {.name = "DEL", .arity = -2, .flags = kWrite, .first_key = 1, .last_key = -1, .step = 1, .effect = MergeEffect::kDelete, .needs = MergeNeeds::kNone,
+    {.name = "DEL", .arity = -2, .flags = kWrite | kActsPerKey, .first_key = 1, .last_key = -1, .step = 1, .effect = MergeEffect::kDelete, .needs = MergeNeeds::kNone,
      .categories = kAclKeyspace | kAclWrite | kAclSlow, .place = CommandPlace::kScatter, .evaluate = &evaluate_del,
      .tips = "request_policy:multi_shard response_policy:agg_sum", .key_flags = "RM delete",
      .arguments = "key:key...",
@@ -121,7 +121,7 @@ inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
      .key_flags = "RO",
      .arguments = "key:key",
      .summary = "Type of the value of a key", .since = "1.0.0"},
-    {.name = "UNLINK", .arity = -2, .flags = kWrite | kFast, .first_key = 1, .last_key = -1, .step = 1, .effect = MergeEffect::kDelete, .needs = MergeNeeds::kNone,
+    {.name = "UNLINK", .arity = -2, .flags = kWrite | kFast | kActsPerKey, .first_key = 1, .last_key = -1, .step = 1, .effect = MergeEffect::kDelete, .needs = MergeNeeds::kNone,
      .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kScatter, .evaluate = &evaluate_del,
      .tips = "request_policy:multi_shard response_policy:agg_sum", .key_flags = "RM delete",
      .arguments = "key:key...",

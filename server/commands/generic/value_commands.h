@@ -21,7 +21,7 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .tips = "nondeterministic_output", .key_flags = "RO access", .arguments = "key:key",
      .summary = "The value of a key in the format of Redis", .since = "2.6.0",
      .differs = "Writes plain encodings without compression"},
-    {.name = "MOVE", .arity = 3, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
+    {.name = "MOVE", .arity = 3, .flags = kWrite | kFast | kMovesToDatabase, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_move,
      .key_flags = "RW access update", .arguments = "key:key db:int",
      .summary = "Moves a key to another database", .since = "1.0.0",

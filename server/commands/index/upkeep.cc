@@ -56,7 +56,7 @@ EvalStatus Upkeep::finish_in_range(const CommandSpec& spec, RespWriter& reply, s
   const std::vector<Key> keys = take_keys();
   EvalContext ctx{rows_, reply, {get_big_u32(keys.front().prefix.data())}};
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, 0) : std::nullopt) return *answered;
-  const bool is_share = (spec.flags & kOfTransaction) != 0;
+  const bool is_share = spec.step_kind != StepKind::kNone;
   const RowView::Effects start = rows_.written();
   bool complete = true;
   for (size_t i = 0; i < keys.size() && !rows_.work.exceeded(); ++i) {

@@ -13,7 +13,7 @@ inline constexpr uint64_t kSubscriberFlags = kPubsub | kNoScript | kLoading | kS
 
 // clang-format off
 inline constexpr auto kMessageCommands = std::to_array<CommandSpec>({
-    {.name = "PSUBSCRIBE", .arity = -2, .flags = kSubscriberFlags, .categories = kAclPubsub | kAclSlow,
+    {.name = "PSUBSCRIBE", .arity = -2, .flags = kSubscriberFlags | kNamesPatterns, .categories = kAclPubsub | kAclSlow,
      .session = SessionCommand::kSubscription, .arguments = "pattern={pattern:pattern}...",
      .summary = "Listens to the channels that match patterns", .since = "2.0.0"},
     {.name = "PUBLISH", .arity = 3, .flags = kPubsub | kLoading | kStale | kFast | kSendsMessages | kNeedsNode,
@@ -30,11 +30,11 @@ inline constexpr auto kMessageCommands = std::to_array<CommandSpec>({
      .first_key = 1, .last_key = 1, .step = 1, .categories = kAclPubsub | kAclFast, .place = CommandPlace::kHome,
      .evaluate = &evaluate_publish, .key_flags = "not_key", .arguments = "shardchannel message",
      .summary = "Sends a message to a shard channel", .since = "7.0.0"},
-    {.name = "SSUBSCRIBE", .arity = -2, .flags = kSubscriberFlags, .first_key = 1, .last_key = -1, .step = 1,
+    {.name = "SSUBSCRIBE", .arity = -2, .flags = kSubscriberFlags | kNamesChannels, .first_key = 1, .last_key = -1, .step = 1,
      .categories = kAclPubsub | kAclSlow, .session = SessionCommand::kSubscription, .key_flags = "not_key",
      .arguments = "shardchannel...", .summary = "Listens to shard channels", .since = "7.0.0",
      .differs = "Takes channels of several slots. Only a cluster client is told MOVED"},
-    {.name = "SUBSCRIBE", .arity = -2, .flags = kSubscriberFlags, .categories = kAclPubsub | kAclSlow,
+    {.name = "SUBSCRIBE", .arity = -2, .flags = kSubscriberFlags | kNamesChannels, .categories = kAclPubsub | kAclSlow,
      .session = SessionCommand::kSubscription, .arguments = "channel...", .summary = "Listens to channels",
      .since = "2.0.0"},
     {.name = "SUNSUBSCRIBE", .arity = -1, .flags = kSubscriberFlags, .first_key = 1, .last_key = -1, .step = 1,

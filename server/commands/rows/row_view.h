@@ -13,6 +13,7 @@
 #include "base/lazy_queue.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/notice.h"
+#include "server/commands/rows/row_limits.h"
 #include "server/commands/rows/work_budget.h"
 
 namespace cairn::storage {
@@ -66,7 +67,7 @@ struct DatabaseUse {
 };
 
 // Reads see, newest first: writes of this evaluation, effects proposed but not committed, committed rows.
-class RowView {
+class RowView : public RowLimits {
  public:
   virtual ~RowView() = default;
   virtual RowResult get(std::string_view row_key) = 0;
@@ -214,10 +215,6 @@ class RowView {
   // The keyspace says how time series are kept.
   uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever
   uint64_t block_period_ms = 2 * 60 * 60 * 1000;  // A block is sealed when a sample lies in a later period.
-  uint32_t block_samples_min = 240;               // Without a retention, it needs so many samples for that.
-
-  uint64_t first_page_rows = ~uint64_t{0};  // see ReplicaOptions
-  uint32_t entry_rows_max = UINT32_MAX;     // see ReplicaOptions
 
   const Audience* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                 // see notify()

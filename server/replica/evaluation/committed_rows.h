@@ -108,6 +108,34 @@ class ReplicaView : public RowView {
     import = retention.import;
     block_period_ms = retention.block_period_ms();
   }
+  void set_limits(const RowLimits& limits) { static_cast<RowLimits&>(*this) = limits; }
+};
+
+// A view for commands that only read. It drops every effect, and notes that the command has needed a leader.
+class ReadOnlyView : public ReplicaView {
+ public:
+  void put(std::string_view /*row_key*/, std::string_view /*value*/) final { needs_leader_ = true; }
+  void remove(std::string_view /*row_key*/) final { needs_leader_ = true; }
+  void remove_prefix(std::string_view /*prefix*/) final { needs_leader_ = true; }
+  void clear_all() final { needs_leader_ = true; }
+  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t /*owner*/, std::string_view /*head*/,
+                             std::string_view /*tail*/) final {
+    return {next_version(key_prefix), 1};
+  }
+  uint64_t next_owner(std::string_view key_prefix) final { return next_version(key_prefix); }
+  uint64_t next_version(std::string_view /*key_prefix*/) final {
+    needs_leader_ = true;
+    return kChunksToCome;
+  }
+  Moment watch(std::string_view /*key_prefix*/) final {
+    needs_leader_ = true;
+    return {};
+  }
+  bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) final { return needs_leader_ = true; }
+  Effects written() const final { return {}; }
+
+ protected:
+  bool needs_leader_ = false;
 };
 
 // Runs `scan(see)`, which visits the rows of the page or returns false, and notes in `end` how far they go.

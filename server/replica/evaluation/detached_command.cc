@@ -72,8 +72,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
   level = facts_.level;
   catalog = facts_.indexes.get();
   set_retention(facts_.retention);
-  block_samples_min = options.block_samples_min;
-  entry_rows_max = options.entry_rows_max;
+  set_limits(options);
   audience = facts_.audience.get();
   events = audience->events();
 }

@@ -59,9 +59,7 @@ std::string Evaluator::take_batch() {
   databases = {};
   notices.clear();
   events = audience->events();
-  first_page_rows = options_.first_page_rows;
-  block_samples_min = options_.block_samples_min;
-  entry_rows_max = options_.entry_rows_max;
+  set_limits(options_);
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;

@@ -4,9 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "server/commands/rows/row_limits.h"
+
 namespace cairn::server {
 
-struct ReplicaOptions {
+struct ReplicaOptions : RowLimits {
   uint64_t batch_bytes_max = 1u << 20;  // a fuller batch is proposed at once
   // Commands that wait for rows, memory, the log or each other; above it they are refused. Above half of it, in all
   // replicas together, connections that wait for replies are not read from.
@@ -15,17 +17,13 @@ struct ReplicaOptions {
   uint64_t snapshot_catchup_bytes = 128u << 20;  // the same while one of them receives a snapshot
   uint64_t whole_bytes_max = 1u << 20;           // longer strings are replicated and kept in chunks
   uint32_t chunk_bytes = 64u << 10;
-  uint64_t first_page_rows = ~uint64_t{0};  // of a walk through a collection, at most; later pages grow
-  uint32_t block_samples_min = 240;         // of a time series; the other limits of its blocks follow from it
-  size_t bulk_piece_bytes = 64u << 10;      // see BulkRows
-  size_t arguments_here_max = 8192;         // commands with more are evaluated in the background
-  uint64_t work_here_max = 16384;           // and so are those that need more units of a WorkBudget
-  uint64_t applied_at_once_max = 512;       // bytes: larger entries are applied behind their turn
-  uint64_t applied_whole_max = 2u << 20;    // bytes: larger entries are applied in parts
-  size_t operations_at_once = 4096;         // of such an entry; then others have their turn
-  uint64_t hinted_members_min = 4096;       // The rows of a smaller collection stay in the caches of the processor.
-  // Tests lower these two, to reach the limits of the product with little data.
-  uint32_t entry_rows_max = UINT32_MAX;   // It caps the rows of kSharedEntryMax; twice as many cap kOwnEntryMax.
+  size_t bulk_piece_bytes = 64u << 10;    // see BulkRows
+  size_t arguments_here_max = 8192;       // commands with more are evaluated in the background
+  uint64_t work_here_max = 16384;         // and so are those that need more units of a WorkBudget
+  uint64_t applied_at_once_max = 512;     // bytes: larger entries are applied behind their turn
+  uint64_t applied_whole_max = 2u << 20;  // bytes: larger entries are applied in parts
+  size_t operations_at_once = 4096;       // of such an entry; then others have their turn
+  uint64_t hinted_members_min = 4096;     // The rows of a smaller collection stay in the caches of the processor.
   uint32_t origin_rows_max = UINT32_MAX;  // It caps the rows and pages in one request of a transaction's origin.
   // A script across ranges runs so many times with guesses for what is missing. Later runs wait for it.
   uint32_t guessing_runs = 3;

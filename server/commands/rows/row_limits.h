@@ -1,0 +1,14 @@
+// The sizes by which commands read and write rows. Tests lower them, to reach the product's limits with little data.
+#pragma once
+
+#include <cstdint>
+
+namespace cairn::server {
+
+struct RowLimits {
+  uint64_t first_page_rows = UINT64_MAX;  // It caps the first page of a walk through a collection. Later pages grow.
+  uint32_t block_samples_min = 240;       // Without a retention, a block of a series is sealed only with so many.
+  uint32_t entry_rows_max = UINT32_MAX;   // It caps the rows of kSharedEntryMax; twice as many cap kOwnEntryMax.
+};
+
+}  // namespace cairn::server
