@@ -85,6 +85,8 @@ class Shapes {
     }
     uint64_t& own = led_load[range.preferred];
     const uint64_t half = range.is->load / 2;
+    // A range with a lesser part of its node's load is handed over whole. Halving it would gain little.
+    if (range.is->load < own / 5 * 2) return false;
     if (least == nullptr || *least + half > own - own / 8) return false;
     *least += half;
     own -= half;

@@ -224,7 +224,7 @@ TEST_CASE("steady writes merge a small keyspace to as many even ranges as its lo
   CHECK(c.facts.ranges.size() == left);
   std::set<NodeId> leaders;
   for (const RangeCondition& range : c.facts.ranges) {
-    CHECK(range.load <= load / left * 9 / 8);
+    CHECK(range.load <= load * 9 / 8 / left);
     leaders.insert(range.preferred);
   }
   CHECK(leaders.size() == left);

@@ -132,6 +132,7 @@ TEST_CASE("the watch judges crossing commands by the last five seconds, and reme
   };
   CHECK(!after(10, 1, 1).crosses);
   CHECK(after(1, 1, 1, true).crosses);  // Group 0 knows better than a node that has just started.
+  CHECK(!after(5, 1000, 0).crosses);
   CHECK(!after(10, 1000, 49).split_is_costly);
   CHECK(after(10, 1000, 50).split_is_costly);
   CHECK(!after(10, 1000, 200).mostly_crosses);
