@@ -47,6 +47,15 @@ bool sorts_by_pattern(const CommandCall& call) {
   });
 }
 
+// A step may lock the whole range if it is the first in line, and nobody else has begun anything there.
+bool is_range_free(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
+  const auto is_under_way = [](const auto& other) {
+    return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
+  };
+  const bool first = queues.all().empty() || &queues.all().begin()->second == step;
+  return first && locks.empty() && std::ranges::none_of(queues.all(), is_under_way);
+}
+
 Duration cut_time_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
@@ -95,11 +104,7 @@ std::optional<Participant::Obstacle> Participant::obstacle(const CommandCall& ca
   if (spec.place == CommandPlace::kHome) return std::nullopt;
   if (whole_is_wanted_before(waiting)) return Obstacle{};
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
-    const auto is_under_way = [](const auto& other) {
-      return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
-    };
-    const bool first = queues_.all().empty() || &queues_.all().begin()->second == waiting;
-    if (first && locks_.empty() && std::ranges::none_of(queues_.all(), is_under_way)) return std::nullopt;
+    if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
     return Obstacle{oldest_intent(UINT64_MAX)};
   }
@@ -166,8 +171,12 @@ void Participant::hold(WaitingCommand& waiting) {
   queues_.hold(waiting, WaitsFor::kLock);
 }
 
+// Each command that is tried asks for another end of the turn. So commands are tried only if one of them may run now.
 void Participant::serve() {
-  if (std::exchange(released_, false) || whole_waiter_ != 0) {
+  const WaitingCommand* whole = whole_is_wanted_before(nullptr) ? queues_.find(whole_waiter_) : nullptr;
+  const bool whole_is_free =
+      whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
+  if (std::exchange(released_, false) || whole_is_free) {
     for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
       if (WaitingCommand* waiting = queues_.release(WaitsFor::kLock)) runner_.start_again(*waiting);
     }
