@@ -19,6 +19,7 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kBudgetsOfGroup = 4;
+constexpr size_t kCostOfKeyHere = 4;  // A key costs an origin about so many times as much as it costs a leader.
 constexpr Duration kScriptTimeHere = 2 * kMillisecond;
 // A script that runs on with keys that only seem absent may never end.
 constexpr size_t kGuessedKeysMax = 4096;
@@ -191,7 +192,9 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     if (refusals_[i] == Refusal::kByIndex) remember_refusal(i);
     if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);
-    if (loop_ != nullptr && argv.size() > facts_.options.arguments_here_max) return Result::kTooLong;
+    const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
+    if (loop_ != nullptr && call.argv.size() * cost_of_argument > facts_.options.arguments_here_max)
+      return Result::kTooLong;
     script_until_ = kNever;
     replies_[i].clear();
     RespWriter reply(replies_[i], call.proto);

@@ -31,7 +31,7 @@ void Settlement::tell_ranges(const std::shared_ptr<Commit>& commit) {
     if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);
     if (commit->done) commit->done();
   });
-  if (!untold.empty()) loop_.run_later([this, commit] { tell_ranges(commit); });
+  if (!untold.empty()) run_next_slice(loop_, [this, commit] { tell_ranges(commit); });
 }
 
 void Settlement::forget(const StepSender& sender, const std::string& id, const std::string& anchor) {

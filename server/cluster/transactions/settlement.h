@@ -8,6 +8,10 @@
 
 namespace cairn::server {
 
+// Runs the next slice of a transaction with many keys. A task that is merely posted may run in the same turn of the
+// loop, before any reply has left.
+inline void run_next_slice(const Loop& loop, Task task) { loop.run_after(100 * kMicrosecond, std::move(task)); }
+
 class Settlement : ShardPart {
  public:
   Settlement(const ShardPart& part, Ranges& ranges, RangeRouter& router)

@@ -417,7 +417,7 @@ void TransactionAttempt::begin_round(Next next) {
 void TransactionAttempt::send_to_shares(Send send, size_t first) {
   for (size_t share = first; share < shares_.size() && !trouble_ && !over_; ++share) {
     if (keys_in_turn_ >= keys_in_turn_max_) {
-      return loop_.run_later([self = shared_from_this(), send, share] {
+      return run_next_slice(loop_, [self = shared_from_this(), send, share] {
         self->keys_in_turn_ = 0;
         self->send_to_shares(send, share);
       });
@@ -443,10 +443,11 @@ void TransactionAttempt::answered() {
 }
 
 void TransactionAttempt::go_on_later(Next next) {
-  loop_.run_later([self = shared_from_this(), next] {
+  Task task = [self = shared_from_this(), next] {
     self->keys_in_turn_ = 0;
     if (!self->over_) ((*self).*next)();
-  });
+  };
+  keys_in_turn_ >= keys_in_turn_max_ ? run_next_slice(loop_, std::move(task)) : loop_.run_later(std::move(task));
 }
 
 void TransactionAttempt::note_trouble(std::string_view reply) {

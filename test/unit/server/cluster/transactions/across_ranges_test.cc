@@ -281,6 +281,18 @@ TEST_CASE_METHOD(SeveralRanges, "a page of a stream, and the hashes of a SORT or
             ":400000\r\n") < 40);
 }
 
+TEST_CASE_METHOD(SeveralRanges, "a long MSET across ranges is evaluated in the background") {
+  Session& session = client(*nodes[0]);
+  h.background_hangs = true;
+  Words mset{"MSET"};
+  for (int i = 0; i < 10'000; ++i) mset.insert(mset.end(), {std::to_string(i), std::string(50, 'v')});
+  send(session, {mset});
+  CHECK(replies(session, 1, kSecond)[0].empty());
+  h.background_hangs = false;
+  CHECK(replies(session, 1)[0] == "+OK\r\n");
+  CHECK(last_reply(session, {{"DBSIZE"}}) == ":10000\r\n");
+}
+
 TEST_CASE_METHOD(SeveralRanges, "a subscriber gets rename_from before rename_to") {
   Session &subscriber = client(*nodes[0]), &session = any_client();
   REQUIRE(last_reply(session, {{"CONFIG", "SET", "notify-keyspace-events", "Eg"}}) == "+OK\r\n");
@@ -323,6 +335,19 @@ TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, unt
   const bool releases = GENERATE(true, false);
   if (releases) sender.send(kReleaseStep, "a", {"\x01whole", locked.value_or(RowAnswer()).token, {}, {}});
   CHECK(replies(session, 1, releases ? 100 * kMillisecond : kLockLease)[0] == "+OK\r\n");
+}
+
+TEST_CASE_METHOD(SeveralRanges, "a leader goes on serving while a lock on its whole range waits for a key") {
+  const StepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
+  const std::array<std::string_view, 1> keys{"a"};
+  sender.send(kLockStep, "a", {"\x01key", {}, RowRequest{LockMode::kExclusive}.encode(), keys});
+  bool locked = false;
+  sender.send(kLockStep, "a", {"\x01whole", {}, RowRequest{LockMode::kWholeRange}.encode(), {}},
+              [&](std::string_view reply) { locked = RowAnswer::decode(reply).has_value(); });
+  h.run_for(300 * kMillisecond);
+  CHECK_FALSE(locked);
+  sender.send(kAskAnchorStep, "a", {"\x01key", {}, {}, {}});  // That drops its lock.
+  CHECK(h.run_until([&] { return locked; }, 20 * kMillisecond));
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a lock step that was sent twice does not wait for its own lock") {
