@@ -6,9 +6,9 @@
 #include "server/admin/replica_calls.h"
 #include "server/cluster/clients/series_clients.h"
 #include "server/cluster/node_admin.h"
-#include "server/commands/acl/judge.h"
+#include "server/commands/acl/authorize.h"
 #include "server/commands/acl/user_table.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 namespace {
@@ -30,7 +30,7 @@ std::optional<Problem> refuse_without_token(const AdminSources& sources, const R
 }
 
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
-                                       const Equivalent& command) {
+                                       const EquivalentCommand& command) {
   if (auto refused = refuse_without_token(sources, call)) return refused;
   const acl::User* user = ruled_user(sources, call.request.caller);
   if (user == nullptr || user->unrestricted()) return std::nullopt;
@@ -72,7 +72,7 @@ Problem problem_of(const Error& error) {
   return {.status = error.code == ErrorCode::kInvalidArgument ? 400U : 503U, .detail = error.message};
 }
 
-void open_series(const AdminSources& sources, const CallPointer& call, Equivalent command, const AdminDone& done,
+void open_series(const AdminSources& sources, const CallPointer& call, EquivalentCommand command, const AdminDone& done,
                  std::function<void(KeyspaceId)> use) {
   if (const auto refused = refuse_without_token(sources, *call)) return done(refused->reply());
   sources.node->series().open(*call->text("name"), [&sources, call, command = std::move(command), done,

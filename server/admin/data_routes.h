@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 // The command that a request stands for.
-struct Equivalent {
+struct EquivalentCommand {
   std::vector<std::string> words;
   bool writes_any_key = false;  // that begins like the first argument
 };
@@ -17,13 +17,13 @@ struct Equivalent {
 // login has those of `default`, and admin.token has none. These run on the range loop.
 std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call);
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
-                                       const Equivalent& command);
+                                       const EquivalentCommand& command);
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call);
 Problem problem_of(const Error& error);  // of SeriesClients
 
 // `use` gets the keyspace of the parameter `name`, if the request may use its series. Otherwise `done` gets the
 // problem.
-void open_series(const AdminSources& sources, const CallPointer& call, Equivalent command, const AdminDone& done,
+void open_series(const AdminSources& sources, const CallPointer& call, EquivalentCommand command, const AdminDone& done,
                  std::function<void(KeyspaceId)> use);
 std::vector<Answer> series_answers(Answer success);
 

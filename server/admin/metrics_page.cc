@@ -11,7 +11,7 @@
 #include "server/admin/keyspace_figures.h"
 #include "server/admin/metrics_storage.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/backups/backup_book.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
@@ -72,13 +72,13 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
 
 void add_backups(MetricsText& page, const NodeAdmin& node) {
   uint64_t overdue = 0, failing = 0;
-  const BackupBook book = BackupBook::of(node.directory());
-  for (const auto& [name, store] : book.stores) {
+  const BackupCatalog catalog = BackupCatalog::of(node.directory());
+  for (const auto& [name, store] : catalog.stores) {
     overdue += store.overdue(node.wall_ms()) ? 1 : 0;
     failing += store.failure.empty() ? 0 : 1;
   }
   page.gauge("cairn_backup_last_good_timestamp_seconds",
-             "The moment of the newest backup in any store; 0: there is none.", number(book.good_ms() / 1000));
+             "The moment of the newest backup in any store; 0: there is none.", number(catalog.good_ms() / 1000));
   page.gauge("cairn_backup_stores_overdue",
              "Stores whose last good backup is older than twice the period of their schedule.", number(overdue));
   page.gauge("cairn_backup_stores_failing", "Stores whose last backup has failed or was cancelled.", number(failing));

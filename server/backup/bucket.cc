@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "config/backup_stores.h"
 #include "server/backup/cipher.h"
-#include "server/backup/objects.h"
+#include "server/backup/object_store.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -108,7 +108,7 @@ std::string element(std::string_view xml, std::string_view name) {
   return text;
 }
 
-class BucketObjects final : public Objects {
+class BucketObjects final : public ObjectStore {
  public:
   BucketObjects(const config::NamedStore& store, config::BackupSettings settings, const Clock& clock, GoOn go_on)
       : store_(store), settings_(std::move(settings)), clock_(clock), go_on_(std::move(go_on)) {
@@ -325,12 +325,13 @@ class BucketObjects final : public Objects {
 
 }  // namespace
 
-Result<std::unique_ptr<Objects>> open_bucket(const config::NamedStore& store, const config::BackupSettings& settings,
-                                             const Clock& clock, GoOn go_on) {
+Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store,
+                                                 const config::BackupSettings& settings, const Clock& clock,
+                                                 GoOn go_on) {
   if (libcurl().file == nullptr) return Error{ErrorCode::kIoError, "S3 needs libcurl.so.4, of the package libcurl4"};
   static const CURLcode started = libcurl().global_init(CURL_GLOBAL_DEFAULT);
   if (started != CURLE_OK) return Error{ErrorCode::kIoError, libcurl().easy_strerror(started)};
-  return std::unique_ptr<Objects>(std::make_unique<BucketObjects>(store, settings, clock, std::move(go_on)));
+  return std::unique_ptr<ObjectStore>(std::make_unique<BucketObjects>(store, settings, clock, std::move(go_on)));
 }
 
 }  // namespace cairn::server::backup

@@ -33,7 +33,7 @@ Result<std::string> without_digest(std::string_view name, std::string bytes) {
 bool is_lost(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption; }
 
 // Both copies of the label have the same bytes.
-Result<std::string> load_label(Objects& objects, std::string_view name) {
+Result<std::string> load_label(ObjectStore& objects, std::string_view name) {
   CAIRN_TRY(std::string stored, objects.get(std::string(name)));
   return without_digest(kLabelName, std::move(stored));
 }

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "config/backup_stores.h"
-#include "server/backup/objects.h"
+#include "server/backup/object_store.h"
 
 namespace cairn::server::backup {
 
@@ -25,7 +25,7 @@ class Store {
   const std::string& place() const { return place_; }
   const std::string& id() const { return id_; }  // no other store has it
   bool encrypted() const { return !cipher_key_.empty(); }
-  Objects& objects() const { return *objects_; }
+  ObjectStore& objects() const { return *objects_; }
   const GoOn& go_on() const { return go_on_; }
 
   Result<void> put(const std::string& name, std::string_view document) const;
@@ -54,7 +54,7 @@ class Store {
   Result<void> take_label(std::string_view label, const std::vector<std::string>& keys, std::string_view writer);
   Result<void> write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace);
 
-  std::unique_ptr<Objects> objects_;
+  std::unique_ptr<ObjectStore> objects_;
   GoOn go_on_;
   std::string name_, place_, id_, cluster_, cipher_key_, naming_key_;
 };

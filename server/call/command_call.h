@@ -39,7 +39,7 @@ struct ReplyAddress {
 // What the client demands stands beside the address, so it stays when the node takes the reply of a call for itself.
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
-  bool wants_receipt = false;  // kPeer: its node asks for the reply if that is lost (doubt.h)
+  bool wants_receipt = false;  // kPeer: its node asks for the reply if that is lost (in_doubt_write.h)
   Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }

@@ -28,7 +28,7 @@ extern const CommandSpec kReadIndexCommand;    // reply: bulk, encoded ReadIndex
 extern const CommandSpec kCountGenerationCommand;
 extern const CommandSpec kFlushGenerationCommand;
 extern const CommandSpec kRequestCommand;  // argv: name, an encoded OperatorRequest; of the system range
-// argv: name, an encoded Doubt. Reply: bulk, the reply of the write; or an integer, another Finding.
+// argv: name, an encoded InDoubtWrite. Reply: bulk, the reply of the write; or an integer, another WriteStatus.
 extern const CommandSpec kOutcomeCommand;
 // Any command or none of Redis' by name, then the internal ones.
 const CommandSpec* find_any_command(std::string_view name);

@@ -9,7 +9,7 @@
 
 #include "base/executor.h"
 #include "base/result.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/level.h"
 
 namespace cairn::server {
@@ -44,7 +44,7 @@ class Peers {
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
   virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
-  virtual const Audience& audience() const = 0;
+  virtual const SubscriberCounts& audience() const = 0;
   // This node has so many listeners now. The others are told.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
   // Best effort, and in order. Node 0: all others.
@@ -66,9 +66,9 @@ class Peers {
 };
 
 // Backups, as SAVE and its like see them. Thread safety: on the range loop.
-class Saves {
+class SaveCommands {
  public:
-  virtual ~Saves() = default;
+  virtual ~SaveCommands() = default;
   virtual bool has_store() const = 0;
   virtual void save(bool waits, ReplyDone done) = 0;  // `done` gets the reply of SAVE, or else of BGSAVE
   virtual uint64_t last_save_ms() const = 0;

@@ -124,7 +124,7 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
 
 std::string row_of(std::string_view id) { return std::string(kTransactionRows).append(id); }
 
-void carry_out(const Share& share, RowView& rows) {
+void carry_out(const PrepareRequest& share, RowView& rows) {
   storage::BatchReader reader(share.effects);
   for (storage::Op op{}; reader.next(op);) {
     if (op.kind == storage::OpKind::kPut) rows.put(op.key, op.value);
@@ -138,7 +138,7 @@ void carry_out(const Share& share, RowView& rows) {
 
 EvalStatus take_share(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
-  const auto share = Share::decode(step.body);
+  const auto share = PrepareRequest::decode(step.body);
   if (!share) return fail(ctx, kMalformedStep);
   if (!share->decides) {
     ctx.rows.put(row_of(step.id), step.body);
@@ -146,7 +146,8 @@ EvalStatus take_share(EvalContext& ctx, Argv argv) {
   }
   carry_out(*share, ctx.rows);
   if (!share->others.empty())
-    ctx.rows.put(row_of(step.id), Share{.decides = true, .keys = share->keys, .others = share->others}.encode());
+    ctx.rows.put(row_of(step.id),
+                 PrepareRequest{.decides = true, .keys = share->keys, .others = share->others}.encode());
   return answer_ok(ctx);
 }
 
@@ -156,7 +157,7 @@ EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   if (Decoder(step.body).u8() != 0) {
     const RowResult row = ctx.rows.get(row_key);
     if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    if (const auto share = Share::decode(row.value)) carry_out(*share, ctx.rows);
+    if (const auto share = PrepareRequest::decode(row.value)) carry_out(*share, ctx.rows);
   }
   ctx.rows.remove(row_key);
   return answer_ok(ctx);
@@ -272,16 +273,16 @@ std::string resolution(bool commits, uint64_t writer) {
   return out;
 }
 
-std::string Share::encode() const {
+std::string PrepareRequest::encode() const {
   std::string out = resolution(decides, writer);
   put_varint(out, last_version);
   for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
   return out;
 }
 
-std::optional<Share> Share::decode(std::string_view bytes) {
+std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
   Decoder in(bytes);
-  const Share share{in.u8() != 0, in.varint(), in.varint(), in.bytes(), in.bytes(), in.bytes(), in.bytes()};
+  const PrepareRequest share{in.u8() != 0, in.varint(), in.varint(), in.bytes(), in.bytes(), in.bytes(), in.bytes()};
   return in.ok() && in.at_end() ? std::optional(share) : std::nullopt;
 }
 

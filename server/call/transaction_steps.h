@@ -16,7 +16,7 @@ namespace cairn::server {
 inline constexpr Duration kLockLease = 2 * kSecond;  // from the arrival of a step; the origin renews it
 inline constexpr Duration kLockRenewal = 500 * kMillisecond;
 
-// The id of the transaction follows. The value is its Share.
+// The id of the transaction follows. The value is its PrepareRequest.
 inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x06";
 
 // The arguments of every step are a key that finds the range, and these.
@@ -79,7 +79,7 @@ struct RowAnswer {
 };
 
 // What a transaction does in one range. The views point into the encoded bytes.
-struct Share {
+struct PrepareRequest {
   bool decides = false;  // the range is the anchor
   uint64_t writer = 0;   // the connection, if there is only one
   uint64_t last_version = 0;
@@ -89,7 +89,7 @@ struct Share {
   std::string_view notices = {};
 
   std::string encode() const;
-  static std::optional<Share> decode(std::string_view bytes);
+  static std::optional<PrepareRequest> decode(std::string_view bytes);
 };
 std::string resolution(bool commits, uint64_t writer = 0);
 uint64_t writer_of_step(Argv argv);
@@ -110,7 +110,7 @@ extern const CommandSpec kReleaseStep;
 // A body says that a long script runs. With the token kAwaitsLocks it keeps the place of a kLockStep in its queue.
 extern const CommandSpec kRenewStep;
 inline constexpr std::string_view kAwaitsLocks = "awaits";
-// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent.
+// Body: a PrepareRequest. The anchor applies it and records the decision. Any other range keeps it as an intent.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
 extern const CommandSpec kResolveStep;        // body: resolution()

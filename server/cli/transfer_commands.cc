@@ -91,7 +91,7 @@ class Transfer {
   Result<void> check(Existing existing) {
     transfer::Choices choices = choices_;
     choices.existing = existing;
-    transfer::Survey survey(target, facts, choices, clock);
+    transfer::ImportSurvey survey(target, facts, choices, clock);
     CAIRN_TRY_VOID(pass("checking", survey));
     CAIRN_TRY(plan, survey.finish());
     for (const auto& [text, times] : plan.warnings)
@@ -132,17 +132,17 @@ Error advised(Error error, std::string_view advice) {
 }
 
 // The same file has the same name, so a second run finds the first.
-Result<transfer::Following> following_of_file(Transfer& job) {
+Result<transfer::ImportProgress> following_of_file(Transfer& job) {
   std::string facts =
       fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.piece_bytes());
   for (const auto& [from, to] : job.plan.databases) facts += fmt::format(" {}={}", from, to);
-  CAIRN_TRY(transfer::Following following,
-            transfer::Following::open(job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
+  CAIRN_TRY(transfer::ImportProgress following,
+            transfer::ImportProgress::open(job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check(to));
   return following;
 }
 
-Result<void> replay_file(Transfer& job, transfer::Following& following, transfer::LeftOutKeys& left_out) {
+Result<void> replay_file(Transfer& job, transfer::ImportProgress& following, transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.attach(to));
   CAIRN_TRY_VOID(transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_code());
   transfer::Replay replay(job.target, following, job.plan, left_out);
@@ -190,7 +190,7 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
 }
 
 Result<int> abort_imports(Transfer& job) {
-  CAIRN_TRY(const size_t count, transfer::Following::abort_all(job.target));
+  CAIRN_TRY(const size_t count, transfer::ImportProgress::abort_all(job.target));
   fmt::print("{}\n", count == 0 ? "no keyspace follows an import"
                                 : "ended " + count_text(count, "import") + "; the keys that have come so far stay");
   return kExitClean;
@@ -198,7 +198,7 @@ Result<int> abort_imports(Transfer& job) {
 
 // The keys of an interrupted import of commands exist. Whether this file has commands is known only at its end.
 Result<void> check_file(Transfer& job, Existing existing) {
-  const auto all = transfer::Following::databases_of(job.target);
+  const auto all = transfer::ImportProgress::databases_of(job.target);
   const auto follows = [](const auto& one) { return !one.second.import.empty(); };
   if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
   CAIRN_TRY_VOID(job.check(Existing::kReplace));

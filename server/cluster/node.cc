@@ -28,7 +28,7 @@ void Node::tick() {
   for (const auto& shard : shards_) shard->tick(now);
   joining_.announce();
   reports_.tick(now);
-  survival_.tick(now);
+  recovery_.tick(now);
   planner_.tick();
   leaderships_.hand_back();
   for (const auto& shard : shards_) shard->repairs().tick();

@@ -14,14 +14,14 @@
 
 #include "base/result.h"
 #include "server/cluster/duties/health.h"
-#include "server/cluster/duties/leaderships.h"
+#include "server/cluster/duties/leadership_transfers.h"
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_reports.h"
-#include "server/cluster/duties/scrubs.h"
-#include "server/cluster/membership/founding.h"
+#include "server/cluster/duties/scrub_scheduler.h"
+#include "server/cluster/membership/bootstrap_check.h"
 #include "server/cluster/membership/joining.h"
-#include "server/cluster/membership/survival.h"
+#include "server/cluster/membership/quorum_loss_recovery.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/shard/shards.h"
 #include "storage/io/disk_reserve.h"
@@ -63,7 +63,7 @@ class Node final : private ShardHost {
   // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 
-  Founding& founding() { return founding_; }
+  BootstrapCheck& founding() { return founding_; }
   NodeAdmin& admin() { return admin_; }
   const Identity& identity() const { return state_.identity; }
   const NodeOptions& options() const { return state_.options; }
@@ -117,15 +117,15 @@ class Node final : private ShardHost {
   NodeState state_;
   Loop loop_{env_, state_.time};
   const NodePart part_{loop_, env_, state_, shards_};
-  Founding founding_{part_, joining_};
+  BootstrapCheck founding_{part_, joining_};
   Joining joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
   Health health_{part_};
   RangeReports reports_{part_, health_};
   PlannerDriver planner_{part_, health_, reports_};
-  Leaderships leaderships_{part_, health_};
-  Scrubs scrubs_{part_};
-  Survival survival_{part_, planner_, joining_};
-  NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, survival_};
+  LeadershipTransfers leaderships_{part_, health_};
+  ScrubScheduler scrubs_{part_};
+  QuorumLossRecovery recovery_{part_, planner_, joining_};
+  NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, recovery_};
   bool removed_ = false;
   bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;

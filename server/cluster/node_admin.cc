@@ -232,7 +232,7 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
 }
 
 SeriesClients& NodeAdmin::series() { return shards_.system().router().series(); }
-LentSessions& NodeAdmin::lent_sessions() { return shards_.system().lent_sessions(); }
+AdminCommandRunner& NodeAdmin::admin_commands() { return shards_.system().admin_commands(); }
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
@@ -245,9 +245,9 @@ void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {
   shards_.system().reports().gather_denials(std::move(done));
 }
 
-Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return survival_.losses(lost); }
+Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return recovery_.losses(lost); }
 
-Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return survival_.give_up(lost); }
+Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return recovery_.give_up(lost); }
 
 void NodeAdmin::flush(RangeId range) { shards_.replicas().at(range)->tablet().flush(); }
 

@@ -24,13 +24,13 @@
 namespace cairn::server {
 
 class Health;
-class LentSessions;
+class AdminCommandRunner;
 class Node;
 class PlannerDriver;
 class RangeReports;
-class Scrubs;
+class ScrubScheduler;
 class SeriesClients;
-class Survival;
+class QuorumLossRecovery;
 class Users;
 struct Advice;
 struct DirectoryChange;
@@ -79,14 +79,14 @@ struct KeyspaceFacts {
 class NodeAdmin : NodePart {
  public:
   NodeAdmin(const NodePart& part, const Node& node, Health& health, const RangeReports& reports,
-            const PlannerDriver& planner, Scrubs& scrubs, Survival& survival)
+            const PlannerDriver& planner, ScrubScheduler& scrubs, QuorumLossRecovery& quorum_loss_recovery)
       : NodePart(part),
         node_(node),
         health_(health),
         reports_(reports),
         planner_(planner),
         scrubs_(scrubs),
-        survival_(survival) {}
+        recovery_(quorum_loss_recovery) {}
 
   // ---- the node and the cluster ----
   const std::string& data_dir() const;
@@ -151,12 +151,12 @@ class NodeAdmin : NodePart {
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
   SeriesClients& series();
-  LentSessions& lent_sessions();
+  AdminCommandRunner& admin_commands();
   bool has_password() const;  // for clients
   Users& users() const;
   const KeyspaceChoices& keyspace_choices() const;
   void gather_denials(std::function<void(RangeReport)> done);  // ACL LOG of all nodes
-  // See Survival.
+  // See QuorumLossRecovery.
   Result<Losses> losses(const std::set<NodeId>& lost) const;
   Result<void> give_up(const std::set<NodeId>& lost);
   // These two require a replica on this node.
@@ -170,8 +170,8 @@ class NodeAdmin : NodePart {
   Health& health_;
   const RangeReports& reports_;
   const PlannerDriver& planner_;
-  Scrubs& scrubs_;
-  Survival& survival_;
+  ScrubScheduler& scrubs_;
+  QuorumLossRecovery& recovery_;
   std::map<std::string, Instant> intents_seen_;  // by the id of the transaction
 };
 

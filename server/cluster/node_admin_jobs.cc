@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "base/version.h"
-#include "server/cluster/backups/backup_book.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/node.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
@@ -43,12 +43,12 @@ std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Director
 void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
                    std::function<void(std::string)> done) {
   const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
-    BackupBook book = BackupBook::decode(present);
-    if (!book.job || book.job->serial != serial || !book.job->can_be_cancelled())
+    BackupCatalog catalog = BackupCatalog::decode(present);
+    if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
-    book.end(Error{ErrorCode::kInUse, "it was cancelled"}, now_ms);
-    return book.encode();
+    catalog.end(Error{ErrorCode::kInUse, "it was cancelled"}, now_ms);
+    return catalog.encode();
   };
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
   if (dry_run) {
@@ -63,9 +63,9 @@ void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t 
 }  // namespace
 
 std::vector<Job> NodeAdmin::jobs() const {
-  std::vector<Job> all = cluster_jobs(planner_.facts(), survival_.recovers());
+  std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.recovers());
   for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
-  if (const std::optional<BackupJob> job = BackupBook::of(directory()).job) {
+  if (const std::optional<BackupJob> job = BackupCatalog::of(directory()).job) {
     const auto [moved, bytes] = job->progress();
     all.push_back({.id = job->id(),
                    .kind = Job::Kind::kBackup,
@@ -114,20 +114,20 @@ Advice NodeAdmin::advice() const {
     }
   }
   const PlannerFacts planned = planner_.facts();
-  facts.jobs = cluster_jobs(planned, survival_.recovers());
+  facts.jobs = cluster_jobs(planned, recovery_.recovers());
   add_keyspace_facts(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
   Advice advice = advise(facts);
-  const BackupBook book = BackupBook::of(directory());
-  for (const auto& [name, notes] : book.notes) {
+  const BackupCatalog catalog = BackupCatalog::of(directory());
+  for (const auto& [name, notes] : catalog.notes) {
     if (notes.lacks.empty()) continue;
     advice.warnings.push_back(
         {"backup_incomplete", false, fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),
          "Delete or replace these keys, perhaps with their values from an older backup. Then run `cairnd backup "
          "create`."});
   }
-  for (const auto& [name, store] : book.stores) {
+  for (const auto& [name, store] : catalog.stores) {
     if (!store.overdue(wall_ms())) continue;
     const uint64_t age_s = (wall_ms() - std::max(store.good_ms, store.scheduled_ms)) / 1000;
     advice.warnings.push_back(

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/version.h"
-#include "server/cluster/backups/backup_book.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/footprint.h"
 #include "server/cluster/node.h"
 #include "server/cluster/wire/address.h"
@@ -225,7 +225,7 @@ InfoSections Node::info_sections() const {
   memory.emplace_back("mem_memtables", std::to_string(used.memtables));
   memory.emplace_back("mem_block_cache", std::to_string(used.block_cache));
   memory.emplace_back("mem_log_entries", std::to_string(used.log_entries));
-  const BackupBook backups = BackupBook::of(state_.directory);
+  const BackupCatalog backups = BackupCatalog::of(state_.directory);
   const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
   const bool saved =
       std::ranges::all_of(backups.stores, [](const auto& store) { return store.second.failure.empty(); });

@@ -13,7 +13,7 @@
 
 #include "server/admin/admin_api.h"
 #include "server/backup/job/backups.h"
-#include "server/cluster/membership/early_calls.h"
+#include "server/cluster/membership/startup_responder.h"
 #include "server/cluster/node.h"
 #include "server/daemon/audit_log.h"
 #include "server/daemon/cluster_port.h"
@@ -645,7 +645,7 @@ class Daemon {
   storage::BackgroundReader thread_reader_{pool_, loop_};
   std::unique_ptr<UringReader> reader_;
   PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
-  std::optional<EarlyCalls> early_calls_;
+  std::optional<StartupResponder> early_calls_;
   Credentials credentials_;
   PeerTransport data_net_, link_net_;
   CommandStats stats_;

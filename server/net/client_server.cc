@@ -76,7 +76,7 @@ Result<void> ClientServer::listen(const std::string& address) {
 }
 
 Result<void> ClientServer::listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log) {
-  door_ = std::make_unique<TlsDoor>(tls, std::move(log));
+  door_ = std::make_unique<TlsAcceptor>(tls, std::move(log));
   tls_address_ = address;
   return door_->listen(address);
 }
@@ -112,9 +112,9 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
   if (plain_.acceptor.is_open()) accept_next(plain_);
   tell_room();
   if (door_) {
-    door_->on_entrants([this, alive = std::weak_ptr(alive_)] {
+    door_->on_accepted([this, alive = std::weak_ptr(alive_)] {
       loop_.post([this, alive] {
-        if (!alive.expired()) take_entrants();
+        if (!alive.expired()) take_accepted();
       });
     });
   }
@@ -127,7 +127,7 @@ void ClientServer::stop_accepting() {
   cluster_.acceptor.close(ignored);
   if (!door_) return;
   door_->stop_accepting();
-  door_->on_entrants({});
+  door_->on_accepted({});
 }
 
 void ClientServer::close_all() {
@@ -189,19 +189,19 @@ void ClientServer::add(tcp::socket socket, const Port& port) {
   (void)enter(router_.new_session_id(), std::move(session));
 }
 
-void ClientServer::take_entrants() {
+void ClientServer::take_accepted() {
   if (closed_ || finishing_) return;
-  for (Entrant& entrant : door_->take()) {
+  for (AcceptedConnection& accepted : door_->take()) {
     if (connections_.size() >= options_.clients_max) {
       metrics_.rejected.add_owned();
-      refuse_client(entrant.fd, entrant.tls.get());
+      refuse_client(accepted.fd, accepted.tls.get());
       continue;
     }
-    SessionOptions session = session_options(entrant.cluster_port ? cluster_ : plain_, entrant.tls != nullptr);
-    session.certificate_name = std::move(entrant.certificate_name);
-    auto socket = socket_of(loop_.context(), entrant.fd);
+    SessionOptions session = session_options(accepted.cluster_port ? cluster_ : plain_, accepted.tls != nullptr);
+    session.certificate_name = std::move(accepted.certificate_name);
+    auto socket = socket_of(loop_.context(), accepted.fd);
     if (!socket || prepare_client(std::move(*socket), options_.keepalive, session) < 0) continue;
-    (void)enter(router_.new_session_id(), std::move(session), std::move(entrant.tls));
+    (void)enter(router_.new_session_id(), std::move(session), std::move(accepted.tls));
   }
 }
 

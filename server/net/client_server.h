@@ -35,7 +35,7 @@ class ClientServer {
 
   Result<void> listen(const std::string& address);  // kInUse. Clients wait until serve(). Empty: no plain port
   Result<void> listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log);  // likewise
-  TlsDoor* door() { return door_.get(); }  // null: there is no port for TLS
+  TlsAcceptor* door() { return door_.get(); }  // null: there is no port for TLS
   // Whoever connects there is a cluster client. It may be called before serve(), or after it.
   Result<void> listen_for_cluster_clients(const std::string& address);
   int listening() { return plain_.acceptor.native_handle(); }  // -1: there is no plain port
@@ -69,7 +69,7 @@ class ClientServer {
   };
   void accept_next(Port& port);
   void add(boost::asio::ip::tcp::socket socket, const Port& port);
-  void take_entrants();
+  void take_accepted();
   void tell_room();
   // Null: no memory.
   std::shared_ptr<Connection> enter(uint64_t id, SessionOptions session, std::unique_ptr<TlsStream> tls = nullptr);
@@ -104,7 +104,7 @@ class ClientServer {
   Options options_;
   Port plain_, cluster_;
   std::string tls_address_;
-  std::unique_ptr<TlsDoor> door_;
+  std::unique_ptr<TlsAcceptor> door_;
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   std::vector<std::shared_ptr<Connection>> dirty_;

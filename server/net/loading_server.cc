@@ -69,7 +69,7 @@ Result<void> LoadingServer::start(int listening) {
   CAIRN_TRY_VOID(readiness_.open());
   if (listening >= 0) CAIRN_TRY_VOID(share(listening));
   tell_room();
-  if (options_.door != nullptr) options_.door->on_entrants([this] { loop_.post([this] { take_entrants(); }); });
+  if (options_.door != nullptr) options_.door->on_accepted([this] { loop_.post([this] { take_accepted(); }); });
   patient_until_ = clock_.now() + options_.patience;
   loop_.run_after(options_.patience, [this] {
     const auto connections = connections_;
@@ -84,7 +84,7 @@ Result<void> LoadingServer::start(int listening) {
 
 std::vector<LoadedClient> LoadingServer::stop() {
   if (!thread_.joinable()) return {};
-  if (options_.door != nullptr) options_.door->on_entrants({});
+  if (options_.door != nullptr) options_.door->on_accepted({});
   // A client that was accepted on the way is added before the end.
   loop_.post([this] {
     ErrorCodeT ignored;
@@ -112,12 +112,12 @@ void LoadingServer::accept_next() {
   });
 }
 
-void LoadingServer::take_entrants() {
-  for (Entrant& entrant : options_.door->take()) {
+void LoadingServer::take_accepted() {
+  for (AcceptedConnection& accepted : options_.door->take()) {
     if (connections_.size() >= options_.clients_max) {
-      refuse_client(entrant.fd, entrant.tls.get());
-    } else if (auto socket = socket_of(loop_.context(), entrant.fd)) {
-      add(std::move(*socket), std::move(entrant));
+      refuse_client(accepted.fd, accepted.tls.get());
+    } else if (auto socket = socket_of(loop_.context(), accepted.fd)) {
+      add(std::move(*socket), std::move(accepted));
     }
   }
 }
@@ -126,18 +126,18 @@ void LoadingServer::tell_room() {
   if (options_.door != nullptr) options_.door->set_room(options_.clients_max - connections_.size());
 }
 
-void LoadingServer::add(tcp::socket socket, Entrant entrant) {
+void LoadingServer::add(tcp::socket socket, AcceptedConnection accepted) {
   if (connections_.size() >= options_.clients_max) return refuse_client(std::move(socket));
   SessionOptions session = options_.session;
-  session.tls = entrant.tls != nullptr;
-  session.certificate_name = entrant.certificate_name;
+  session.tls = accepted.tls != nullptr;
+  session.certificate_name = accepted.certificate_name;
   if (session.tls) session.local_address = options_.tls_address;
   const int fd = prepare_client(std::move(socket), options_.keepalive, session);
   if (fd < 0) return;
   const uint64_t id = options_.new_session_id();
   const auto connection = std::make_shared<Connection>(fd, id, sink_, session);
-  connection->tls = std::move(entrant.tls);
-  connection->certificate_name = std::move(entrant.certificate_name);
+  connection->tls = std::move(accepted.tls);
+  connection->certificate_name = std::move(accepted.certificate_name);
   connection->readable = session.tls;  // Commands may have come with the end of the handshake.
   if (!readiness_.add(fd, id)) return close(*connection);
   connections_.emplace(id, connection);

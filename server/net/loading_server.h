@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "server/net/readiness.h"
-#include "server/net/tls/tls_door.h"
+#include "server/net/tls/tls_acceptor.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/answers/loading_session.h"
 
@@ -40,7 +40,7 @@ class LoadingServer {
     std::map<std::string, std::string> parameters;  // CONFIG GET
     LoadingSink::Progress progress;                 // called on this server's thread, as the next one
     std::function<uint64_t()> new_session_id;
-    TlsDoor* door = nullptr;  // null: there is no port for TLS
+    TlsAcceptor* door = nullptr;  // null: there is no port for TLS
     std::string tls_address;
   };
   LoadingServer(const Clock& clock, Options options);
@@ -54,8 +54,8 @@ class LoadingServer {
   struct Connection;
   Result<void> share(int listening);
   void accept_next();
-  void take_entrants();
-  void add(boost::asio::ip::tcp::socket socket, Entrant entrant = {});
+  void take_accepted();
+  void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
   bool send(Connection& connection);  // false: the connection has failed
   void tell_room();
   void ready(const Readiness::Event& event);

@@ -56,10 +56,10 @@ class WriteDecoder {
         continue;
       }
       take_series(in.get_message());
-      if (request_.samples > kSamplesMax || request_.parcels.size() > kSeriesMax)
+      if (request_.samples > kSamplesMax || request_.sample_batches.size() > kSeriesMax)
         return wrong("a request takes at most 1000000 samples of 100000 series");
     }
-    std::ranges::sort(request_.parcels, {}, &series::Parcel::slot);
+    std::ranges::sort(request_.sample_batches, {}, &series::SampleBatch::slot);
     return std::move(request_);
   }
 
@@ -84,7 +84,7 @@ class WriteDecoder {
     if (samples_.empty()) return;
     if (const std::string_view error = pack_labels(); !error.empty())
       return request_.refusals.add(samples_.size(), error);
-    series::pack_samples(parcel().bytes, samples_);
+    series::pack_samples(sample_batch().bytes, samples_);
   }
 
   void take_label(pbf_reader in) {
@@ -127,16 +127,16 @@ class WriteDecoder {
   }
 
   // Stored keys are made like this, so it is fixed for ever.
-  series::Parcel& parcel() {
+  series::SampleBatch& sample_batch() {
     std::string key = "prom:";
     key.reserve(key.size() + 32);
     for (const uint64_t seed : {1, 2}) {
       const uint64_t hash = hash64(packed_, seed);
       for (int shift = 60; shift >= 0; shift -= 4) key.push_back("0123456789abcdef"[hash >> shift & 15]);
     }
-    const auto [place, first] = places_.try_emplace(key, request_.parcels.size());
-    if (!first) return request_.parcels[place->second];
-    series::Parcel& made = request_.parcels.emplace_back();
+    const auto [place, first] = places_.try_emplace(key, request_.sample_batches.size());
+    if (!first) return request_.sample_batches[place->second];
+    series::SampleBatch& made = request_.sample_batches.emplace_back();
     made.slot = sharding::key_slot(key);
     made.key = std::move(key);
     made.bytes.reserve(sizeof(uint32_t) + packed_.size() + samples_.size() * sizeof(series::Sample));

@@ -18,10 +18,10 @@ namespace cairn::server::prometheus {
 Result<size_t> unpacked_bytes(std::string_view body);
 
 struct WriteRequest {
-  std::vector<series::Parcel> parcels;  // one for each series, sorted by slot
-  uint64_t samples = 0;                 // with the refused ones
-  uint64_t skipped = 0;                 // exemplars, native histograms and metadata
-  series::Refusals refusals;            // Their samples are in no parcel.
+  std::vector<series::SampleBatch> sample_batches;  // one for each series, sorted by slot
+  uint64_t samples = 0;                             // with the refused ones
+  uint64_t skipped = 0;                             // exemplars, native histograms and metadata
+  series::Refusals refusals;                        // Their samples are in no parcel.
 };
 Result<WriteRequest> decode_write(std::string_view body);
 

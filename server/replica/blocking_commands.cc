@@ -27,7 +27,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   auto attempt = Attempt::parse(call.argv);
   if (!attempt) return answer("-" + std::string(kMalformedAttempt) + "\r\n");
   if (call.spec == &kWakeCommand) return evaluate_wake(runner, call, *attempt, waiting);
-  Ticket& ticket = attempt->ticket;
+  BlockingTicket& ticket = attempt->ticket;
   const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
     runner.batches().repeat(call, *receipt);
@@ -45,7 +45,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
     if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
       ticket.waited = true;
       ticket.arrival_us = earlier->ticket.arrival_us;
-      ticket.unserved_to = Ticket::kNeverServed;
+      ticket.unserved_to = BlockingTicket::kNeverServed;
     }
     waiters_.dismiss(*earlier, replica_.tablet.applied().index);
   }
@@ -53,10 +53,10 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   if (ticket.arrival_us == 0)
     ticket.arrival_us = replica_.arrival_us = std::max(replica_.arrival_us + 1, replica_.loop.wall_ms() * 1000);
 
-  const bool waits = ticket.mode == Ticket::Mode::kWait;
+  const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
   if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
     return add_waiter(call, *attempt, true, reply);
-  if (ticket.waited || ticket.mode == Ticket::Mode::kWithdraw)
+  if (ticket.waited || ticket.mode == BlockingTicket::Mode::kWithdraw)
     return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);

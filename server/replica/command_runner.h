@@ -51,7 +51,7 @@ class CommandRunner {
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
   // Tells the planner if this command of a sole range would have been a transaction in several ranges.
   void count_if_crossing(const CommandCall& call, bool crossed_slots, RowView::Effects written);
-  void tend_indexes_after(uint64_t batch);  // whose effects the overlay does not have
+  void maintain_indexes_after(uint64_t batch);  // whose effects the overlay does not have
   // `reply` says that the command leaves its slot (leaving.h), and gets the rest of that answer.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 

@@ -1,7 +1,7 @@
 #include "server/replica/leadership.h"
 
 #include "base/plant.h"
-#include "server/commands/index/tending.h"
+#include "server/commands/index/maintenance_step.h"
 #include "server/replica/commit/move_steps.h"
 #include "storage/tablet/tablet.h"
 

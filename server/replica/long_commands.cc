@@ -195,7 +195,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
-  if (command.take_index_work()) runner_.tend_indexes_after(runner_.evaluator().batch_number());
+  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().batch_number());
   runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {

@@ -18,7 +18,7 @@ namespace {
 // A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kSettleAgainAfter = kSecond;
-constexpr Duration kBellTime = 4 * kSecond;
+constexpr Duration kChangeWaitTime = 4 * kSecond;
 constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
 // A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
@@ -85,9 +85,9 @@ void Participant::begin() {
 }
 
 void Participant::end(ReplyGate::Leftovers& left) {
-  bells_.expire(kNever);
-  for (Bells::Rung& bell : bells_.take_rung())
-    left.again.push_back({runner_.batches().next_order(), std::move(bell.command)});
+  change_waiters_.expire(kNever);
+  for (KeyChangeWaiters::Woken& change_waiter : change_waiters_.take_woken())
+    left.again.push_back({runner_.batches().next_order(), std::move(change_waiter.command)});
 }
 
 // ---- commands that wait for transactions ----
@@ -125,7 +125,7 @@ std::optional<Participant::Obstacle> Participant::locked_key(const CommandCall& 
     const Holder* holder = locks_.in_the_way(key, shares);
     if (holder != nullptr && (!found || holder->intent_since < found->since))
       found = {holder->intent_since, std::string(key)};
-    if (!found && bells_.is_reserved(key)) found = {kNever, std::string(key)};
+    if (!found && change_waiters_.is_reserved(key)) found = {kNever, std::string(key)};
   };
   if (is_lock_step(call)) (void)redeem_reservations(call);
   for_each_key(spec, call.argv, look_at);
@@ -185,19 +185,19 @@ void Participant::serve() {
       if (WaitingCommand* waiting = queues_.release(WaitsFor::kLock)) runner_.start_again(*waiting);
     }
   }
-  if (!bells_.any_rung()) return;
-  for (const auto& [bell, reserved] : bells_.take_rung())
-    replica_.host.deliver(bell.target(), reserved ? kKeyReserved : kStepDone);
+  if (!change_waiters_.any_woken()) return;
+  for (const auto& [change_waiter, reserved] : change_waiters_.take_woken())
+    replica_.host.deliver(change_waiter.target(), reserved ? kKeyReserved : kStepDone);
 }
 
 void Participant::tick() {
   const Instant now = replica_.loop.now();
   release_if([&](const Holder& holder) { return now >= holder.lease_end; });
-  bells_.expire(now);
+  change_waiters_.expire(now);
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
   look_after_lock_steps(now);
   released_ = released_ || queues_.held(WaitsFor::kLock) > 0;
-  if (released_ || bells_.any_rung()) replica_.touch();
+  if (released_ || change_waiters_.any_woken()) replica_.touch();
 }
 
 // A step whose origin is silent leaves its queue. So does one whose transaction has locks here already, because those
@@ -335,7 +335,7 @@ bool Participant::may_take(const CommandCall& call, LockMode mode, const Holder*
   if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
     if (holder != nullptr && locks_.has(*holder, key)) return true;
-    const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !bells_.is_reserved(key));
+    const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
     return is_next && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
   });
 }
@@ -344,10 +344,10 @@ bool Participant::may_take(const CommandCall& call, LockMode mode, const Holder*
 KeyNames Participant::redeem_reservations(const CommandCall& call) {
   const TransactionStep step = TransactionStep::of(call.argv);
   KeyNames redeemed;
-  if (!bells_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
+  if (!change_waiters_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
   const auto origin = Decoder(step.id).number<NodeIdTag>();
   for (const std::string_view key : step.keys) {
-    if (bells_.redeem(key, origin) && !queues_.is_in_use(key)) redeemed.emplace(key);
+    if (change_waiters_.redeem(key, origin) && !queues_.is_in_use(key)) redeemed.emplace(key);
   }
   released_ = true;
   replica_.touch();
@@ -371,7 +371,7 @@ bool Participant::read(const CommandCall& call, RespWriter& reply, WaitingComman
 
 bool Participant::take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
-  const auto share = Share::decode(step.body);
+  const auto share = PrepareRequest::decode(step.body);
   Holder* holder = holder_of(step);
   if (!share || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || misses_index(step))
@@ -406,7 +406,7 @@ bool Participant::misses_index(const TransactionStep& share) {
   const auto indexes = runner_.evaluator().indexes();
   if (!indexes || step_word(share, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
-  const auto effects = Share::decode(share.body).value_or(Share()).effects;
+  const auto effects = PrepareRequest::decode(share.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
   for (storage::Op op{}; reader.next(op);) {
     if (sharding::is_index_row(op.key)) return true;
@@ -430,10 +430,10 @@ bool Participant::listen(const CommandCall& call, RespWriter& reply) {
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
   const bool changed = reply.size() > start;
-  released_ = released_ || bells_.any_reserved();
+  released_ = released_ || change_waiters_.any_reserved();
   replica_.touch();
   if (changed) return true;
-  return !bells_.add(call, replica_.loop.now() + kBellTime) && say(reply, kStepDone);
+  return !change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) && say(reply, kStepDone);
 }
 
 std::string_view Participant::renew(const TransactionStep& step) {
@@ -532,8 +532,9 @@ void Participant::release_if(Test test) {
 // A read passes shared locks, and deletes a key that has expired.
 void Participant::note_effects(const CommandCall& call, std::string_view operations) {
   // An origin of an older build would never give back a reservation that it does not need.
-  if (!bells_.empty())
-    bells_.changed(operations, replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
+  if (!change_waiters_.empty())
+    change_waiters_.changed(operations,
+                            replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
   if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (!locks_.has_shared()) return;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "server/replica/commit/reply_gate.h"
-#include "server/replica/waiting/bells.h"
 #include "server/replica/waiting/command_queues.h"
+#include "server/replica/waiting/key_change_waiters.h"
 #include "server/replica/waiting/lock_table.h"
 
 namespace cairn::server {
@@ -18,7 +18,7 @@ class Participant {
     std::string id;
     bool decided = false;
     std::string key;                  // of this range
-    std::vector<std::string> others;  // as in its Share
+    std::vector<std::string> others;  // as in its PrepareRequest
   };
 
   Participant(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, Term term)
@@ -27,16 +27,16 @@ class Participant {
   void begin();  // takes over the intents and decisions of earlier leaders
   void end(ReplyGate::Leftovers& left);
   bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
-  bool idle() const { return holds_nothing() && bells_.empty() && !bells_.any_rung(); }
+  bool idle() const { return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken(); }
 
   // The command has to wait for a transaction. `waiting` is null for one that has not had to wait.
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
-    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && !bells_.any_reserved();
+    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && !change_waiters_.any_reserved();
     return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
   }
   bool locks(std::string_view key) const {
     return (!locks_.empty() && locks_.in_the_way(key, false) != nullptr) ||
-           (bells_.any_reserved() && bells_.is_reserved(key));
+           (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
   bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }  // writes wait
   void note_write();                   // that could not wait: a cut loses its lock
@@ -103,7 +103,7 @@ class Participant {
   CommandQueues& queues_;
   const Term term_;
   LockTable locks_;
-  Bells bells_;
+  KeyChangeWaiters change_waiters_;
   std::map<std::string, Decision, std::less<>> decisions_;  // by id
   // Transactions without locks here, by id, and when their origins have last said that they still wait for them.
   std::map<std::string, Instant, std::less<>> awaiting_;

@@ -37,7 +37,7 @@ void CommandRunner::begin_turn() {
     participant_.begin();
   }
   if (replica_.shape.index_version != 0 && std::exchange(tended_, index_state()) != index_state())
-    replica_.host.tend_indexes(replica_.range, true);
+    replica_.host.maintain_indexes(replica_.range, true);
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
       replica_.host.level() >= kCollectionsLevel)
@@ -50,8 +50,8 @@ std::array<uint64_t, 3> CommandRunner::index_state() const {
           evaluator_.epochs().last()};
 }
 
-void CommandRunner::tend_indexes_after(uint64_t batch) {
-  batches_.after(batch, [this] { replica_.host.tend_indexes(replica_.range, false); });
+void CommandRunner::maintain_indexes_after(uint64_t batch) {
+  batches_.after(batch, [this] { replica_.host.maintain_indexes(replica_.range, false); });
 }
 
 storage::WriteBatch& CommandRunner::open_batch() {
@@ -110,21 +110,21 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
 
 // The answer needs no read round: this leader has committed an entry of its own, so no earlier one can still commit.
 bool CommandRunner::tell_outcome(const CommandCall& call, RespWriter& reply) {
-  const auto doubt = call.argv.size() == 2 ? Doubt::decode(call.argv[1]) : std::nullopt;
+  const auto doubt = call.argv.size() == 2 ? InDoubtWrite::decode(call.argv[1]) : std::nullopt;
   const NodeId origin = call.target.node.value != 0 ? call.target.node : replica_.core().leader();
-  WriteReceipts::Answer answer{doubt ? Finding::kNotYet : Finding::kCannotTell};
+  WriteReceipts::Answer answer{doubt ? WriteStatus::kNotYet : WriteStatus::kCannotTell};
   if (doubt && doubt->term <= leadership_.term()) answer = replica_.write_receipts.settle(origin, *doubt);
   const auto is_the_write = [&](const auto& waiting) {
     const ReplyTarget& target = waiting.second.command.target();
     return target.wants_receipt && target.node == origin && target.id == doubt->request;
   };
-  if (answer.finding == Finding::kNotApplied && doubt->term == leadership_.term() &&
+  if (answer.finding == WriteStatus::kNotApplied && doubt->term == leadership_.term() &&
       std::ranges::any_of(queues_.all(), is_the_write))
-    answer.finding = Finding::kNotYet;
-  if (answer.finding == Finding::kApplied) return batches_.repeat_write(call, reply, answer.reply);
+    answer.finding = WriteStatus::kNotYet;
+  if (answer.finding == WriteStatus::kApplied) return batches_.repeat_write(call, reply, answer.reply);
   reply.integer(static_cast<int64_t>(answer.finding));
   // The receipt of a write without effects waits for an entry, which may never come by itself.
-  if (answer.finding == Finding::kNotYet && replica_.write_receipts.open_bytes() > 0) batches_.force_entry();
+  if (answer.finding == WriteStatus::kNotYet && replica_.write_receipts.open_bytes() > 0) batches_.force_entry();
   return true;
 }
 
@@ -197,7 +197,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   if (call.place.needs_all_keys && result.outcome == Evaluation::Outcome::kReplied && call.spec != &kWakeCommand)
     count_if_crossing(call, evaluator_.has_crossed_slots(), {result.effect_bytes, 0});
   const std::string_view batch = evaluator_.batch().bytes();
-  if (evaluator_.take_index_work()) replica_.host.tend_indexes(replica_.range, false);
+  if (evaluator_.take_index_work()) replica_.host.maintain_indexes(replica_.range, false);
   if (result.effect_bytes > 0)
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;

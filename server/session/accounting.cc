@@ -55,13 +55,13 @@ void audit_account(const Users& users, const ClientState& client, const Account&
 }
 }  // namespace
 
-void Accounts::note_time(Instant served_at) {
+void CommandAccounting::note_time(Instant served_at) {
   const Instant now = served_at > started_ ? served_at : sink_.now();  // earlier: it was another command
   worked_ += now - std::min(now, started_);
   started_ = now;
 }
 
-[[gnu::always_inline]] inline void Accounts::begin_trace(CommandTrace& trace, const Account& account) const {
+[[gnu::always_inline]] inline void CommandAccounting::begin_trace(CommandTrace& trace, const Account& account) const {
   trace.spec = account.spec;
   trace.subcommand = account.subcommand;
   trace.arrived = last_input_;
@@ -73,7 +73,8 @@ void Accounts::note_time(Instant served_at) {
   for (const QueuedCommand& command : *account.commands) trace.inner.push_back({command.spec, command.subcommand});
 }
 
-[[gnu::always_inline]] inline void Accounts::account(const CommandTrace& trace, std::string_view reply, Duration took) {
+[[gnu::always_inline]] inline void CommandAccounting::account(const CommandTrace& trace, std::string_view reply,
+                                                              Duration took) {
   const bool failed = is_error(reply);
   const bool timing = hub_.settings.timing();
   if (stats_ != nullptr) {
@@ -88,7 +89,7 @@ void Accounts::note_time(Instant served_at) {
   if (timing && hub_.settings.notable(took)) log_slow(trace, took);
 }
 
-void Accounts::log_slow(const CommandTrace& trace, Duration took) {
+void CommandAccounting::log_slow(const CommandTrace& trace, Duration took) {
   const SharedSettings& settings = hub_.settings;
   const uint64_t second = sink_.wall_us() / 1'000'000;
   if (settings.latency_threshold_ms() != 0 && took >= settings.latency_threshold_ms() * kMillisecond) {
@@ -103,7 +104,7 @@ void Accounts::log_slow(const CommandTrace& trace, Duration took) {
 }
 
 // Each command of a transaction has its call and its error, and an equal share of the time.
-void Accounts::account_inner(const CommandTrace& trace, std::string_view replies, Duration took) {
+void CommandAccounting::account_inner(const CommandTrace& trace, std::string_view replies, Duration took) {
   ReplyHead head;
   if (!replies.starts_with('*') || read_reply_head(replies, head) != ReplyState::kComplete || head.number < 0) return;
   replies.remove_prefix(head.bytes);
@@ -123,7 +124,7 @@ void Accounts::account_inner(const CommandTrace& trace, std::string_view replies
   }
 }
 
-void Accounts::answered(const Account& account, std::string_view reply, Instant served_at) {
+void CommandAccounting::answered(const Account& account, std::string_view reply, Instant served_at) {
   begin_trace(trace_, account);
   if (hub_.users.audit) audit_account(hub_.users, client_, account, reply);
   const Instant began = started_;
@@ -136,7 +137,7 @@ void Accounts::answered(const Account& account, std::string_view reply, Instant 
   this->account(trace_, reply, took);
 }
 
-void Accounts::answered_later(const Account& account, CommandTrace& trace, bool commits, Instant served_at) {
+void CommandAccounting::answered_later(const Account& account, CommandTrace& trace, bool commits, Instant served_at) {
   begin_trace(trace, account);
   note_time(served_at);
   if (commits) trace.handed_over = started_;
@@ -153,7 +154,7 @@ void Accounts::answered_later(const Account& account, CommandTrace& trace, bool 
   }
 }
 
-void Accounts::late_reply(const CommandTrace& trace, std::string_view reply, Instant at) {
+void CommandAccounting::late_reply(const CommandTrace& trace, std::string_view reply, Instant at) {
   if (hub_.users.audit && !audited_action(*trace.spec, trace.subcommand).empty()) {
     const auto words = unpack_arguments(trace.arguments);
     audit_command(hub_.users, client_, {trace.spec, trace.subcommand, words}, reply);
@@ -174,7 +175,7 @@ void Accounts::late_reply(const CommandTrace& trace, std::string_view reply, Ins
   account(trace, reply, trace.handed_over - trace.started);
 }
 
-void Accounts::refused(std::string_view reply) {
+void CommandAccounting::refused(std::string_view reply) {
   if (stats_ == nullptr) return;
   stats_->count_error(reply);
   if (dispatched_ == nullptr) return;
@@ -186,7 +187,7 @@ void Accounts::refused(std::string_view reply) {
 }
 
 // The time that it waited is neither slow nor idle. The trace ends here.
-void Accounts::unblocked(CommandTrace& trace, std::string_view reply) {
+void CommandAccounting::unblocked(CommandTrace& trace, std::string_view reply) {
   input_came();
   account(trace, reply, 0);
   trace.spec = nullptr;

@@ -15,9 +15,9 @@ struct Account : Invocation {
 };
 
 // Thread safety: none; part of its session.
-class Accounts final : public ReplyObserver {
+class CommandAccounting final : public ReplyObserver {
  public:
-  Accounts(const ClientState& client, CommandSink& sink, CommandStats* stats, Duration slice)
+  CommandAccounting(const ClientState& client, CommandSink& sink, CommandStats* stats, Duration slice)
       : client_(client), sink_(sink), hub_(sink.hub()), stats_(stats), slice_(slice), last_input_(sink.now()) {}
 
   CommandStats* stats() const { return stats_; }  // may be null

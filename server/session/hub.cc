@@ -6,7 +6,7 @@
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/session.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 
@@ -16,12 +16,12 @@ acl::NodePasswords node_passwords(CommandSink& sink) {
   return {sink.requirepass(), sink.hub().settings.second_password};
 }
 
-Guard guard_of(ClientState& client, CommandSink& sink) {
+AccessGuard guard_of(ClientState& client, CommandSink& sink) {
   return {client, sink.hub().users, sink.hub().keyspaces, node_passwords(sink)};
 }
 
-bool has_vacancies(CommandSink& sink) {
-  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kTogetherLevel;
+bool has_lazy_keyspaces(CommandSink& sink) {
+  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kCrossRangeLevel;
 }
 
 std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {
@@ -32,7 +32,7 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
   const auto& known = sink.hub().keyspaces.by_number;
   const auto found = known.find(static_cast<uint32_t>(number));
   if (found != known.end()) return Selection{found->first, found->second};
-  if (number >= kDatabases || !has_vacancies(sink)) return std::nullopt;
+  if (number >= kDatabases || !has_lazy_keyspaces(sink)) return std::nullopt;
   return Selection{static_cast<uint32_t>(number), vacancy_of(static_cast<uint32_t>(number))};
 }
 

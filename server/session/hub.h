@@ -24,9 +24,9 @@
 #include "server/session/input/input_buffer.h"
 #include "server/session/listeners.h"
 #include "server/session/parts/command_stats.h"
+#include "server/session/parts/cross_slot_scripts.h"
 #include "server/session/parts/latency.h"
 #include "server/session/parts/script_cache.h"
-#include "server/session/parts/script_reach.h"
 #include "server/session/parts/slow_log.h"
 #include "server/session/users/users.h"
 
@@ -38,7 +38,7 @@ struct NodePasswords;
 struct ClientState;
 class CommandSink;
 class Exporter;
-class Guard;
+class AccessGuard;
 class Session;
 
 // The parameters of CONFIG GET and SET. Thread safety: on the range loop.
@@ -86,7 +86,7 @@ class SessionHub {
   Listeners listeners{*this};
   Users users;
   ScriptCache scripts;
-  ScriptReach script_reach;
+  CrossSlotScripts cross_slot_scripts;
   KeyspaceChoices keyspaces;  // as the directory has them
   KeyspaceTimes keyspace_times;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
@@ -95,7 +95,7 @@ class SessionHub {
   Peers* peers = nullptr;                     // the node sets these three when it has loaded
   SharedValues* shared = nullptr;
   Exporter* exporter = nullptr;
-  Saves* saves = nullptr;  // null: there is no process around the node
+  SaveCommands* saves = nullptr;  // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
@@ -140,9 +140,9 @@ class SessionHub {
 };
 
 acl::NodePasswords node_passwords(CommandSink& sink);
-Guard guard_of(ClientState& client, CommandSink& sink);
+AccessGuard guard_of(ClientState& client, CommandSink& sink);
 
 // True: SELECT takes the numbers up to 15 that have no keyspace.
-bool has_vacancies(CommandSink& sink);
+bool has_lazy_keyspaces(CommandSink& sink);
 
 }  // namespace cairn::server

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/commands/acl/judge.h"
+#include "server/commands/acl/authorize.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/session.h"
@@ -60,7 +60,7 @@ void Listeners::forget(uint64_t session) {
 
 bool Listeners::allows(const ClientState& client, const acl::User& user) const {
   const std::string_view monitor = "MONITOR";
-  if (client.monitor && acl::judge(user.selectors, look_up(Argv(&monitor, 1)), acl::Scene(0))) return false;
+  if (client.monitor && acl::authorize(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0))) return false;
   return std::ranges::all_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel}, [&](Topic topic) {
     return std::ranges::all_of(subscriptions_.of(client.id, topic),
                                [&](std::string_view name) { return user.may_hear(name, topic == Topic::kPattern); });

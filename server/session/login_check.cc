@@ -5,7 +5,7 @@
 #include "base/ascii.h"
 #include "server/commands/acl/user_table.h"
 #include "server/session/session.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 namespace {

@@ -8,7 +8,7 @@
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 namespace cairn::server {
 

@@ -34,7 +34,8 @@ struct Barrier {
 // Thread safety: none; part of its session, which it only shows to the connection's own commands.
 class CommandSender {
  public:
-  CommandSender(const Session& session, ClientState& client, CommandSink& sink, ReplyQueue& replies, Accounts& accounts)
+  CommandSender(const Session& session, ClientState& client, CommandSink& sink, ReplyQueue& replies,
+                CommandAccounting& accounts)
       : session_(session),
         client_(client),
         sink_(sink),
@@ -101,7 +102,7 @@ class CommandSender {
   CommandSink& sink_;
   SessionHub& hub_;
   ReplyQueue& replies_;
-  Accounts& accounts_;
+  CommandAccounting& accounts_;
   KeyPlaces places_;
   Barrier barrier_;
   std::optional<Consistency> with_;

@@ -105,18 +105,18 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
   if (sole) return send(**carrier, words, of_sole_range, account);
-  using Reach = ScriptReach::Kind;
+  using Reach = CrossSlotScripts::Kind;
   const auto call = places_.joins_ranges(place->keyspace) ? ScriptCall::parse(words) : std::nullopt;
   const uint64_t identity = call ? call->identity() : 0;
   const Reach reach = place->slot == kAcrossRanges ? Reach::kAnySlot
-                      : call                       ? hub_.script_reach.of(identity)
+                      : call                       ? hub_.cross_slot_scripts.of(identity)
                                                    : Reach::kOwnSlot;
   if (reach == Reach::kAnySlot ? !run_across(spec, argv) : reach == Reach::kUnknown && !run_alone(spec, argv)) return;
   if (reach == Reach::kAnySlot) return send(**carrier, words, {place->keyspace, kAcrossRanges}, account);
   if (!unplaced && reach == Reach::kOwnSlot) return send(**carrier, words, *place, account);
   auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),
                   place = *place, identity](uint64_t sequence, std::string_view reply) mutable {
-    if (!reply.starts_with('-')) hub_.script_reach.stayed(identity);
+    if (!reply.starts_with('-')) hub_.cross_slot_scripts.stayed(identity);
     return send_script_on(script, place, sequence, reply);
   };
   send_rewritten(**carrier, words, *place, account, std::move(rewrite));
@@ -126,7 +126,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
 void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) {
   if (!replies_.is_open(sequence)) return;
   Decoder in(reply.substr(1));
-  hub_.script_reach.left(in.u64());
+  hub_.cross_slot_scripts.left(in.u64());
   leaving_[sequence] = in.rest();
   if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
 }
@@ -172,8 +172,8 @@ bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, b
   const std::string queued = queued_script(script, place);
   std::vector<std::string_view> words;
   const auto call = read_words(queued, words) ? ScriptCall::parse(words) : std::nullopt;
-  if (!call || hub_.script_reach.of(call->identity()) == ScriptReach::Kind::kOwnSlot) return true;
-  if (runs_alone) hub_.script_reach.stayed(call->identity());
+  if (!call || hub_.cross_slot_scripts.of(call->identity()) == CrossSlotScripts::Kind::kOwnSlot) return true;
+  if (runs_alone) hub_.cross_slot_scripts.stayed(call->identity());
   return false;
 }
 

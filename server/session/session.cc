@@ -5,7 +5,7 @@
 
 #include "server/call/exporter.h"
 #include "server/commands/key_access.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 

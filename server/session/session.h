@@ -10,12 +10,12 @@
 #include <vector>
 
 #include "server/session/input/large_commands.h"
-#include "server/session/input/lookahead.h"
+#include "server/session/input/pipeline_prefetcher.h"
 #include "server/session/login_check.h"
 #include "server/session/parts/output_buffer.h"
-#include "server/session/scatter.h"
+#include "server/session/scatter_gather.h"
 #include "server/session/session_transaction.h"
-#include "server/session/vacancies/vacancies.h"
+#include "server/session/vacancies/lazy_keyspaces.h"
 
 namespace cairn::server {
 
@@ -178,15 +178,15 @@ class Session {
   RequestParser parser_;
   InputBuffer input_;
   OutputBuffer output_;
-  Accounts accounts_;
+  CommandAccounting accounts_;
   ReplyQueue replies_;
   CommandSender sender_;
-  Scatter scatter_;
+  ScatterGather scatter_;
   TransactionCommands transactions_;
-  Upload upload_;
-  Lookahead lookahead_{input_, sender_.places(), sink_};
+  LargeCommandUpload upload_;
+  PipelinePrefetcher lookahead_{input_, sender_.places(), sink_};
   LoginCheck login_{*this, client_, sink_};
-  Vacancies vacancies_{client_, hub_.keyspaces};
+  LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
 
   const Instant created_;
   size_t command_bytes_ = 0;  // at the front of the input

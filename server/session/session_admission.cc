@@ -8,7 +8,7 @@
 #include "server/commands/info/refusals.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 namespace {
@@ -169,17 +169,17 @@ bool Session::run_held() {
 
 // Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
 std::string_view Session::await_keyspace(const Invocation& command, bool has_token) {
-  if (!objection(command).empty() || !has_vacancies(sink_) || hub_.shared == nullptr) return {};
+  if (!objection(command).empty() || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return {};
   if (client_.login.restricted && guard_of(client_, sink_).judge(look_up(parser_.argv()))) return {};
-  vacancies_.follow_keyspaces([this](const Invocation& queued) {
+  lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // It has had its QUEUED.
     transactions_.queue(queued);
     replies_.set_muted(client_.replies_off);
   });
-  const Vacancies::Input input{input_.consumed() + command_bytes_, input_.consumed() + input_.size(), client_ended_,
-                               has_token};
+  const LazyKeyspaces::Input input{input_.consumed() + command_bytes_, input_.consumed() + input_.size(), client_ended_,
+                                   has_token};
   const std::optional<std::string_view> refusal =
-      vacancies_.admit(command, input, *hub_.shared, [&hub = hub_, id = id()] {
+      lazy_keyspaces_.admit(command, input, *hub_.shared, [&hub = hub_, id = id()] {
         Session* session = hub.find(id);
         if (session == nullptr) return;
         session->resume();
@@ -229,7 +229,7 @@ bool Session::admit(Argv argv) {
           "applied";
     }
   }
-  if (spec != nullptr && vacancies_.concern(*spec) && refusal.empty())
+  if (spec != nullptr && lazy_keyspaces_.concern(*spec) && refusal.empty())
     refusal = await_keyspace(command, once.has_value());
   if (postponed_) return false;
   std::shared_ptr<LongCommand>& shared = hub_.long_command;

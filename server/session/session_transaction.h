@@ -8,7 +8,7 @@ namespace cairn::server {
 class TransactionCommands {
  public:
   TransactionCommands(ClientState& client, CommandSink& sink, CommandSender& sender, ReplyQueue& replies,
-                      Accounts& accounts, size_t bytes_max)
+                      CommandAccounting& accounts, size_t bytes_max)
       : client_(client), sink_(sink), sender_(sender), replies_(replies), accounts_(accounts), bytes_max_(bytes_max) {}
 
   static bool takes(const CommandSpec& spec) { return spec.session >= SessionCommand::kMulti; }
@@ -32,7 +32,7 @@ class TransactionCommands {
   CommandSink& sink_;
   CommandSender& sender_;
   ReplyQueue& replies_;
-  Accounts& accounts_;
+  CommandAccounting& accounts_;
   const size_t bytes_max_;
 };
 

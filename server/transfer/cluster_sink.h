@@ -1,7 +1,7 @@
 // Writes the keys of a source into a cluster.
 #pragma once
 
-#include "server/transfer/survey.h"
+#include "server/transfer/import_survey.h"
 
 namespace cairn::server::transfer {
 

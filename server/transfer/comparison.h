@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "server/transfer/survey.h"
+#include "server/transfer/import_survey.h"
 
 namespace cairn::server::transfer {
 

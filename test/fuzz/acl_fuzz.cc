@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
-#include "server/commands/acl/judge.h"
+#include "server/commands/acl/authorize.h"
 #include "server/commands/acl/user_table.h"
 #include "test/fuzz/check.h"
 
@@ -13,7 +13,7 @@ namespace {
 using fuzz::check;
 
 std::string verdict(const User& user, Argv command) {
-  const auto denial = command.empty() ? std::nullopt : judge(user.selectors, look_up(command), Scene(1));
+  const auto denial = command.empty() ? std::nullopt : authorize(user.selectors, look_up(command), AccessContext(1));
   return denial ? denial->dry_run_reply() : "";
 }
 

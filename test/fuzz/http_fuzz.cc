@@ -71,8 +71,8 @@ void request(const Router& router, const HttpGuard& guard, const HttpParser::val
 void remote_body(std::string_view body) {
   if (const auto write = prometheus::decode_write(body)) {
     uint64_t samples = write->refusals.samples;
-    for (const series::Parcel& parcel : write->parcels) {
-      Decoder in(parcel.bytes);
+    for (const series::SampleBatch& sample_batch : write->sample_batches) {
+      Decoder in(sample_batch.bytes);
       check(!in.bytes().empty(), "a series without labels");
       samples += in.remaining() / sizeof(series::Sample);
     }

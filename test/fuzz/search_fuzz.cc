@@ -35,7 +35,7 @@ void check_definition(const Definition& index, std::string_view last, int proto)
   check(std::ranges::adjacent_find(terms, std::greater_equal()) == terms.end(), "terms do not rise");
 }
 
-void check_question(const Question& question, std::string_view last, int proto) {
+void check_question(const SearchRequest& question, std::string_view last, int proto) {
   const std::string text(last);
   TestHash hashes[] = {{"a", {{"t", "x, Yz,"}, {"n", "5"}, {"g", "13.4,52.5"}, {"w", "The quick fox"}, {"o", "1.5"}}},
                        {"b", {{"t", "x"}, {"n", "-0.1"}, {"g", "-180,85"}, {"w", ""}, {"v", "fox\\-trot quick"}}},
@@ -65,7 +65,7 @@ void check_words(Words words, int proto) {
                                  ' '));
   if (words.empty()) return;
   if (words[0] != "FT.CREATE") {
-    const auto question = Question::parse(kIndex, words);
+    const auto question = SearchRequest::parse(kIndex, words);
     return question ? check_question(**question, words.back(), proto) : check_error(question.error());
   }
   const auto index = parse_definition(words);

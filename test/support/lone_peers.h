@@ -12,7 +12,7 @@ namespace cairn::test {
 class LonePeers final : public server::Peers, public server::SharedValues {
  public:
   NodeId self() const override { return {1}; }
-  const server::Audience& audience() const override { return audience_; }
+  const server::SubscriberCounts& audience() const override { return audience_; }
   void listen(server::Topic topic, std::string_view name, uint64_t listeners) override {
     audience_.set(self(), topic, name, listeners);
   }
@@ -37,7 +37,7 @@ class LonePeers final : public server::Peers, public server::SharedValues {
   void fill_vacancy(uint32_t, server::ReplyDone done) override { done("-ERR this node has no cluster\r\n"); }
 
  private:
-  server::Audience audience_;
+  server::SubscriberCounts audience_;
   mutable std::map<Name, std::string> values_;
   server::Libraries libraries_;
 };

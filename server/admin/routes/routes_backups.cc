@@ -48,19 +48,19 @@ json backup_job_json(uint64_t serial, const BackupOrder& order, std::string_view
           {"progress", {{"done", progress.first}, {"total", progress.second}, {"unit", "bytes"}}}};
 }
 
-json backup_jobs_json(const BackupBook& book) {
+json backup_jobs_json(const BackupCatalog& catalog) {
   json list = json::array();
-  if (const auto& job = book.job) {
+  if (const auto& job = catalog.job) {
     const std::string text = job->text() + (job->trouble.empty() ? "" : "; it goes on after this: " + job->trouble);
     list.push_back(backup_job_json(job->serial, job->order, "running", text, job->progress(), job->began_ms));
   }
-  for (const BackupBook::Ended& one : std::views::reverse(book.ended))
+  for (const BackupCatalog::Ended& one : std::views::reverse(catalog.ended))
     list.push_back(backup_job_json(one.serial, one.order, one.good ? "done" : "failed", one.text,
                                    {one.bytes, one.bytes}, one.ended_ms));
   return list;
 }
 
-json schedule_json(const std::string& name, const BackupBook::Store& store, uint64_t now_ms) {
+json schedule_json(const std::string& name, const BackupCatalog::Store& store, uint64_t now_ms) {
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const auto time = [](uint64_t ms) { return ms != 0 ? json(long_duration_text(ms)) : json(nullptr); };
   return {{"store", name},
@@ -74,14 +74,14 @@ json schedule_json(const std::string& name, const BackupBook::Store& store, uint
 }
 
 void list_schedules(const AdminSources& s, const CallPointer&, const AdminDone& done) {
-  BackupBook book = BackupBook::of(s.node->directory());
+  BackupCatalog catalog = BackupCatalog::of(s.node->directory());
   json list = json::array();
   for (const config::NamedStore& named :
        config::parse_stores(s.config->backup.stores).value_or(std::vector<config::NamedStore>())) {
-    list.push_back(schedule_json(named.name, book.stores[named.name], s.node->wall_ms()));
-    book.stores.erase(named.name);
+    list.push_back(schedule_json(named.name, catalog.stores[named.name], s.node->wall_ms()));
+    catalog.stores.erase(named.name);
   }
-  for (const auto& [name, store] : book.stores) {
+  for (const auto& [name, store] : catalog.stores) {
     if (store.next_ms() != 0) list.push_back(schedule_json(name, store, s.node->wall_ms()));
   }
   done(json_reply(list));
@@ -103,11 +103,11 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
   }
   // That of a store which the configuration has lost can still be ended.
   const std::string& store = *call->text("store");
-  const bool ends = schedule.every_ms == 0 && BackupBook::of(s.node->directory()).stores.contains(store);
+  const bool ends = schedule.every_ms == 0 && BackupCatalog::of(s.node->directory()).stores.contains(store);
   if (auto unknown = unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
   s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
     if (!set) return done(backup_problem(set.error()));
-    done(json_reply(schedule_json(store, BackupBook::of(s.node->directory()).stores[store], s.node->wall_ms())));
+    done(json_reply(schedule_json(store, BackupCatalog::of(s.node->directory()).stores[store], s.node->wall_ms())));
   });
 }
 
@@ -234,7 +234,7 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
                    .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/BackupJob"}})",
                                 "The newest first"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) {
-                     done(json_reply(backup_jobs_json(BackupBook::of(s.node->directory()))));
+                     done(json_reply(backup_jobs_json(BackupCatalog::of(s.node->directory()))));
                    }});
   table.push_back(
       {.method = "GET",

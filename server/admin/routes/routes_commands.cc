@@ -3,7 +3,7 @@
 
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/clients/lent_sessions.h"
+#include "server/cluster/clients/admin_command_runner.h"
 #include "server/cluster/node_admin.h"
 #include "server/resp/reply_parser.h"
 
@@ -53,9 +53,9 @@ json take_reply_json(std::string_view& bytes, size_t depth) {
   return out;
 }
 
-json lent_reply_json(const LentReply& reply) {
-  if (reply.state == LentReply::State::kNotRun) return {{"type", "not_run"}};
-  if (reply.state == LentReply::State::kUnanswered) return {{"type", "unanswered"}};
+json command_reply_json(const AdminCommandReply& reply) {
+  if (reply.state == AdminCommandReply::State::kNotRun) return {{"type", "not_run"}};
+  if (reply.state == AdminCommandReply::State::kUnanswered) return {{"type", "unanswered"}};
   std::string_view bytes = reply.bytes;
   return take_reply_json(bytes, 0);
 }
@@ -79,15 +79,15 @@ void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone&
   const auto keyspace = s.node->directory().keyspace_named(body.value("keyspace", "default"));
   const uint32_t number = keyspace ? s.node->directory().keyspace(*keyspace).number : 0;
   if (!keyspace || (number == 0 && !is_default(*keyspace))) return done(no_keyspace("keyspace").reply());
-  const LentRequest request{.lines = body.at("commands").get<std::vector<std::string>>(),
-                            .password = body.value("password", ""),
-                            .database = number,
-                            .stats = s.stats,
-                            .user = caller.user != nullptr ? name_of(caller) : ""};
-  s.node->lent_sessions().run(request, [done](const Result<std::vector<LentReply>>& replies) {
+  const AdminCommandRequest request{.lines = body.at("commands").get<std::vector<std::string>>(),
+                                    .password = body.value("password", ""),
+                                    .database = number,
+                                    .stats = s.stats,
+                                    .user = caller.user != nullptr ? name_of(caller) : ""};
+  s.node->admin_commands().run(request, [done](const Result<std::vector<AdminCommandReply>>& replies) {
     if (!replies) return done(problem_of_commands(replies.error()).reply());
     json list = json::array();
-    for (const LentReply& reply : *replies) list.push_back(lent_reply_json(reply));
+    for (const AdminCommandReply& reply : *replies) list.push_back(command_reply_json(reply));
     done(json_reply({{"replies", std::move(list)}}));
   });
 }

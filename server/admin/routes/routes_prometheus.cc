@@ -48,7 +48,7 @@ class RemoteCall {
     });
   }
   // `use` runs on the range loop, and keeps this object alive.
-  void with_keyspace(Equivalent command, std::function<void(KeyspaceId)> use) const {
+  void with_keyspace(EquivalentCommand command, std::function<void(KeyspaceId)> use) const {
     sources.range_executor->post([this, command = std::move(command), use = std::move(use)] {
       open_series(sources, call_, command, done_, use);
     });
@@ -82,7 +82,7 @@ void remote_write(const RemotePointer& call) {
   if (!decoded) return call->fail(decoded.error());
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
   call->with_keyspace({{"TS.ADD", "prom:", "0", "0"}, true}, [call, request](KeyspaceId keyspace) {
-    call->sources.node->series().store(keyspace, {request, &request->parcels},
+    call->sources.node->series().store(keyspace, {request, &request->sample_batches},
                                        [call, request](const Result<series::Refusals>& refusals) {
                                          if (!refusals) return call->fail(refusals.error());
                                          call->answer(reply_to_write(*call->sources.prometheus, *request, *refusals));

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/observe/logging.h"
@@ -13,34 +13,34 @@ namespace cairn::server::backup {
 namespace {
 
 constexpr Duration kJobLook = 50 * kMillisecond, kScheduleLook = 500 * kMillisecond;
-constexpr Duration kErrandLease = 500 * kMillisecond;  // beyond that of SharedRows
-constexpr Duration kLostAfter = 3 * kSecond;           // longer than both together
+constexpr Duration kBackupTaskLease = 500 * kMillisecond;  // beyond that of SharedRows
+constexpr Duration kLostAfter = 3 * kSecond;               // longer than both together
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 
-BookEdit run_step(Errand& errand, Uploader& uploader, NodeId self) {
-  const BackupJob& job = errand.job;
+CatalogEdit run_step(BackupTask& backup_task, Uploader& uploader, NodeId self) {
+  const BackupJob& job = backup_task.job;
   using Kind = BackupOrder::Kind;
-  Result<BookEdit> edit = job.order.kind == Kind::kCreate   ? create_step(errand, uploader)
-                          : job.order.kind == Kind::kVerify ? verify_step(errand)
-                          : job.order.kind == Kind::kDelete ? delete_step(errand)
-                                                            : restore_step(errand);
+  Result<CatalogEdit> edit = job.order.kind == Kind::kCreate   ? create_step(backup_task, uploader)
+                             : job.order.kind == Kind::kVerify ? verify_step(backup_task)
+                             : job.order.kind == Kind::kDelete ? delete_step(backup_task)
+                                                               : restore_step(backup_task);
   if (edit) return std::move(*edit);
   Error error = job.is_shared() ? with_context(edit.error(), fmt::format("node {}", self.value)) : edit.error();
   if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
-    return [self, error, news = errand.news.edit()](BackupBook& book) {
-      news(book);
-      if (book.job) book.job->drop(self, error.message);
+    return [self, error, news = backup_task.news.edit()](BackupCatalog& catalog) {
+      news(catalog);
+      if (catalog.job) catalog.job->drop(self, error.message);
     };
   }
   if (job.order.kind == Kind::kRestore)
     error.message += job.stage < BackupJob::Stage::kAdmit && !job.restored.admitted ? ". Nothing was written"
                                                                                     : ". The restore is incomplete";
-  return end_of_job(errand, error);
+  return end_of_job(backup_task, error);
 }
 
 }  // namespace
 
-BackupBook NodeParts::book() const { return BackupBook::of(admin.directory()); }
+BackupCatalog NodeParts::catalog() const { return BackupCatalog::of(admin.directory()); }
 
 Backups::Backups(NodeParts node) : node_(std::move(node)) {
   node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
@@ -53,7 +53,7 @@ Backups::~Backups() { stop(); }
 
 void Backups::stop() {
   stopped_ = true;
-  if (errand_) errand_->called_off = true;
+  if (backup_task_) backup_task_->called_off = true;
   threads_.reset();
 }
 
@@ -63,7 +63,7 @@ BackgroundPool& Backups::threads() {
   return *threads_;
 }
 
-void Backups::change(std::function<Result<void>(BackupBook&)> edit, std::function<void(Result<void>)> done) {
+void Backups::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
   if (node_.admin.level() < kTransferLevel) {
     return done(Error{ErrorCode::kUnsupported, fmt::format("backups need level {}, which a cluster gets when all its "
                                                            "nodes have run this version for cluster.upgrade_delay",
@@ -71,9 +71,9 @@ void Backups::change(std::function<Result<void>(BackupBook&)> edit, std::functio
   }
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
-    BackupBook book = BackupBook::decode(present);
-    CAIRN_TRY_VOID(*edited = edit(book));
-    return book.encode();
+    BackupCatalog catalog = BackupCatalog::decode(present);
+    CAIRN_TRY_VOID(*edited = edit(catalog));
+    return catalog.encode();
   };
   node_.shared.change(SharedValues::Name::kBackups, next, [edited, done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('+') || !*edited) return done(*edited);
@@ -86,17 +86,17 @@ void Backups::begin(BackupOrder order, std::function<void(Result<uint64_t>)> don
   if (!store) return done(store.error());
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
-  const auto edit = [this, order, serial](BackupBook& book) {
-    *serial = book.last_serial + 1;
-    return book.begin(order, node_.clock.wall_ms());
+  const auto edit = [this, order, serial](BackupCatalog& catalog) {
+    *serial = catalog.last_serial + 1;
+    return catalog.begin(order, node_.clock.wall_ms());
   };
   change(edit, [serial, done = std::move(done)](Result<void> begun) { begun ? done(*serial) : done(begun.error()); });
 }
 
 void Backups::set_schedule(const std::string& store, const BackupSchedule& schedule,
                            std::function<void(Result<void>)> done) {
-  const auto edit = [this, store, schedule](BackupBook& book) {
-    book.set_schedule(store, schedule, node_.clock.wall_ms());
+  const auto edit = [this, store, schedule](BackupCatalog& catalog) {
+    catalog.set_schedule(store, schedule, node_.clock.wall_ms());
     return Result<void>();
   };
   change(edit, std::move(done));
@@ -110,8 +110,8 @@ void Backups::list(const std::string& store, std::function<void(Result<std::vect
     return Error{ErrorCode::kUnavailable, "the store does not answer in time"};
   };
   using Listed = Result<std::vector<Summary>>;
-  const Listed if_empty = book_.has_backups_in(named->name, named->place) ? Listed(vanished_store(named->name))
-                                                                          : Listed(std::vector<Summary>());
+  const Listed if_empty = catalog_.has_backups_in(named->name, named->place) ? Listed(vanished_store(named->name))
+                                                                             : Listed(std::vector<Summary>());
   threads().submit(JobPriority::kHigh,
                    [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
                      const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
@@ -131,8 +131,8 @@ void Backups::save(bool waits, ReplyDone done) {
       return look();
     }
     if (serial) return done("+Background saving started\r\n");
-    const bool saves =
-        serial.error().code == ErrorCode::kInUse && book_.job && book_.job->order.kind == BackupOrder::Kind::kCreate;
+    const bool saves = serial.error().code == ErrorCode::kInUse && catalog_.job &&
+                       catalog_.job->order.kind == BackupOrder::Kind::kCreate;
     std::string reply;
     RespWriter(reply, 2).error("ERR " + (saves ? "Background save already in progress" : serial.error().message));
     done(reply);
@@ -141,27 +141,27 @@ void Backups::save(bool waits, ReplyDone done) {
 
 void Backups::follow() {
   const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(SharedValues::Name::kBackups));
-  if (row.bytes.empty() || row.hash == book_hash_) return;
+  if (row.bytes.empty() || row.hash == catalog_hash_) return;
   // What a killed process has left.
-  if (std::exchange(book_hash_, row.hash) == 0) {
+  if (std::exchange(catalog_hash_, row.hash) == 0) {
     threads().submit(JobPriority::kLow, [dir = scratch_dir(node_.admin.data_dir())] {
       (void)storage::remove_tree(*storage::make_real_file_system(), dir);
       return false;
     });
   }
-  const uint64_t ran = book_.job ? book_.job->serial : 0;
-  book_ = BackupBook::decode(row.bytes);
-  if (const BackupBook::Ended* ended = book_.find_ended(ran))
+  const uint64_t ran = catalog_.job ? catalog_.job->serial : 0;
+  catalog_ = BackupCatalog::decode(row.bytes);
+  if (const BackupCatalog::Ended* ended = catalog_.find_ended(ran))
     log_line(ended->good ? LogLevel::kInfo : LogLevel::kWarn, fmt::format("job backup-{}: {}", ran, ended->text));
   node_.loop.post([this] { look(); });
 }
 
 void Backups::look() {
   node_.loop.cancel(std::exchange(timer_, 0));
-  while (!savers_.empty() && savers_.begin()->first <= book_.last_serial &&
-         !(book_.job && book_.job->serial == savers_.begin()->first)) {
+  while (!savers_.empty() && savers_.begin()->first <= catalog_.last_serial &&
+         !(catalog_.job && catalog_.job->serial == savers_.begin()->first)) {
     const auto saver = savers_.extract(savers_.begin());
-    const BackupBook::Ended* ended = book_.find_ended(saver.key());
+    const BackupCatalog::Ended* ended = catalog_.find_ended(saver.key());
     std::string reply;
     RespWriter out(reply, 2);
     ended != nullptr && ended->good ? out.ok()
@@ -170,39 +170,40 @@ void Backups::look() {
   }
   go_on();
   if (node_.leads()) lead();
-  const bool scheduled = std::ranges::any_of(book_.stores, [](const auto& one) { return one.second.next_ms() != 0; });
-  if (timer_ == 0 && (book_.job || errand_ || scheduled))
-    timer_ = node_.loop.run_after(book_.job || errand_ ? kJobLook : kScheduleLook, [this] { look(); });
+  const bool scheduled =
+      std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_ms() != 0; });
+  if (timer_ == 0 && (catalog_.job || backup_task_ || scheduled))
+    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook, [this] { look(); });
 }
 
 void Backups::lead() {
   const Instant now = node_.clock.now();
-  const uint64_t cut = book_.job && book_.job->stage != BackupJob::Stage::kFinish ? book_.job->cut : 0;
+  const uint64_t cut = catalog_.job && catalog_.job->stage != BackupJob::Stage::kFinish ? catalog_.job->cut : 0;
   if (const uint64_t before = std::exchange(kept_cut_, cut); before != cut && before != 0) node_.cuts.release(before);
   if (cut != 0 && now >= kept_at_ + kKeepEvery) {
     kept_at_ = now;
     node_.cuts.keep(cut);
   }
   if (writing_) return;
-  if (!book_.job) {
+  if (!catalog_.job) {
     silent_since_.clear();
-    if (book_.due(node_.clock.wall_ms()) == nullptr) return;
+    if (catalog_.due(node_.clock.wall_ms()) == nullptr) return;
     writing_ = true;
-    const auto edit = [this](BackupBook& book) {
-      const std::string* store = book.due(node_.clock.wall_ms());
-      return store != nullptr ? book.begin({.store = *store}, node_.clock.wall_ms()) : Result<void>();
+    const auto edit = [this](BackupCatalog& catalog) {
+      const std::string* store = catalog.due(node_.clock.wall_ms());
+      return store != nullptr ? catalog.begin({.store = *store}, node_.clock.wall_ms()) : Result<void>();
     };
     return change(edit, [this](const Result<void>&) { writing_ = false; });
   }
   std::map<NodeId, Instant> silent;
   const std::vector<PeerView> peers = node_.admin.peers();
-  for (const BackupJob::Share& share : book_.job->shares) {
+  for (const BackupJob::Share& share : catalog_.job->shares) {
     const auto answers = [&](const PeerView& peer) { return peer.record.id == share.node && peer.reachable; };
     if (share.done || share.ranges.empty() || std::ranges::any_of(peers, answers)) continue;
     silent[share.node] = silent_since_.try_emplace(share.node, now).first->second;
-    if (!book_.job->is_shared() || now < silent[share.node] + kLostAfter) continue;
-    return write(*book_.job, std::nullopt, [node = share.node](BackupBook& book) {
-      if (book.job) book.job->drop(node, fmt::format("node {} does not answer", node.value));
+    if (!catalog_.job->is_shared() || now < silent[share.node] + kLostAfter) continue;
+    return write(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->drop(node, fmt::format("node {} does not answer", node.value));
     });
   }
   silent_since_ = std::move(silent);
@@ -210,50 +211,50 @@ void Backups::lead() {
 
 // A step begins only when all nodes know how the last one has ended, or have lost their leases.
 void Backups::go_on() {
-  if (errand_ == nullptr) {
-    if (writing_ || !book_.job || node_.shared.currency() != SharedValues::Currency::kCurrent) return;
-    if (!book_.job->is_shared()) return node_.leads() ? start(0) : void();
-    const auto& shares = book_.job->shares;
+  if (backup_task_ == nullptr) {
+    if (writing_ || !catalog_.job || node_.shared.currency() != SharedValues::Currency::kCurrent) return;
+    if (!catalog_.job->is_shared()) return node_.leads() ? start(0) : void();
+    const auto& shares = catalog_.job->shares;
     const auto mine = std::ranges::find_if(shares, [&](const BackupJob::Share& share) {
       return share.node == node_.admin.identity().node && !share.done && !share.ranges.empty();
     });
     return mine != shares.end() ? start(static_cast<size_t>(mine - shares.begin())) : void();
   }
-  Errand& errand = *errand_;
+  BackupTask& backup_task = *backup_task_;
   const Instant now = node_.clock.now();
-  if (!book_.waits_for(errand.job, errand.share) || !(errand.job.is_shared() || node_.leads()))
-    errand.called_off = true;
-  if (!errand.called_off && node_.shared.currency() == SharedValues::Currency::kCurrent)
-    errand.lease_end = now + kErrandLease;
+  if (!catalog_.waits_for(backup_task.job, backup_task.share) || !(backup_task.job.is_shared() || node_.leads()))
+    backup_task.called_off = true;
+  if (!backup_task.called_off && node_.shared.currency() == SharedValues::Currency::kCurrent)
+    backup_task.lease_end = now + kBackupTaskLease;
   if (writing_) return;
-  if (outcome_ && errand.called_off) {
-    errand_.reset();
+  if (outcome_ && backup_task.called_off) {
+    backup_task_.reset();
     outcome_ = nullptr;
     go_on();
   } else if (outcome_) {
-    write(errand.job, errand.share, outcome_, [this] { errand_->called_off = true; });
-  } else if (!errand.called_off && now >= told_at_ + kTellEvery) {
+    write(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
+  } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
     told_at_ = now;
-    write(errand.job, errand.share,
-          [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load(),
-           news = errand.news.edit()](BackupBook& book) {
-            news(book);
-            if (book.job) book.job->tell(share, moved, bytes);
+    write(backup_task.job, backup_task.share,
+          [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
+           news = backup_task.news.edit()](BackupCatalog& catalog) {
+            news(catalog);
+            if (catalog.job) catalog.job->tell(share, moved, bytes);
           });
   }
 }
 
 void Backups::start(size_t share) {
-  if (!book_.job) return;
-  const auto store = find_store(node_.settings, book_.job->order.store);
-  errand_ = std::make_unique<Errand>(node_, *book_.job, share, node_.settings, node_.admin.identity().cluster,
-                                     node_.admin.data_dir(), node_.admin.level(),
-                                     store && book_.has_backups_in(store->name, store->place));
+  if (!catalog_.job) return;
+  const auto store = find_store(node_.settings, catalog_.job->order.store);
+  backup_task_ = std::make_unique<BackupTask>(
+      node_, *catalog_.job, share, node_.settings, node_.admin.identity().cluster, node_.admin.data_dir(),
+      node_.admin.level(), store && catalog_.has_backups_in(store->name, store->place));
   told_at_ = node_.clock.now();
-  errand_->lease_end = told_at_ + kErrandLease;
-  if (book_.job->stage == BackupJob::Stage::kCopy) errand_->bytes = book_.job->shares.at(share).bytes;
-  threads().submit(JobPriority::kLow, [this, errand = errand_.get(), self = node_.admin.identity().node] {
-    node_.loop.post([this, outcome = run_step(*errand, uploader_, self)] {
+  backup_task_->lease_end = told_at_ + kBackupTaskLease;
+  if (catalog_.job->stage == BackupJob::Stage::kCopy) backup_task_->bytes = catalog_.job->shares.at(share).bytes;
+  threads().submit(JobPriority::kLow, [this, backup_task = backup_task_.get(), self = node_.admin.identity().node] {
+    node_.loop.post([this, outcome = run_step(*backup_task, uploader_, self)] {
       outcome_ = outcome;
       look();
     });
@@ -261,10 +262,10 @@ void Backups::start(size_t share) {
   });
 }
 
-void Backups::write(const BackupJob& at, std::optional<size_t> share, BookEdit edit, std::function<void()> written) {
+void Backups::write(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written) {
   writing_ = true;
-  const auto checked = [at, share, edit = std::move(edit)](BackupBook& book) {
-    if (book.waits_for(at, share)) edit(book);
+  const auto checked = [at, share, edit = std::move(edit)](BackupCatalog& catalog) {
+    if (catalog.waits_for(at, share)) edit(catalog);
     return Result<void>();
   };
   change(checked, [this, written = std::move(written)](const Result<void>& done) {

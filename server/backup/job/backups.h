@@ -3,7 +3,7 @@
 #pragma once
 
 #include "server/backup/catalog.h"
-#include "server/backup/job/errand.h"
+#include "server/backup/job/backup_task.h"
 #include "server/backup/uploader.h"
 #include "server/call/peers.h"
 
@@ -14,7 +14,7 @@ class BackgroundPool;
 namespace cairn::server::backup {
 
 // Thread safety: on the range loop. The work has threads of its own.
-class Backups final : public Saves {
+class Backups final : public SaveCommands {
  public:
   explicit Backups(NodeParts node);
   ~Backups() override;
@@ -28,26 +28,26 @@ class Backups final : public Saves {
   // Saves
   bool has_store() const override { return !node_.settings.stores.empty(); }
   void save(bool waits, ReplyDone done) override;
-  uint64_t last_save_ms() const override { return book_.good_ms(); }
+  uint64_t last_save_ms() const override { return catalog_.good_ms(); }
 
  private:
   BackgroundPool& threads();
-  void change(std::function<Result<void>(BackupBook&)> edit, std::function<void(Result<void>)> done);
+  void change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
   void follow();
   void look();
   void lead();
   void go_on();
   void start(size_t share);
   void write(
-      const BackupJob& at, std::optional<size_t> share, BookEdit edit, std::function<void()> written = [] {});
+      const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written = [] {});
 
   const NodeParts node_;
-  BackupBook book_;
-  uint64_t book_hash_ = 0;
+  BackupCatalog catalog_;
+  uint64_t catalog_hash_ = 0;
   TimerId timer_ = 0;
   bool writing_ = false;
-  std::unique_ptr<Errand> errand_;  // null: there is none
-  BookEdit outcome_;                // of errand_; null: it still runs
+  std::unique_ptr<BackupTask> backup_task_;  // null: there is none
+  CatalogEdit outcome_;                      // of errand_; null: it still runs
   Instant told_at_ = 0, kept_at_ = 0;
   uint64_t kept_cut_ = 0;
   std::map<NodeId, Instant> silent_since_;

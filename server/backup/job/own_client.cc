@@ -23,8 +23,9 @@ std::string_view take_replies(std::string_view& replies, size_t count) {
 }
 }  // namespace
 
-OwnClient::OwnClient(Errand& errand) : errand_(errand), job_(std::make_shared<BackupJob>(errand.job)) {
-  errand.session = std::make_shared<OwnSession>(errand.node.router, errand.node.loop);
+OwnClient::OwnClient(BackupTask& backup_task)
+    : backup_task_(backup_task), job_(std::make_shared<BackupJob>(backup_task.job)) {
+  backup_task.session = std::make_shared<OwnSession>(backup_task.node.router, backup_task.node.loop);
 }
 
 Result<void> OwnClient::send(uint64_t database, transfer::Request request) {
@@ -55,15 +56,15 @@ void OwnClient::start(Batch batch) {
   for (const auto& [request, repeated] : running_.requests) input.commands += request.bytes;
   const auto promise = std::make_shared<std::promise<Result<std::string>>>();
   replies_ = promise->get_future();
-  errand_.node.loop.post([&node = errand_.node, weak = std::weak_ptr(errand_.session), job = job_,
-                          share = errand_.share, input = std::move(input), promise]() mutable {
+  backup_task_.node.loop.post([&node = backup_task_.node, weak = std::weak_ptr(backup_task_.session), job = job_,
+                               share = backup_task_.share, input = std::move(input), promise]() mutable {
     const auto session = weak.lock();
     if (!session) return;
     // One state of the book gives both the right to write and the fence. If that state is old, so is the fence.
-    const BackupBook book = node.book();
-    if (!book.job || !book.waits_for(*job, share))
+    const BackupCatalog catalog = node.catalog();
+    if (!catalog.job || !catalog.waits_for(*job, share))
       return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
-    if (const RestoreFence fence = book.job->fence(); !fence.databases.empty())
+    if (const RestoreFence fence = catalog.job->fence(); !fence.databases.empty())
       input.import = import_number(fence.import);
     session->run(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
   });
@@ -73,8 +74,8 @@ Result<void> OwnClient::finish() {
   Duration waited = 0;
   for (uint64_t pause_ms = kFirstRepeatPauseMs; !running_.requests.empty();
        pause_ms = std::min(2 * pause_ms, kRepeatPauseMsMax)) {
-    const Instant began = errand_.node.clock.now();
-    CAIRN_TRY_VOID(errand_.await(replies_));
+    const Instant began = backup_task_.node.clock.now();
+    CAIRN_TRY_VOID(backup_task_.await(replies_));
     CAIRN_TRY(const std::string all, replies_.get());
     std::string_view replies = all, trouble;
     Batch again;
@@ -89,8 +90,8 @@ Result<void> OwnClient::finish() {
       }
     }
     if (waited > kOwnPatience) return transfer::leaves_of(trouble).error();
-    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return errand_.go_on(); }));
-    waited += std::min(errand_.node.clock.now() - began, kTryCounted);
+    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
+    waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
     start(std::move(again));
   }
   return {};

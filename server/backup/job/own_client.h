@@ -1,7 +1,7 @@
 // The worker of a restore as a client of its own cluster.
 #pragma once
 
-#include "server/backup/job/errand.h"
+#include "server/backup/job/backup_task.h"
 #include "server/commands/consistency.h"
 #include "server/transfer/target.h"
 
@@ -11,7 +11,7 @@ namespace cairn::server::backup {
 // job along, so the ranges refuse it once this worker has lost its share. On the thread of the errand.
 class OwnClient final : public transfer::Target {
  public:
-  explicit OwnClient(Errand& errand);  // one for each
+  explicit OwnClient(BackupTask& backup_task);  // one for each
 
   void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.
   Result<void> send(uint64_t database, transfer::Request request) override;
@@ -25,7 +25,7 @@ class OwnClient final : public transfer::Target {
   void start(Batch batch);
   Result<void> finish();
 
-  const Errand& errand_;
+  const BackupTask& backup_task_;
   const std::shared_ptr<const BackupJob> job_;  // for tasks on the loop, which may outlive the errand
   Consistency writes_ = Consistency::kDefault;
   uint64_t database_ = 0;

@@ -1,6 +1,6 @@
 #include "server/backup/job/restore_proof.h"
 
-#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "server/commands/databases.h"
 
@@ -23,9 +23,10 @@ void drop_perishable(Census& census, const CutPart& part, const Directory& direc
   }
 }
 
-Result<Proof> compare_with_cut(const Errand& errand, uint64_t now_ms) {
-  const BackupJob::Restored& restored = errand.job.restored;
-  CAIRN_TRY(Cut cut, errand.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); }));
+Result<Proof> compare_with_cut(const BackupTask& backup_task, uint64_t now_ms) {
+  const BackupJob::Restored& restored = backup_task.job.restored;
+  CAIRN_TRY(Cut cut,
+            backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); }));
   std::erase_if(cut.parts, [&](const CutPart& part) {
     return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace ||
            std::ranges::count(restored.fenced, part.range.number) == 0;
@@ -37,9 +38,9 @@ Result<Proof> compare_with_cut(const Errand& errand, uint64_t now_ms) {
     };
     cut.parts.empty() ? release(Census()) : node.cuts.count(cut, now_ms, release);
   };
-  CAIRN_TRY(const Census counted, errand.on_loop<Census>(count));
+  CAIRN_TRY(const Census counted, backup_task.on_loop<Census>(count));
   CAIRN_TRY(const Directory directory,
-            errand.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
+            backup_task.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
   std::map<uint64_t, uint64_t> fenced;
   for (const uint64_t database : restored.fenced) fenced[database] = database;
   Census found = counted.renumbered(fenced), expected = restored.census;
@@ -52,15 +53,15 @@ Result<Proof> compare_with_cut(const Errand& errand, uint64_t now_ms) {
 
 }  // namespace
 
-Result<void> prove_restore(const Errand& errand, uint64_t now_ms) {
+Result<void> prove_restore(const BackupTask& backup_task, uint64_t now_ms) {
   constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
   for (uint64_t failures = 0, healing_tries = 0;;) {
-    const Result<Proof> proof = compare_with_cut(errand, now_ms);
+    const Result<Proof> proof = compare_with_cut(backup_task, now_ms);
     if (proof && proof->difference.empty()) return {};
     if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
       return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};
     if (!proof && ++failures == kFailuresMax) return with_context(proof.error(), "the keys cannot be counted");
-    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return errand.go_on(); }));
+    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return backup_task.go_on(); }));
   }
 }
 

@@ -32,23 +32,23 @@ std::string_view line_in(std::string_view reply) { return reply.substr(1, reply.
 
 // Keeps a leader that has stood still from changing group 0 after the end of its job. Requires: the directory is
 // current.
-bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.book().waits_for(job, std::nullopt); }
+bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
 
 class Restoration {
  public:
-  Restoration(Errand& errand, const Store& store, const Manifest& manifest)
-      : errand_(errand),
+  Restoration(BackupTask& backup_task, const Store& store, const Manifest& manifest)
+      : backup_task_(backup_task),
         store_(store),
         manifest_(manifest),
-        reader_(manifest, scratch_dir(errand.data_dir), std::bind_front(&Restoration::get_chunk, this), store.go_on()) {
-  }
+        reader_(manifest, scratch_dir(backup_task.data_dir), std::bind_front(&Restoration::get_chunk, this),
+                store.go_on()) {}
 
-  Result<BookEdit> step() {
+  Result<CatalogEdit> step() {
     CAIRN_TRY(saved_, reader_.directory());
     CAIRN_TRY_VOID(choose());
     CAIRN_TRY_VOID(look());
-    switch (errand_.job.stage) {
+    switch (backup_task_.job.stage) {
       case BackupJob::Stage::kOpen: return check();
       case BackupJob::Stage::kMeasure: return check_room();
       case BackupJob::Stage::kAdmit: return make_keyspaces();
@@ -63,10 +63,10 @@ class Restoration {
   bool is_whole_backup() const { return order_.keyspace.empty(); }
   const std::string& name_of(KeyspaceId saved) const { return names_.at(saved); }
   // All workers and the proof leave out the same keys: those that were due when the job began.
-  uint64_t now_ms() const { return std::max(errand_.job.began_ms, manifest_.cut.wall_ms); }
+  uint64_t now_ms() const { return std::max(backup_task_.job.began_ms, manifest_.cut.wall_ms); }
 
   Result<std::string> get_chunk(const std::string& name) {
-    return outlast_outage(errand_, [&]() -> Result<std::string> {
+    return outlast_outage(backup_task_, [&]() -> Result<std::string> {
       Result<std::string> chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound || !store_.get("backups/" + manifest_.id)) return chunk;
       // The store answers for other objects, but it may have come back only just now.
@@ -89,7 +89,7 @@ class Restoration {
 
   Result<void> look() {
     CAIRN_TRY(live_,
-              errand_.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
+              backup_task_.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
     return {};
   }
 
@@ -189,7 +189,7 @@ class Restoration {
         continue;
       }
       const Request request{.kind = Request::Kind::kCreateKeyspace, .text = record_for(id).encode()};
-      const auto change = errand_.on_loop<DirectoryChange>(
+      const auto change = backup_task_.on_loop<DirectoryChange>(
           [request](const NodeParts& node, auto done) { done(node.admin.preview(request)); });
       if (!change)
         return objection("the keyspace {} cannot be made as it was: {}. Create it yourself first", name,
@@ -198,11 +198,11 @@ class Restoration {
     return {};
   }
 
-  Result<BookEdit> check() {
-    if (errand_.job.attempt > BackupJob::kRestoreAttemptsMax)
-      return Error{ErrorCode::kUnavailable, errand_.job.trouble};
-    if (!errand_.job.restored.admitted) CAIRN_TRY_VOID(check_all());
-    CAIRN_TRY(const auto peers, errand_.on_loop<std::vector<PeerView>>(
+  Result<CatalogEdit> check() {
+    if (backup_task_.job.attempt > BackupJob::kRestoreAttemptsMax)
+      return Error{ErrorCode::kUnavailable, backup_task_.job.trouble};
+    if (!backup_task_.job.restored.admitted) CAIRN_TRY_VOID(check_all());
+    CAIRN_TRY(const auto peers, backup_task_.on_loop<std::vector<PeerView>>(
                                     [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
     std::vector<NodeId> nodes;
     for (const PeerView& peer : peers) {
@@ -210,10 +210,10 @@ class Restoration {
     }
     std::vector<BackupJob::Part> parts{{kSystemRange, nodes, 0}};  // so every node looks at its disk
     for (const CutPart& part : chosen_parts()) parts.push_back({part.range.id, nodes});
-    return BookEdit([parts, id = manifest_.id](BackupBook& book) {
-      if (!book.job) return;
-      book.job->order.backup = id;
-      book.job->open(0, parts);
+    return CatalogEdit([parts, id = manifest_.id](BackupCatalog& catalog) {
+      if (!catalog.job) return;
+      catalog.job->order.backup = id;
+      catalog.job->open(0, parts);
     });
   }
 
@@ -226,15 +226,15 @@ class Restoration {
   }
 
   bool is_mine(const CutPart& part) const {
-    return std::ranges::count(errand_.job.shares.at(errand_.share).ranges, part.range.id) != 0;
+    return std::ranges::count(backup_task_.job.shares.at(backup_task_.share).ranges, part.range.id) != 0;
   }
 
   // Its share of all copies, and the files of one range.
-  Result<BookEdit> check_room() {
+  Result<CatalogEdit> check_room() {
     const uint64_t nodes = live_.nodes().size();
     uint64_t needed = 0, largest = 0;
     for (const CutPart& part : chosen_parts()) {
-      if (errand_.job.has_restored(part.range.id)) continue;
+      if (backup_task_.job.has_restored(part.range.id)) continue;
       const KeyspaceId id = part.range.keyspace_id;
       const auto live = live_.keyspace_named(name_of(id));
       const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;
@@ -242,10 +242,10 @@ class Restoration {
       const uint64_t bytes = manifest_.bytes_of(part.range.id);
       needed += bytes / (part.convergent() ? part.holders.size() : 1) * copies / nodes;
       largest = std::max(largest, bytes);
-      if (is_mine(part)) errand_.bytes += bytes;
+      if (is_mine(part)) backup_task_.bytes += bytes;
     }
-    CAIRN_TRY(const uint64_t room, storage::make_real_file_system()->free_bytes(errand_.data_dir));
-    if (needed + largest <= room) return end_of_share(errand_);
+    CAIRN_TRY(const uint64_t room, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
+    if (needed + largest <= room) return end_of_share(backup_task_);
     return Error{ErrorCode::kNoSpace,
                  fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
   }
@@ -254,11 +254,11 @@ class Restoration {
   using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
   Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
-      const auto ask_in_time = [ask, job = errand_.job](const NodeParts& node, auto done) {
+      const auto ask_in_time = [ask, job = backup_task_.job](const NodeParts& node, auto done) {
         const bool may_ask = node.shared.currency() == SharedValues::Currency::kCurrent && is_waited_for(node, job);
         may_ask ? ask(node, done) : done(fmt::format("-{}\r\n", kJobInDoubt));
       };
-      CAIRN_TRY(const std::string reply, errand_.on_loop<std::string>(ask_in_time));
+      CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
       CAIRN_TRY_VOID(look());
       if (shows()) break;
       if ((reply.starts_with('-') && !transfer::is_passing(reply)) || tries == kGrantTries)
@@ -304,7 +304,7 @@ class Restoration {
     return {};
   }
 
-  Result<BookEdit> make_keyspaces() {
+  Result<CatalogEdit> make_keyspaces() {
     for (const auto& [id, name] : names_) {
       const KeyspaceRecord record = record_for(id);
       CAIRN_TRY_VOID(bring_about(
@@ -318,24 +318,24 @@ class Restoration {
       CAIRN_TRY(const auto databases, databases_of(id));
       for (const auto& [saved, live] : databases) fenced.push_back(live);
     }
-    if (errand_.level < kSafetyLevel) fenced.clear();
-    return BookEdit([fenced](BackupBook& book) {
-      if (book.job) book.job->admit_restore(fenced);
+    if (backup_task_.level < kSafetyLevel) fenced.clear();
+    return CatalogEdit([fenced](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->admit_restore(fenced);
     });
   }
 
-  Result<BookEdit> write_keys() {
+  Result<CatalogEdit> write_keys() {
     std::vector<CutPart> parts = chosen_parts();
     std::erase_if(parts,
-                  [&](const CutPart& part) { return !is_mine(part) || errand_.job.has_restored(part.range.id); });
-    errand_.bytes = 0;
-    for (const CutPart& part : parts) errand_.bytes += manifest_.bytes_of(part.range.id);
+                  [&](const CutPart& part) { return !is_mine(part) || backup_task_.job.has_restored(part.range.id); });
+    backup_task_.bytes = 0;
+    for (const CutPart& part : parts) backup_task_.bytes += manifest_.bytes_of(part.range.id);
     for (const CutPart& part : parts) {
       CAIRN_TRY(Census written, write_range(part));
-      errand_.news.add_range(part.range.id, std::move(written));
-      errand_.moved += manifest_.bytes_of(part.range.id);
+      backup_task_.news.add_range(part.range.id, std::move(written));
+      backup_task_.moved += manifest_.bytes_of(part.range.id);
     }
-    return end_of_share(errand_);
+    return end_of_share(backup_task_);
   }
 
   // Returns the census of what it has written, by the databases of the cluster.
@@ -346,7 +346,8 @@ class Restoration {
     const bool convergent = consensus::is_convergent(id);
     // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
     client_.set_consistency(convergent ? Consistency::kDefault : Consistency::kQuorum);
-    RestoreSink sink(client_, databases, convergent, errand_.level, errand_.node.clock, "restore-" + hex_of(run));
+    RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
+                     "restore-" + hex_of(run));
     Census census;
     CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
       CAIRN_TRY(census, reader_.read(part, now_ms(), saved_, sink));
@@ -355,10 +356,10 @@ class Restoration {
     return census.renumbered(databases);
   }
 
-  Result<BookEdit> prove() {
-    CAIRN_TRY_VOID(prove_restore(errand_, now_ms()));
-    return BookEdit([](BackupBook& book) {
-      if (book.job) book.job->end_proof();
+  Result<CatalogEdit> prove() {
+    CAIRN_TRY_VOID(prove_restore(backup_task_, now_ms()));
+    return CatalogEdit([](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->end_proof();
     });
   }
 
@@ -383,7 +384,7 @@ class Restoration {
   Result<void> change_row(std::string_view what, const Ask& ask) {
     for (uint64_t tries = 0;; ++tries) {
       CAIRN_TRY(const std::string reply,
-                errand_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
+                backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
       if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, line_in(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
@@ -391,7 +392,7 @@ class Restoration {
   }
   // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
   Ask changing(SharedValues::Name name, const SharedValues::Change& change) const {
-    return [name, change, job = errand_.job](const NodeParts& node, auto done) {
+    return [name, change, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, change, job](std::string_view present) {
         return is_waited_for(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
@@ -443,7 +444,7 @@ class Restoration {
       }
       return Result<void>();
     };
-    return change_row("the users", [edit, job = errand_.job](const NodeParts& node, auto done) {
+    return change_row("the users", [edit, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, edit, job](acl::UserTable& table) {
         return is_waited_for(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
@@ -452,14 +453,14 @@ class Restoration {
   }
 
   // What fails here costs nothing else. The indexes come last, because they take longest.
-  Result<BookEdit> finish() {
+  Result<CatalogEdit> finish() {
     std::vector<std::string> names, flaws;
     std::string remarks;
     const auto note = [&](const Result<void>& done) {
       if (!done) flaws.push_back(done.error().message);
       return done.has_value();
     };
-    if (const std::string lacks = errand_.job.restored.census.unreadable_text(); !lacks.empty())
+    if (const std::string lacks = backup_task_.job.restored.census.unreadable_text(); !lacks.empty())
       flaws.push_back("it lacks " + lacks);
     if (is_whole_backup()) {
       note(load_libraries());
@@ -478,27 +479,27 @@ class Restoration {
       }
     }
     const std::string text = fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "), remarks);
-    if (flaws.empty()) return end_of_job(errand_, text);
-    return end_of_job(errand_, objection("{}. But {}", text, fmt::join(flaws, "; ")));
+    if (flaws.empty()) return end_of_job(backup_task_, text);
+    return end_of_job(backup_task_, objection("{}. But {}", text, fmt::join(flaws, "; ")));
   }
 
-  Errand& errand_;
-  const BackupOrder& order_ = errand_.job.order;
+  BackupTask& backup_task_;
+  const BackupOrder& order_ = backup_task_.job.order;
   const Store& store_;
   const Manifest& manifest_;
   BackupReader reader_;
-  OwnClient client_{errand_};
+  OwnClient client_{backup_task_};
   Directory saved_, live_;
   std::map<KeyspaceId, std::string> names_;  // of the chosen keyspaces of the backup: their names in the cluster
 };
 
 }  // namespace
 
-Result<BookEdit> restore_step(Errand& errand) {
-  CAIRN_TRY(const Store store, outlast_outage(errand, [&] { return errand.open_store(false); }));
+Result<CatalogEdit> restore_step(BackupTask& backup_task) {
+  CAIRN_TRY(const Store store, outlast_outage(backup_task, [&] { return backup_task.open_store(false); }));
   CAIRN_TRY(const Manifest manifest,
-            outlast_outage(errand, [&] { return Manifest::find(store, errand.job.order.backup); }));
-  return Restoration(errand, store, manifest).step();
+            outlast_outage(backup_task, [&] { return Manifest::find(store, backup_task.job.order.backup); }));
+  return Restoration(backup_task, store, manifest).step();
 }
 
 }  // namespace cairn::server::backup

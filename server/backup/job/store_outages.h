@@ -1,7 +1,7 @@
 // A restore that has begun to write waits for a store that is away.
 #pragma once
 
-#include "server/backup/job/errand.h"
+#include "server/backup/job/backup_task.h"
 
 namespace cairn::server::backup {
 
@@ -10,20 +10,20 @@ inline constexpr Duration kStoreOutageMax = 3600 * kSecond;
 // Repeats `ask`, which returns a Result, while it fails for a cause that may pass. The job shows that cause meanwhile.
 // An empty place counts as an outage, for that is how a share looks that is not mounted.
 template <class Ask>
-auto outlast_outage(Errand& errand, const Ask& ask) -> decltype(ask()) {
+auto outlast_outage(BackupTask& backup_task, const Ask& ask) -> decltype(ask()) {
   constexpr uint64_t kPauseMs = 500;
   const auto may_pass = [](ErrorCode code) {
     return code == ErrorCode::kUnavailable || code == ErrorCode::kIoError || code == ErrorCode::kNotFound;
   };
-  const Instant deadline = errand.node.clock.now() + kStoreOutageMax;
+  const Instant deadline = backup_task.node.clock.now() + kStoreOutageMax;
   for (bool has_failed = false;; has_failed = true) {
     auto answer = ask();
-    if (answer && has_failed) errand.news.set_trouble({});
-    if (answer || !errand.job.restored.admitted || !may_pass(answer.error().code)) return answer;
-    if (errand.node.clock.now() >= deadline)
+    if (answer && has_failed) backup_task.news.set_trouble({});
+    if (answer || !backup_task.job.restored.admitted || !may_pass(answer.error().code)) return answer;
+    if (backup_task.node.clock.now() >= deadline)
       return Error{ErrorCode::kIoError, "the store was away for an hour: " + answer.error().message};
-    errand.news.set_trouble("it waits for the store: " + answer.error().message);
-    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return errand.go_on(); }));
+    backup_task.news.set_trouble("it waits for the store: " + answer.error().message);
+    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return backup_task.go_on(); }));
   }
 }
 

@@ -2,10 +2,10 @@
 #include <fmt/format.h>
 
 #include "server/backup/catalog.h"
-#include "server/backup/job/errand.h"
+#include "server/backup/job/backup_task.h"
 #include "server/backup/reading.h"
 #include "server/backup/uploader.h"
-#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
@@ -18,37 +18,37 @@ using Stage = BackupJob::Stage;
 std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
 std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
 
-BookEdit with_newest(BookEdit edit, const Store& store, uint64_t good_ms, const Census& census) {
-  const BackupBook::StoreNotes notes{census.unreadable_text(), store.place()};
-  return [edit = std::move(edit), name = store.name(), good_ms, notes](BackupBook& book) {
-    book.stores[name].good_ms = good_ms;
-    book.notes[name] = notes;
-    edit(book);
+CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census) {
+  const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
+  return [edit = std::move(edit), name = store.name(), good_ms, notes](BackupCatalog& catalog) {
+    catalog.stores[name].good_ms = good_ms;
+    catalog.notes[name] = notes;
+    edit(catalog);
   };
 }
 
-Result<BookEdit> take_cut(const Errand& errand, const Store& store) {
-  Result<Cut> cut = errand.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
+Result<CatalogEdit> take_cut(const BackupTask& backup_task, const Store& store) {
+  Result<Cut> cut = backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
   if (!cut) {
-    return BookEdit([why = cut.error().message](BackupBook& book) {
-      if (book.job) book.job->begin_again(why);
+    return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->begin_again(why);
     });
   }
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
-  CAIRN_TRY_VOID((Manifest{errand.job.order.backup, *cut, {}}.write(store, cut_name(errand.job))));
+  CAIRN_TRY_VOID((Manifest{backup_task.job.order.backup, *cut, {}}.write(store, cut_name(backup_task.job))));
   std::vector<BackupJob::Part> parts;
   for (const CutPart& part : cut->parts)
     parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
-  return BookEdit([id = cut->id, parts](BackupBook& book) {
-    if (book.job) book.job->open(id, parts);
+  return CatalogEdit([id = cut->id, parts](BackupCatalog& catalog) {
+    if (catalog.job) catalog.job->open(id, parts);
   });
 }
 
 // The flush of the mark may wait behind others.
-Result<Cuts::Image> open_image(const Errand& errand, uint64_t cut, const CutPart& part) {
+Result<CutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t cut, const CutPart& part) {
   constexpr int kTries = 12;
   for (int tries = 1;; ++tries) {
-    Result<Cuts::Image> image = errand.on_loop<Cuts::Image>(
+    Result<CutCoordinator::Image> image = backup_task.on_loop<CutCoordinator::Image>(
         [cut, part](const NodeParts& node, auto done) { node.cuts.open(cut, part, std::move(done)); });
     if (image) return image;
     if (image.error().code != ErrorCode::kUnavailable || tries == kTries)
@@ -57,76 +57,78 @@ Result<Cuts::Image> open_image(const Errand& errand, uint64_t cut, const CutPart
 }
 
 // kUnavailable: this copy of the range cannot be read, so another holder should try.
-Result<SavedCensus> count_keys(const Errand& errand, Uploader& uploader, const sharding::RangeDescriptor& range,
-                               const storage::TabletImage& image, uint64_t now_ms) {
+Result<SavedCensus> count_keys(const BackupTask& backup_task, Uploader& uploader,
+                               const sharding::RangeDescriptor& range, const storage::TabletImage& image,
+                               uint64_t now_ms) {
   std::string descriptor;
   sharding::encode(descriptor, range);
   return uploader.census_of(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
-    Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, [&] { return errand.go_on(); });
+    Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, [&] { return backup_task.go_on(); });
     if (!census) return Error{ErrorCode::kUnavailable, census.error().message};
     return SavedCensus{now_ms, std::move(*census)};
   });
 }
 
 // Without `sends` it only counts the bytes that the store lacks.
-Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& store, const Cut& cut, Uploader& uploader,
-                                                 bool sends) {
-  const Instant began = errand.node.clock.now();
+Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const Store& store, const Cut& cut,
+                                                 Uploader& uploader, bool sends) {
+  const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
   const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
-    errand.bytes = std::max(errand.bytes.load(), lacking_bytes += bytes);
+    backup_task.bytes = std::max(backup_task.bytes.load(), lacking_bytes += bytes);
     if (!sends) return {};
-    const uint64_t rate = errand.settings.bytes_per_second, past_ms = (errand.node.clock.now() - began) / kMillisecond;
+    const uint64_t rate = backup_task.settings.bytes_per_second,
+                   past_ms = (backup_task.node.clock.now() - began) / kMillisecond;
     const uint64_t due_ms = rate == 0 ? 0 : lacking_bytes * 1000 / rate;
     CAIRN_TRY_VOID(rest(due_ms - std::min(due_ms, past_ms), store.go_on()));
     CAIRN_TRY(const std::string chunk, read());
     CAIRN_TRY_VOID(store.put_chunk(name, chunk));
-    errand.moved = lacking_bytes;
+    backup_task.moved = lacking_bytes;
     return {};
   };
   // This comes before the listing: a sweep takes its list away only when those chunks are gone. The release of level 13
   // could not read a chunk under another name.
   std::set<std::string> condemned;
-  if (errand.level >= kSafetyLevel) {
+  if (backup_task.level >= kSafetyLevel) {
     CAIRN_TRY(condemned, store.condemned_chunks());
   }
   CAIRN_TRY(Listing present, store.sound_chunks());
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
-    if (std::ranges::count(errand.job.shares.at(errand.share).ranges, part.range.id) == 0) continue;
-    CAIRN_TRY(const Cuts::Image image, open_image(errand, cut.id, part));
+    if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
+    CAIRN_TRY(const CutCoordinator::Image image, open_image(backup_task, cut.id, part));
     // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
     std::optional<SavedCensus> counted;
     if (sends && part.range.id != kSystemRange) {
-      CAIRN_TRY(counted, count_keys(errand, uploader, part.range, *image, cut.wall_ms));
+      CAIRN_TRY(counted, count_keys(backup_task, uploader, part.range, *image, cut.wall_ms));
     }
     CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, condemned, lacking));
     saved.back().counted = std::move(counted);
   }
-  errand.bytes = lacking_bytes;
+  backup_task.bytes = lacking_bytes;
   return saved;
 }
 
-Result<BookEdit> do_share(Errand& errand, Uploader& uploader) {
+Result<CatalogEdit> do_share(BackupTask& backup_task, Uploader& uploader) {
   const auto unshared = [&](const Error& error) {
     if (error.code != ErrorCode::kNotFound) return error;
     return Error{ErrorCode::kIoError, fmt::format("it does not find what another node has written to the store {}. All "
                                                   "nodes must name the same place",
-                                                  errand.job.order.store)};
+                                                  backup_task.job.order.store)};
   };
-  const Result<Store> store = errand.open_store(false);
+  const Result<Store> store = backup_task.open_store(false);
   if (!store) return unshared(store.error());
-  Result<Manifest> own = Manifest::read(*store, cut_name(errand.job));
+  Result<Manifest> own = Manifest::read(*store, cut_name(backup_task.job));
   if (!own) return unshared(own.error());
-  const bool sends = errand.job.stage == Stage::kCopy;
+  const bool sends = backup_task.job.stage == Stage::kCopy;
   uploader.forget_deleted_files();
-  CAIRN_TRY(own->ranges, go_through_share(errand, *store, own->cut, uploader, sends));
-  if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(errand.job, errand.share)));
-  return end_of_share(errand);
+  CAIRN_TRY(own->ranges, go_through_share(backup_task, *store, own->cut, uploader, sends));
+  if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(backup_task.job, backup_task.share)));
+  return end_of_share(backup_task);
 }
 
-Result<BookEdit> check_room(const Errand& errand, const Store& store) {
-  const uint64_t needed = errand.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
+Result<CatalogEdit> check_room(const BackupTask& backup_task, const Store& store) {
+  const uint64_t needed = backup_task.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
   if (needed <= room) return next_stage(Stage::kCopy);
   return Error{ErrorCode::kNoSpace, fmt::format("too little room: the backup needs {} bytes, and the store {} has {}. "
                                                 "Nothing was copied",
@@ -153,10 +155,10 @@ Result<void> remove_backup(const Store& store, const std::string& id) {
 }
 
 // Returns how many have gone. The newest backup without known damage always stays.
-Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const Manifest& newest) {
+Result<uint64_t> apply_retention(const BackupTask& backup_task, const Store& store, const Manifest& newest) {
   CAIRN_TRY(const BackupSchedule schedule,
-            errand.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
-              done(BackupBook::of(node.admin.directory()).stores[name].schedule);
+            backup_task.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
+              done(BackupCatalog::of(node.admin.directory()).stores[name].schedule);
             }));
   CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
   CAIRN_TRY_VOID(write_catalog(store, all));
@@ -174,41 +176,41 @@ Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const
   return gone;
 }
 
-Result<BookEdit> finish_backup(const Errand& errand, const Store& store) {
-  CAIRN_TRY(const Manifest manifest, write_manifest(errand.job, store));
-  const Result<uint64_t> gone = apply_retention(errand, store, manifest);
+Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& store) {
+  CAIRN_TRY(const Manifest manifest, write_manifest(backup_task.job, store));
+  const Result<uint64_t> gone = apply_retention(backup_task, store, manifest);
   const Census census = manifest.census();
   const std::string verdict =
       census.unreadable == 0 ? "is complete" : fmt::format("lacks {}. It has all other keys", census.unreadable_text());
   const std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
-                                       manifest.bytes(), errand.job.progress().first,
+                                       manifest.bytes(), backup_task.job.progress().first,
                                        !gone        ? "; but old ones were not cleared: " + gone.error().message
                                        : *gone != 0 ? fmt::format("; {} older ones are deleted", *gone)
                                                     : "");
   const Result<std::string> outcome =
       census.unreadable == 0 ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text};
-  return with_newest(end_of_job(errand, outcome), store, manifest.cut.wall_ms, census);
+  return with_newest(end_of_job(backup_task, outcome), store, manifest.cut.wall_ms, census);
 }
 
 }  // namespace
 
-Result<BookEdit> create_step(Errand& errand, Uploader& uploader) {
-  if (errand.job.is_shared()) return do_share(errand, uploader);
-  if (errand.job.attempt > BackupJob::kAttemptsMax) return Error{ErrorCode::kUnavailable, errand.job.trouble};
-  CAIRN_TRY(const Store store, errand.open_store(true));
-  if (errand.job.stage == Stage::kOpen) return take_cut(errand, store);
-  return errand.job.stage == Stage::kAdmit ? check_room(errand, store) : finish_backup(errand, store);
+Result<CatalogEdit> create_step(BackupTask& backup_task, Uploader& uploader) {
+  if (backup_task.job.is_shared()) return do_share(backup_task, uploader);
+  if (backup_task.job.attempt > BackupJob::kAttemptsMax) return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
+  CAIRN_TRY(const Store store, backup_task.open_store(true));
+  if (backup_task.job.stage == Stage::kOpen) return take_cut(backup_task, store);
+  return backup_task.job.stage == Stage::kAdmit ? check_room(backup_task, store) : finish_backup(backup_task, store);
 }
 
-Result<BookEdit> delete_step(Errand& errand) {
-  const std::string& id = errand.job.order.backup;
-  if (errand.job.stage == Stage::kOpen) {
-    CAIRN_TRY(const Store store, errand.open_store(false));
+Result<CatalogEdit> delete_step(BackupTask& backup_task) {
+  const std::string& id = backup_task.job.order.backup;
+  if (backup_task.job.stage == Stage::kOpen) {
+    CAIRN_TRY(const Store store, backup_task.open_store(false));
     CAIRN_TRY(const Listing all, store.objects().list("backups"));
     if (all.contains(id)) return next_stage(Stage::kFinish);
     return Error{ErrorCode::kNotFound, fmt::format("the store {} has no backup {}", store.name(), id)};
   }
-  CAIRN_TRY(const Store store, errand.open_store(true));
+  CAIRN_TRY(const Store store, backup_task.open_store(true));
   CAIRN_TRY_VOID(remove_backup(store, id));
   CAIRN_TRY(const std::vector<Summary> left, list_backups(store));
   const Result<uint64_t> freed = sweep(store);
@@ -216,16 +218,16 @@ Result<BookEdit> delete_step(Errand& errand) {
       "backup {} is deleted{}", id,
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
   const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, &Summary::wall_ms);
-  return with_newest(end_of_job(errand, text), store, newest.wall_ms, newest.lacking);
+  return with_newest(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking);
 }
 
-Result<BookEdit> verify_step(Errand& errand) {
-  CAIRN_TRY(const Store store, errand.open_store(false));
-  CAIRN_TRY(const Manifest manifest, Manifest::find(store, errand.job.order.backup));
-  const auto scratch = errand.job.order.deep ? std::optional(scratch_dir(errand.data_dir)) : std::nullopt;
-  return end_of_job(errand, verify(store, manifest, scratch, [&](uint64_t done, uint64_t total) {
-                      errand.moved = done;
-                      errand.bytes = total;
+Result<CatalogEdit> verify_step(BackupTask& backup_task) {
+  CAIRN_TRY(const Store store, backup_task.open_store(false));
+  CAIRN_TRY(const Manifest manifest, Manifest::find(store, backup_task.job.order.backup));
+  const auto scratch = backup_task.job.order.deep ? std::optional(scratch_dir(backup_task.data_dir)) : std::nullopt;
+  return end_of_job(backup_task, verify(store, manifest, scratch, [&](uint64_t done, uint64_t total) {
+                      backup_task.moved = done;
+                      backup_task.bytes = total;
                     }));
 }
 

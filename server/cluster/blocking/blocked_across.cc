@@ -1,14 +1,14 @@
 #include "server/cluster/blocking/blocked_across.h"
 
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/transactions/transactions.h"
+#include "server/cluster/transactions/transaction_coordinator.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/collection/wait.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
 
-BlockedAcross::BlockedAcross(BlockedConnections& table, Transactions& transactions, const CommandCall& call,
+BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& transactions, const CommandCall& call,
                              Instant deadline, bool waited)
     : BlockedCommand(table, call, deadline),
       transactions_(transactions),
@@ -25,7 +25,7 @@ void BlockedAcross::attempt() {
   under_way_ = true;
   changed_ = false;
   schedule(deadline_);
-  const std::string ticket = Ticket{.client = {}, .waited = ++attempts_ > 1}.encode();
+  const std::string ticket = BlockingTicket{.client = {}, .waited = ++attempts_ > 1}.encode();
   std::vector<std::string_view> argv{kAttemptCommand.name, ticket};
   argv.insert(argv.end(), words_.begin(), words_.end());
   transactions_.submit(

@@ -6,7 +6,7 @@
 namespace cairn::server {
 
 class GatheredRows;
-class Transactions;
+class TransactionCoordinator;
 
 // Each attempt runs the form of the command that does not block, as a transaction. If it finds nothing, it asks the
 // leaders of the keys to report their next change. The first report schedules the next attempt.
@@ -14,8 +14,8 @@ class Transactions;
 class BlockedAcross final : public BlockedCommand {
  public:
   // `waited` says that a leader has found nothing for the command before.
-  BlockedAcross(BlockedConnections& table, Transactions& transactions, const CommandCall& call, Instant deadline,
-                bool waited = false);
+  BlockedAcross(BlockedConnections& table, TransactionCoordinator& transactions, const CommandCall& call,
+                Instant deadline, bool waited = false);
 
  private:
   void attempt() override;
@@ -23,7 +23,7 @@ class BlockedAcross final : public BlockedCommand {
   void listen(GatheredRows& rows);
   bool key_changed(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
 
-  Transactions& transactions_;
+  TransactionCoordinator& transactions_;
   std::vector<std::string> words_, keys_;
   bool takes_ = false;
   uint64_t attempts_;

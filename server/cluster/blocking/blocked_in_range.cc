@@ -51,8 +51,8 @@ LogIndex BlockedInRange::committed() const {
 }
 
 void BlockedInRange::attempt() {
-  if (ticket_.mode != Ticket::Mode::kWait) return;
-  if (end_) ticket_.mode = Ticket::Mode::kLastTry;
+  if (ticket_.mode != BlockingTicket::Mode::kWait) return;
+  if (end_) ticket_.mode = BlockingTicket::Mode::kLastTry;
   if (end_ || (under_way_ <= 1 && verdict_.empty())) return send();
   schedule(std::min(loop_.now() + kFirstRenewal, deadline_));
 }
@@ -65,7 +65,7 @@ void BlockedInRange::send() {
     ticket_.unserved_to = unsure_ ? 0 : committed().value;
   }
   if (!unsure_ && under_way_ == 0) ticket_.unserved_to = std::max(ticket_.unserved_to, committed().value);
-  Ticket ticket = ticket_;
+  BlockingTicket ticket = ticket_;
   ticket.attempt = ++shared_.last_attempt;
   uint64_t& known_term = shared_.terms[range_];
   ticket.term = known_term = std::max(known_term, last_applied().term.value);
@@ -74,9 +74,9 @@ void BlockedInRange::send() {
   // No leader has the term 0. With its own it tells its commit.
   const auto log = range_router_.known_log(range_);
   if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
-  if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = Ticket::kNeverServed;
+  if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = BlockingTicket::kNeverServed;
   const Instant renewal = loop_.now() + (first ? kFirstRenewal : kRenewEvery);
-  schedule(ticket.mode == Ticket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
+  schedule(ticket.mode == BlockingTicket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
   ++under_way_;
 
   const std::string encoded = ticket.encode();
@@ -158,7 +158,7 @@ void BlockedInRange::conclude() {
 }
 
 void BlockedInRange::connection_closed() {
-  if (std::exchange(ticket_.mode, Ticket::Mode::kWithdraw) == Ticket::Mode::kWait) send();
+  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) == BlockingTicket::Mode::kWait) send();
 }
 
 }  // namespace cairn::server

@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-class Transactions;
+class TransactionCoordinator;
 
 // The node keeps the command and its timeout, and sends attempts to whoever leads until one has an answer. A further
 // attempt renews the wait, so several may be under way.
@@ -21,7 +21,7 @@ class BlockedInRange final : public BlockedCommand {
   // All such commands of a node share this.
   struct Shared {
     Ranges& ranges;
-    Transactions& transactions;              // They take over when a sole range splits.
+    TransactionCoordinator& transactions;    // They take over when a sole range splits.
     std::map<RangeId, uint64_t> terms = {};  // Each range is known to have had a leader in this term.
     uint64_t last_attempt = 0;
     uint64_t last_arrival_us = 0;
@@ -40,7 +40,7 @@ class BlockedInRange final : public BlockedCommand {
   void conclude();
 
   Shared& shared_;
-  Ticket ticket_;
+  BlockingTicket ticket_;
   std::vector<std::string> words_;
   std::string key_;  // See ordering_key().
   RangeId range_;

@@ -9,7 +9,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
-#include "server/cluster/transactions/transactions.h"
+#include "server/cluster/transactions/transaction_coordinator.h"
 #include "server/cluster/wire/address.h"
 #include "server/commands/keys.h"
 #include "server/replica/commit/ack_gate.h"
@@ -39,7 +39,7 @@ CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
 }  // namespace
 
 CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                             SharedRows& shared_rows, Transactions& transactions, SessionHub& hub)
+                             SharedRows& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
     : ShardPart(part),
       host_(host),
       ranges_(ranges),
@@ -66,7 +66,9 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
 
 bool CommandRouter::whole() const { return node_.directory.whole(); }
 uint32_t CommandRouter::level() const { return node_.level(); }
-bool CommandRouter::runs_across_ranges() const { return level() >= kTogetherLevel && !hub_.settings.cross_range_parts; }
+bool CommandRouter::runs_across_ranges() const {
+  return level() >= kCrossRangeLevel && !hub_.settings.cross_range_parts;
+}
 bool CommandRouter::has_sole_range(KeyspaceId keyspace) const {
   return range_router_.has_sole_range(keyspace) && level() >= kSoleRangeLevel;
 }

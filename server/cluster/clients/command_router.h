@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/cluster/blocking/blocked_in_range.h"
-#include "server/cluster/clients/row_hints.h"
+#include "server/cluster/clients/row_prefetcher.h"
 #include "server/cluster/clients/series_clients.h"
 #include "server/cluster/indexes/index_clients.h"
 #include "server/cluster/state/shard_host.h"
@@ -21,7 +21,7 @@ struct Request;
 class CommandRouter final : ShardPart, public CommandSink {
  public:
   CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                SharedRows& shared_rows, Transactions& transactions, SessionHub& hub);
+                SharedRows& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
 
   // Connections of this node. The session outlives its registration.
   void add_session(Session& session) { hub_.add(session); }
@@ -100,13 +100,13 @@ class CommandRouter final : ShardPart, public CommandSink {
   Ranges& ranges_;
   RangeRouter& range_router_;
   SharedRows& shared_rows_;
-  Transactions& transactions_;
+  TransactionCoordinator& transactions_;
   SessionHub& hub_;
   BlockedConnections blocked_{*this, range_router_};
   BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
   IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
   SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
-  RowHints hints_;
+  RowPrefetcher hints_;
   LargeCommands large_commands_;
 };
 

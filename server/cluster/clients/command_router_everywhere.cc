@@ -9,7 +9,7 @@
 #include "server/cluster/clients/keyspace_walk.h"
 #include "server/cluster/clients/ordered_walk.h"
 #include "server/cluster/ranges/ranges.h"
-#include "server/cluster/router/ask_all.h"
+#include "server/cluster/router/range_broadcast.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
@@ -114,13 +114,13 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
     });
   }
   keyspaces.pop_back();
-  AskAll all{call, deadline, {}, {}};
+  RangeBroadcast all{call, deadline, {}, {}};
   // The other keyspaces of a FLUSHALL may not know the consistency.
   Consistency& consistency = all.call.target.consistency;
   if (consistency == Consistency::kSession ||
       !consistency_refusal(consensus::protocol_of(keyspace), consistency).empty())
     consistency = Consistency::kDefault;
-  all.part_for = [=, this](const sharding::RangeMap::Span& span) -> AskAll::Part {
+  all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
     if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};

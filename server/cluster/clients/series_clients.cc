@@ -7,7 +7,7 @@
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/cluster/indexes/index_clients.h"
-#include "server/cluster/router/ask_all.h"
+#include "server/cluster/router/range_broadcast.h"
 #include "server/cluster/router/range_walk.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/series/search/delivery.h"
@@ -22,7 +22,7 @@ namespace cairn::server {
 namespace {
 constexpr size_t kKeysOfFirstPage = 16, kKeysOfPageMax = 128;  // A page in the background pins the rows of its keys.
 constexpr size_t kBytesOnLoopMax = size_t{16} << 10;           // of pages; more become a reply in the background
-constexpr size_t kParcelsOfSlice = 1024, kBytesOfSlice = size_t{1} << 20, kSlicesAtOnce = 4;
+constexpr size_t kBatchesOfSlice = 1024, kBytesOfSlice = size_t{1} << 20, kSlicesAtOnce = 4;
 constexpr Duration kKeyspacesAwaited = 2 * kSecond;
 constexpr std::string_view kNoSeriesThere = "ERR TSDB: a convergent keyspace holds no time series";
 constexpr std::string_view kUnreadablePage = "ERR internal error: the answer of a range could not be read";
@@ -53,7 +53,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
 
   void ask_next_keyspace() {
     const KeyspaceId keyspace = call_.place.keyspace = keyspaces_.extract(keyspaces_.begin()).value();
-    AskAll all{call_, kNever, {}, {}};
+    RangeBroadcast all{call_, kNever, {}, {}};
     all.part_for = [this, keyspace](const sharding::RangeMap::Span& span) {
       auto [from, to] = bounds_of(keyspace, span);
       return next_part(std::make_shared<Cursor>(Cursor{{std::move(from), std::move(to)}}));
@@ -71,9 +71,9 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
     std::deque<std::string> keys = {};  // whose series are not read yet
     size_t keys_at_once = kKeysOfFirstPage;
   };
-  static AskAll::Part failure(std::string_view text) { return {.error = as_error_reply(text)}; }
+  static RangeBroadcast::Part failure(std::string_view text) { return {.error = as_error_reply(text)}; }
 
-  AskAll::Part next_part(const std::shared_ptr<Cursor>& cursor) {
+  RangeBroadcast::Part next_part(const std::shared_ptr<Cursor>& cursor) {
     if (!cursor->keys.empty()) {
       std::vector<std::string> arguments{filter_, reading_, latest_ ? "LATEST" : ""};
       std::copy_n(cursor->keys.begin(), std::min(cursor->keys.size(), cursor->keys_at_once),
@@ -88,7 +88,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
   }
 
   // The search has only keys that a command of its client could name.
-  AskAll::Part take_keys(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
+  RangeBroadcast::Part take_keys(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
     cursor->left.from = std::move(page->next);
@@ -100,7 +100,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
   }
 
   // A range fetches rows for all keys that it is given, so it gets about as many as fit into a page.
-  AskAll::Part take_series(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
+  RangeBroadcast::Part take_series(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
     Decoder page(take_head(reply).text);
     const size_t done = page.u32();
     if (done == 0 || done > cursor->keys.size()) return failure(kUnreadablePage);
@@ -128,9 +128,9 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
 // The parcels leave in slices, each in a turn of its own. All ranges get their parts of a slice at once.
 class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
  public:
-  Storing(SeriesClients& owner, KeyspaceId keyspace, std::shared_ptr<const std::vector<series::Parcel>> parcels,
-          Done<series::Refusals> done)
-      : owner_(owner), selected_{0, keyspace, 0}, parcels_(std::move(parcels)), done_(std::move(done)) {}
+  Storing(SeriesClients& owner, KeyspaceId keyspace,
+          std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches, Done<series::Refusals> done)
+      : owner_(owner), selected_{0, keyspace, 0}, sample_batches_(std::move(sample_batches)), done_(std::move(done)) {}
 
   void go_on() {
     if (has_more() && open_ < kSlicesAtOnce) send_slice();
@@ -141,16 +141,16 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
   }
 
  private:
-  using Slice = std::vector<const series::Parcel*>;
-  bool has_more() const { return !error_ && sent_ < parcels_->size(); }
+  using Slice = std::vector<const series::SampleBatch*>;
+  bool has_more() const { return !error_ && sent_ < sample_batches_->size(); }
 
   void send_slice() {
     std::map<KeyspaceId, Slice> slices;
-    const size_t end = std::min(sent_ + kParcelsOfSlice, parcels_->size());
+    const size_t end = std::min(sent_ + kBatchesOfSlice, sample_batches_->size());
     for (size_t bytes = 0; sent_ < end && bytes < kBytesOfSlice; ++sent_) {
-      const series::Parcel& parcel = (*parcels_)[sent_];
-      slices[owner_.hub_.keyspaces.keyspace_of(selected_, parcel.key)].push_back(&parcel);
-      bytes += parcel.bytes.size();
+      const series::SampleBatch& sample_batch = (*sample_batches_)[sent_];
+      slices[owner_.hub_.keyspaces.keyspace_of(selected_, sample_batch.key)].push_back(&sample_batch);
+      bytes += sample_batch.bytes.size();
     }
     for (auto& [keyspace, slice] : slices) {
       if (consensus::is_convergent(keyspace)) {
@@ -162,12 +162,12 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
   }
 
   void send(KeyspaceId keyspace, Slice slice) {
-    if (is_ordered(keyspace)) std::ranges::sort(slice, {}, &series::Parcel::key);
-    AskAll all{{&series::kDeliveryCommand, {}, {keyspace, 0}, 2, kOwnCall}, kNever, {}, {}, true};
+    if (is_ordered(keyspace)) std::ranges::sort(slice, {}, &series::SampleBatch::key);
+    RangeBroadcast all{{&series::kDeliveryCommand, {}, {keyspace, 0}, 2, kOwnCall}, kNever, {}, {}, true};
     all.part_for = [keyspace, slice = std::move(slice)](const auto& span) { return part_of(slice, keyspace, span); };
     all.done = [this, self = shared_from_this()](const std::vector<std::string>& replies, std::string_view error) {
       --open_;
-      if (!error.empty() && !error_) error_ = error_in(error_of_parts(error, parcels_->size() > 1));
+      if (!error.empty() && !error_) error_ = error_in(error_of_parts(error, sample_batches_->size() > 1));
       for (const std::string& reply : replies) {
         const auto refusals = decode_bulk<series::Refusals>(reply);
         if (refusals) refusals_.add(refusals->samples, refusals->why);
@@ -179,26 +179,28 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
     ask_all(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
   }
 
-  static AskAll::Part part_of(const Slice& slice, KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+  static RangeBroadcast::Part part_of(const Slice& slice, KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
     const auto first_from = [&](uint32_t slot, const std::string& bound) {
-      return std::ranges::partition_point(slice, [&](const series::Parcel* parcel) {
-        return is_ordered(keyspace) ? sharding::key_bound(keyspace, parcel->key) < bound : parcel->slot < slot;
+      return std::ranges::partition_point(slice, [&](const series::SampleBatch* sample_batch) {
+        return is_ordered(keyspace) ? sharding::key_bound(keyspace, sample_batch->key) < bound
+                                    : sample_batch->slot < slot;
       });
     };
-    const std::span parcels(first_from(span.first_slot, span.start_key), first_from(span.last_slot + 1, span.end_key));
-    if (parcels.empty()) return {};
-    AskAll::Part part{&series::kDeliveryCommand, {}, parcels[parcels.size() / 2]->slot};
-    part.arguments.reserve(2 * parcels.size());
-    for (const series::Parcel* parcel : parcels) {
-      part.arguments.push_back(parcel->key);
-      part.arguments.push_back(parcel->bytes);
+    const std::span sample_batches(first_from(span.first_slot, span.start_key),
+                                   first_from(span.last_slot + 1, span.end_key));
+    if (sample_batches.empty()) return {};
+    RangeBroadcast::Part part{&series::kDeliveryCommand, {}, sample_batches[sample_batches.size() / 2]->slot};
+    part.arguments.reserve(2 * sample_batches.size());
+    for (const series::SampleBatch* sample_batch : sample_batches) {
+      part.arguments.push_back(sample_batch->key);
+      part.arguments.push_back(sample_batch->bytes);
     }
     return part;
   }
 
   SeriesClients& owner_;
   const Selection selected_;
-  const std::shared_ptr<const std::vector<series::Parcel>> parcels_;
+  const std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches_;
   Done<series::Refusals> done_;
   size_t sent_ = 0;  // parcels
   size_t open_ = 0;  // questions
@@ -265,9 +267,9 @@ void SeriesClients::search(KeyspaceId keyspace, const series::Search& search, si
   std::make_shared<Searching>(*this, call, search, bytes_max, ended)->ask_next_keyspace();
 }
 
-void SeriesClients::store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::Parcel>> parcels,
+void SeriesClients::store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
                           Done<series::Refusals> done) {
-  std::make_shared<Storing>(*this, keyspace, std::move(parcels), std::move(done))->go_on();
+  std::make_shared<Storing>(*this, keyspace, std::move(sample_batches), std::move(done))->go_on();
 }
 
 void SeriesClients::plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,

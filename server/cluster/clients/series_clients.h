@@ -19,7 +19,7 @@ class Ranges;
 class SessionHub;
 
 namespace series {
-struct Parcel;
+struct SampleBatch;
 struct Plot;
 struct Refusals;
 struct Search;
@@ -46,7 +46,7 @@ class SeriesClients : ShardPart {
   // kInvalidArgument: the pages would take more than `bytes_max`.
   void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
   // The parcels have different keys, and are sorted by slot. After an error any of them may be stored.
-  void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::Parcel>> parcels,
+  void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
              Done<series::Refusals> done);
   // None: the key is no series.
   void plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,

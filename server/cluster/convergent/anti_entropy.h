@@ -14,7 +14,7 @@ namespace cairn::server {
 
 class AntiEntropy : ShardPart {
  public:
-  AntiEntropy(const ShardPart& part, Exchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
+  AntiEntropy(const ShardPart& part, PeerExchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
       : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
@@ -78,7 +78,7 @@ class AntiEntropy : ShardPart {
   void on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
   void ask_rows(const SessionPointer& session);
 
-  Exchange& exchange_;
+  PeerExchange& exchange_;
   RangeTable& ranges_;
   ConvergentMetrics& metrics_;
   std::map<RangeId, Known> known_;

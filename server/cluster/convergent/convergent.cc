@@ -10,8 +10,8 @@
 #include "server/cluster/convergent/anti_entropy.h"
 #include "server/cluster/convergent/coordinator.h"
 #include "server/cluster/convergent/handover.h"
-#include "server/cluster/convergent/purge.h"
 #include "server/cluster/convergent/range_flush.h"
+#include "server/cluster/convergent/tombstone_purge.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
 #include "server/cluster/state/node_state.h"
@@ -113,12 +113,12 @@ class Convergent::Parts final : public RowSteps, public ShardPart {
   ConvergentHost& host;
   ConvergentMetrics metrics;
   IdTable<RowStep> steps;
-  Exchange exchange{*this};
+  PeerExchange exchange{*this};
   RangeTable ranges{*this, exchange};
-  Hints hints{*this, exchange, ranges, metrics};
+  HintedHandoff hints{*this, exchange, ranges, metrics};
   Coordinator coordinator{*this, host, exchange, ranges, hints, metrics};
   AntiEntropy anti_entropy{*this, exchange, ranges, metrics};
-  Purge purge{*this, exchange, ranges, hints, metrics};
+  TombstonePurge purge{*this, exchange, ranges, hints, metrics};
   Handover handover{*this, host, exchange, ranges, hints, anti_entropy};
   // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;

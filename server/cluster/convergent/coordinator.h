@@ -12,7 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/cluster/convergent/hints.h"
+#include "server/cluster/convergent/hinted_handoff.h"
 #include "server/cluster/convergent/range_table.h"
 #include "server/cluster/convergent/values/key_run.h"
 
@@ -21,8 +21,8 @@ namespace cairn::server {
 class Coordinator : ShardPart {
  public:
   using Done = std::function<void(std::string_view reply)>;
-  Coordinator(const ShardPart& part, ConvergentHost& host, Exchange& exchange, RangeTable& ranges, Hints& hints,
-              ConvergentMetrics& metrics)
+  Coordinator(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, RangeTable& ranges,
+              HintedHandoff& hints, ConvergentMetrics& metrics)
       : ShardPart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
   // Requires: merge_refusal() has none. The reply goes to `done`, or without it to the target; maybe inside this call.
@@ -115,9 +115,9 @@ class Coordinator : ShardPart {
   void judge_write(const CallPointer& call);
 
   ConvergentHost& host_;
-  Exchange& exchange_;
+  PeerExchange& exchange_;
   RangeTable& ranges_;
-  Hints& hints_;
+  HintedHandoff& hints_;
   ConvergentMetrics& metrics_;
   std::unordered_map<uint64_t, CallPointer> lines_;  // the last call of each
   std::deque<std::weak_ptr<Call>> begun_;            // the first ones of their lines, and some that are over

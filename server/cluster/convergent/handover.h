@@ -12,14 +12,14 @@
 #include <vector>
 
 #include "server/cluster/convergent/anti_entropy.h"
-#include "server/cluster/convergent/hints.h"
+#include "server/cluster/convergent/hinted_handoff.h"
 
 namespace cairn::server {
 
 class Handover : ShardPart {
  public:
-  Handover(const ShardPart& part, ConvergentHost& host, Exchange& exchange, RangeTable& ranges, const Hints& hints,
-           const AntiEntropy& anti_entropy)
+  Handover(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, RangeTable& ranges,
+           const HintedHandoff& hints, const AntiEntropy& anti_entropy)
       : ShardPart(part),
         host_(host),
         exchange_(exchange),
@@ -52,9 +52,9 @@ class Handover : ShardPart {
   void send(const PagePointer& page, const std::string& key, const std::string& row);
 
   ConvergentHost& host_;
-  Exchange& exchange_;
+  PeerExchange& exchange_;
   RangeTable& ranges_;
-  const Hints& hints_;
+  const HintedHandoff& hints_;
   const AntiEntropy& anti_entropy_;
   std::map<RangeId, std::shared_ptr<Walk>> walks_;  // of the replicas that are kept
 };

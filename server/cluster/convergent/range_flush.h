@@ -13,7 +13,7 @@ namespace cairn::server {
 // Thread safety: on the range loop. It lives until it has answered.
 class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
  public:
-  RangeFlush(const ShardPart& part, ConvergentHost& host, const Exchange& exchange, RangeTable& ranges,
+  RangeFlush(const ShardPart& part, ConvergentHost& host, const PeerExchange& exchange, RangeTable& ranges,
              Coordinator& coordinator, AntiEntropy& anti_entropy, RangeId range, const CommandCall& call,
              Instant deadline)
       : ShardPart(part),
@@ -34,7 +34,7 @@ class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
   void end(bool ok);
 
   ConvergentHost& host_;
-  const Exchange& exchange_;
+  const PeerExchange& exchange_;
   RangeTable& ranges_;
   Coordinator& coordinator_;
   AntiEntropy& anti_entropy_;

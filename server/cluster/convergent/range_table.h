@@ -9,8 +9,8 @@
 
 #include "consensus/convergent/replica_set.h"
 #include "consensus/protocol_event.h"
-#include "server/cluster/convergent/exchange.h"
 #include "server/cluster/convergent/local_copy.h"
+#include "server/cluster/convergent/peer_exchange.h"
 #include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::server {
@@ -47,7 +47,7 @@ struct ConvergentRange {
 // of that replica ends before it goes.
 class RangeTable : ShardPart {
  public:
-  RangeTable(const ShardPart& part, const Exchange& exchange) : ShardPart(part), exchange_(exchange) {}
+  RangeTable(const ShardPart& part, const PeerExchange& exchange) : ShardPart(part), exchange_(exchange) {}
 
   ConvergentRange* find(RangeId id);  // null: this node knows no such range
   LocalCopy* copy_of(RangeId id);
@@ -79,7 +79,7 @@ class RangeTable : ShardPart {
   consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
   NodeId choose_origin(const ConvergentRange& range) const;
 
-  const Exchange& exchange_;
+  const PeerExchange& exchange_;
   std::map<RangeId, ConvergentRange> ranges_;
   std::set<RangeId> local_;
   uint64_t version_ = 1, swept_version_ = 0;

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/cut/export_survey.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
@@ -28,7 +28,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
         choices_(client.file),
         done_(std::move(done)),
         dialect_(framed() ? *choices_.dialect : *rdb::find_dialect({})),
-        wish_{std::string(dialect_.name), true, 0, all.node_.options.export_page_bytes} {}
+        page_request_{std::string(dialect_.name), true, 0, all.node_.options.export_page_bytes} {}
 
   void begin() {
     all_.cuts_.take([weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
@@ -36,8 +36,8 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       if (!self) return cut ? cuts.release(cut->id) : void();
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
       self->directory_ = cuts.directory(*cut);
-      self->wish_.now_ms = cut->wall_ms;
-      self->wish_.skips_unreadable = self->all_.node_.level() >= kSafetyLevel;
+      self->page_request_.now_ms = cut->wall_ms;
+      self->page_request_.skips_unreadable = self->all_.node_.level() >= kSafetyLevel;
       self->cut_ = std::move(*cut);
       self->directory_ ? self->go_on() : self->fail("ERR this node has dropped the moment, because its disk is full");
     });
@@ -58,8 +58,8 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       return;
     }
     if (complete_ && unsent_.empty()) return end(framed() ? fmt::format("+done {}\r\n", written_keys()) : end_mark_);
-    if (!directory_ || complete_ || reading_ || unsent_.size() >= wish_.bytes) return;
-    if (part_ == cut_.parts.size()) return wish_.survey ? begin_file() : end_file();
+    if (!directory_ || complete_ || reading_ || unsent_.size() >= page_request_.bytes) return;
+    if (part_ == cut_.parts.size()) return page_request_.survey ? begin_file() : end_file();
     reading_ = true;
     cut_.parts[part_].convergent() ? read_copies() : read_page(cut_.parts[part_].holders.size());
   }
@@ -71,14 +71,14 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       return fail("ERR the file was not read for 60 s");
     if (directory_) all_.cuts_.keep(cut_.id);
     if (unsent_.empty() && framed()) add_progress();
-    if (unsent_.empty() && wish_.survey) unsent_ = "\n";
+    if (unsent_.empty() && page_request_.survey) unsent_ = "\n";
     go_on();
   }
 
   // Where the file has no frames, only the end of the connection can tell that it is incomplete.
   void fail(const std::string& error) {
     loop_.note(LogLevel::kInfo, "an export has failed: " + error.substr(error.find(' ') + 1));
-    if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !wish_.survey) {
+    if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !page_request_.survey) {
       session->kill();
       if (all_.hub_.output_ready) all_.hub_.output_ready(session_);
     }
@@ -104,9 +104,9 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   void read_page(size_t tries) {
     std::vector<NodeId>& holders = cut_.parts[part_].holders;
     if (const auto own = std::ranges::find(holders, all_.node_.identity.node);
-        own != holders.end() && wish_.survey && wish_.place.empty() && tries == holders.size())
+        own != holders.end() && page_request_.survey && page_request_.place.empty() && tries == holders.size())
       std::iter_swap(own, holders.begin());
-    all_.cuts_.calls().ask(holders.front(), request(CutRequest::Kind::kPage, wish_.encode()),
+    all_.cuts_.calls().ask(holders.front(), request(CutRequest::Kind::kPage, page_request_.encode()),
                            while_running([this, tries, &holders](const Result<std::string>& answer) {
                              if (auto page = answer ? KeyPage::decode(*answer) : std::nullopt) return add(*page);
                              if (tries == 1) return fail_part(answer ? "a page is malformed" : answer.error().message);
@@ -118,7 +118,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   void read_copies() {
     const auto copies = std::make_shared<std::vector<std::string>>();
     for (const NodeId holder : cut_.parts[part_].holders) {
-      all_.cuts_.calls().ask(holder, request(CutRequest::Kind::kRows, wish_.place),
+      all_.cuts_.calls().ask(holder, request(CutRequest::Kind::kRows, page_request_.place),
                              while_running([this, copies](Result<std::string> rows) {
                                if (!rows) return fail_part(rows.error().message);
                                copies->push_back(std::move(*rows));
@@ -130,7 +130,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   void merge(std::vector<std::string> copies) {
     const auto page = std::make_shared<Result<KeyPage>>();
     loop_.run_long_command([page, copies = std::move(copies), range = cut_.parts[part_].range,
-                            wish = wish_] { *page = merge_key_page(copies, range, wish); },
+                            page_request = page_request_] { *page = merge_key_page(copies, range, page_request); },
                            while_running([this, page] { *page ? add(**page) : fail_part(page->error().message); }));
   }
 
@@ -140,17 +140,17 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
 
   void add(const KeyPage& page) {
     reading_ = false;
-    if (wish_.survey) {
+    if (page_request_.survey) {
       survey_.add(cut_.parts[part_].range, page);
     } else {
       keys_ += page.keys;
-      wish_.checksum = page.checksum;
+      page_request_.checksum = page.checksum;
       add_bytes(page.bytes);
       for (const KeyPage::Odd& key : page.odd) {
         if (key.kind == KeyPage::Odd::Kind::kUnreadable) name_unreadable(key);
       }
     }
-    wish_.place = page.place;
+    page_request_.place = page.place;
     if (page.place.empty()) ++part_;
     go_on();
   }
@@ -187,15 +187,15 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
     if (!framed()) unsent_ += "$EOF:" + end_mark_ + "\r\n";
     const std::string head = survey_.head(*directory_, cut_.wall_ms, remarks);
     add_bytes(head);
-    wish_.survey = false;
-    wish_.checksum = rdb::checksum(head);
+    page_request_.survey = false;
+    page_request_.checksum = rdb::checksum(head);
     part_ = 1;
     go_on();
   }
 
   void end_file() {
     std::string tail(1, static_cast<char>(rdb::kEndRecord));
-    put_u64(tail, rdb::checksum(tail, wish_.checksum));
+    put_u64(tail, rdb::checksum(tail, page_request_.checksum));
     add_bytes(tail);
     complete_ = true;
     go_on();
@@ -210,21 +210,22 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   Exports& all_;
   const Loop& loop_;
   const uint64_t session_;
-  const FileWish choices_;
+  const ExportOptions choices_;
   ReplyDone done_;
   const rdb::Dialect& dialect_;
   ExportSurvey survey_{dialect_};
   Cut cut_;
   std::shared_ptr<const Directory> directory_;  // null: it has no cut yet
   size_t part_ = 1;                             // behind group 0
-  PageWish wish_;
+  ExportPageRequest page_request_;
   bool reading_ = false, complete_ = false;
   uint64_t keys_ = 0, unreadable_keys_ = 0;
   std::string unsent_, end_mark_;
   Instant sent_at_ = loop_.now(), beat_at_ = sent_at_ + kExportBeat;
 };
 
-Exports::Exports(const ShardPart& part, Cuts& cuts, SessionHub& hub) : ShardPart(part), cuts_(cuts), hub_(hub) {
+Exports::Exports(const ShardPart& part, CutCoordinator& cuts, SessionHub& hub)
+    : ShardPart(part), cuts_(cuts), hub_(hub) {
   hub.exporter = this;
 }
 

@@ -9,13 +9,13 @@
 
 namespace cairn::server {
 
-class Cuts;
+class CutCoordinator;
 class SessionHub;
 
 // Thread safety: on the range loop.
 class Exports final : ShardPart, public Exporter {
  public:
-  Exports(const ShardPart& part, Cuts& cuts, SessionHub& hub);
+  Exports(const ShardPart& part, CutCoordinator& cuts, SessionHub& hub);
 
   void begin(uint64_t session, ReplyDone done) override;
   void output_sent(uint64_t session) override;
@@ -25,7 +25,7 @@ class Exports final : ShardPart, public Exporter {
  private:
   class Export;
 
-  Cuts& cuts_;
+  CutCoordinator& cuts_;
   SessionHub& hub_;
   std::map<uint64_t, std::shared_ptr<Export>> running_;  // by session
 };

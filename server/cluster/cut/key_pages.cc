@@ -24,16 +24,16 @@ using KeyClass = Census::KeyClass;
 
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
-constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;  // of an encoded PageWish
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;  // of an encoded ExportPageRequest
 
 Error unreadable(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
           fmt::format("the rows of key {} in range {} cannot be read", sharding::quoted(key), range.id.value)};
 }
 
-Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range, const PageWish& wish,
-                             uint64_t database, const std::string& key) {
-  if (!wish.skips_unreadable) return unreadable(range, key);
+Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range,
+                             const ExportPageRequest& page_request, uint64_t database, const std::string& key) {
+  if (!page_request.skips_unreadable) return unreadable(range, key);
   page.odd.push_back({Odd::Kind::kUnreadable, database, key});
   page.census.add_unreadable(database, key);
   return {};
@@ -74,13 +74,17 @@ std::string& in_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t
 // pages is read twice: first in a trial whose bytes are dropped.
 class PageReader {
  public:
-  PageReader(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const PageWish& wish,
+  PageReader(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const ExportPageRequest& page_request,
              const rdb::Dialect& dialect)
-      : rows_(rows), range_(range), wish_(wish), form_{dialect, wish.bytes, true}, view_(rows, wish.now_ms) {
+      : rows_(rows),
+        range_(range),
+        page_request_(page_request),
+        form_{dialect, page_request.bytes, true},
+        view_(rows, page_request.now_ms) {
     view_.range = &range;
-    view_.set_retention({wish.retention_ms});
-    Decoder in(wish.place);
-    if (wish.place.empty()) return;
+    view_.set_retention({page_request.retention_ms});
+    Decoder in(page_request.place);
+    if (page_request.place.empty()) return;
     database_ = in.u8();
     row_ = in.bytes();
     inside_ = {static_cast<rdb::DumpPlace::Stage>(in.u8()), in.varint(), in.varint(), in.varint(),
@@ -95,7 +99,9 @@ class PageReader {
     if (database_ >= databases) return unreadable(range_, {});
     if (has_databases(range_)) (void)enter_database(ctx_, database_);
     // A page that begins inside a key ends with it.
-    const uint64_t bytes = is_inside() ? 1 : wish_.survey ? kSurveyedPages * wish_.bytes : wish_.bytes;
+    const uint64_t bytes = is_inside()            ? 1
+                           : page_request_.survey ? kSurveyedPages * page_request_.bytes
+                                                  : page_request_.bytes;
     PageRows metas;
     const std::string behind = collect(rows_, meta_rows(range_, ctx_.keyspace, row_, bytes), metas);
     const Result<bool> all = add_keys(metas);
@@ -105,7 +111,7 @@ class PageReader {
     if (row_.empty()) ++database_;
     if (database_ < databases) page_.place = place();
     page_.inside_key = is_inside() && trial_ != Trial::kRunning;
-    if (!wish_.counts) page_.checksum = rdb::checksum(page_.bytes, wish_.checksum);
+    if (!page_request_.counts) page_.checksum = rdb::checksum(page_.bytes, page_request_.checksum);
     return std::move(page_);
   }
 
@@ -113,7 +119,7 @@ class PageReader {
   enum class Trial : uint8_t { kNone, kRunning, kPassed };  // of the key at `row_`
 
   bool is_inside() const { return inside_.stage != rdb::DumpPlace::Stage::kStart; }
-  bool has_long_places() const { return wish_.skips_unreadable || wish_.counts; }
+  bool has_long_places() const { return page_request_.skips_unreadable || page_request_.counts; }
 
   std::string place() const {
     std::string out;
@@ -135,9 +141,9 @@ class PageReader {
       if (!sharding::user_key_of_meta_row(row, name)) continue;
       MetaRow meta;
       const bool decoded = decode_meta_row(value, meta);
-      if (decoded && meta.is_due(wish_.now_ms)) continue;
+      if (decoded && meta.is_due(page_request_.now_ms)) continue;
       row_ = row;
-      if (made_bytes_ >= wish_.bytes) return false;
+      if (made_bytes_ >= page_request_.bytes) return false;
       view_.know(row, value);
       CAIRN_TRY(const bool goes_on, decoded ? add_key(name, meta) : skip_key(name));
       if (!goes_on) return false;
@@ -150,7 +156,7 @@ class PageReader {
     // The first pages of a long stream only count its nodes, and have no byte of its record.
     const bool begun = is_inside() && inside_.stage != rdb::DumpPlace::Stage::kCounting;
     const bool is_series = meta.type() == ValueType::kSeries;
-    const bool has_record = !is_series && !wish_.survey && !wish_.only_counts;
+    const bool has_record = !is_series && !page_request_.survey && !page_request_.only_counts;
     Call call(ctx_, {});
     record_.clear();
     const bool complete = make_record(call, name, meta);
@@ -158,16 +164,16 @@ class PageReader {
     made_bytes_ += record_.size();
     const bool has_left = has_record && begun && trial_ != Trial::kRunning;
     if (!call.ok()) return has_left ? unreadable(range_, name) : skip_key(name);
-    if (has_record && wish_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
+    if (has_record && page_request_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
     if (trial_ == Trial::kRunning) {
       if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
       return false;
     }
     if (has_record && !record_.empty()) (begun ? page_.bytes : in_database(page_, named_, number_of(ctx_))) += record_;
-    if (wish_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
+    if (page_request_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
     if (!complete) return false;
     // A hash whose fields are all due has no record.
-    if (wish_.counts && (begun || !record_.empty())) {
+    if (page_request_.counts && (begun || !record_.empty())) {
       const KeyClass key_class = is_series             ? KeyClass::kSeries
                                  : meta.expire_ms != 0 ? KeyClass::kExpiring
                                                        : KeyClass::kLasting;
@@ -180,7 +186,7 @@ class PageReader {
   }
 
   Result<bool> skip_key(const std::string& name) {
-    CAIRN_TRY_VOID(skip_unreadable(page_, range_, wish_, number_of(ctx_), name));
+    CAIRN_TRY_VOID(skip_unreadable(page_, range_, page_request_, number_of(ctx_), name));
     leave_key();
     return true;
   }
@@ -193,8 +199,8 @@ class PageReader {
 
   // Makes the next part of the key's record, if the wish needs it. False: more parts follow.
   bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
-    if (meta.type() == ValueType::kSeries) return !wish_.counts || make_series_record(call, name, meta);
-    if (!wish_.survey) return rdb::dump_value(call, name, form_, inside_, record_);
+    if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
+    if (!page_request_.survey) return rdb::dump_value(call, name, form_, inside_, record_);
     if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
       const auto ahead = FieldExpiries(ctx_, key).look_ahead();
       if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});
@@ -213,14 +219,14 @@ class PageReader {
       rdb::put_record_head(record_, rdb::Type::kSeries, name, meta.expire_ms);
       series::dump_head(series.head().options, series.settings(), record_);
     }
-    const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, wish_.bytes, record_);
+    const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, page_request_.bytes, record_);
     inside_ = {.stage = rdb::DumpPlace::Stage::kItems, .ms = next_ms.value_or(0)};
     return !next_ms;
   }
 
   storage::PinnedRows& rows_;
   const sharding::RangeDescriptor& range_;
-  const PageWish& wish_;
+  const ExportPageRequest& page_request_;
   const rdb::DumpForm form_;
   PinnedView view_;
   std::string unused_;
@@ -280,10 +286,11 @@ std::optional<std::string> versioned_record(std::string_view key, std::string ro
 }
 }  // namespace
 
-Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const PageWish& wish) {
-  const rdb::Dialect* dialect = rdb::find_dialect(wish.dialect);
-  if (dialect == nullptr) return Error{ErrorCode::kUnsupported, "a node writes no file for " + wish.dialect};
-  return PageReader(rows, range, wish, *dialect).read();
+Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
+                              const ExportPageRequest& page_request) {
+  const rdb::Dialect* dialect = rdb::find_dialect(page_request.dialect);
+  if (dialect == nullptr) return Error{ErrorCode::kUnsupported, "a node writes no file for " + page_request.dialect};
+  return PageReader(rows, range, page_request, *dialect).read();
 }
 
 Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
@@ -300,7 +307,7 @@ Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const shardin
 }
 
 Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
-                               const PageWish& wish) {
+                               const ExportPageRequest& page_request) {
   KeyPage page;
   std::map<std::string_view, std::string> merged;
   std::set<std::string_view> malformed;
@@ -323,32 +330,32 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     if ((row.empty() && !malformed.contains(key)) || !sharding::user_key_of_meta_row(key, name)) continue;
     bool siblings = false;
     const auto record =
-        malformed.contains(key) ? std::nullopt : versioned_record(name, std::move(row), wish.now_ms, siblings);
-    if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, wish, range.number, name));
+        malformed.contains(key) ? std::nullopt : versioned_record(name, std::move(row), page_request.now_ms, siblings);
+    if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, page_request, range.number, name));
     if (!record || record->empty()) continue;
     ++page.keys;
     const bool expires = record->starts_with(static_cast<char>(rdb::kExpiryRecord));
-    if (wish.counts)
+    if (page_request.counts)
       page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting}, rdb::checksum(*record));
     if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
-    if (!wish.survey && !wish.only_counts) in_database(page, named, range.number) += *record;
+    if (!page_request.survey && !page_request.only_counts) in_database(page, named, range.number) += *record;
   }
-  if (!wish.counts) page.checksum = rdb::checksum(page.bytes, wish.checksum);
+  if (!page_request.counts) page.checksum = rdb::checksum(page.bytes, page_request.checksum);
   return page;
 }
 
 Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
-                                const PageWish& wish) {
-  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*copies.front(), range, wish);
+                                const ExportPageRequest& page_request) {
+  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*copies.front(), range, page_request);
   std::vector<std::string> rows;
   for (storage::PinnedRows* copy : copies) {
-    CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range, wish.place));
+    CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range, page_request.place));
   }
-  return merge_key_page(rows, range, wish);
+  return merge_key_page(rows, range, page_request);
 }
 
 // The dialect is part of the format of backups, because digests depend on it.
-PageWish census_wish(uint64_t now_ms) {
+ExportPageRequest census_request(uint64_t now_ms) {
   constexpr uint64_t kCensusPageBytes = 1U << 20;
   return {.dialect = "redis-7.4",
           .now_ms = now_ms,
@@ -358,7 +365,7 @@ PageWish census_wish(uint64_t now_ms) {
           .only_counts = true};
 }
 
-std::string PageWish::encode() const {
+std::string ExportPageRequest::encode() const {
   std::string out;
   put_bytes(out, dialect);
   const uint64_t flags =
@@ -367,15 +374,15 @@ std::string PageWish::encode() const {
   return out += place;
 }
 
-std::optional<PageWish> PageWish::decode(std::string_view encoded) {
+std::optional<ExportPageRequest> ExportPageRequest::decode(std::string_view encoded) {
   Decoder in(encoded);
   const std::string_view dialect = in.bytes();
   const uint64_t flags = in.varint();
-  PageWish wish{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
-                in.varint(),          std::string(in.rest())};
-  wish.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
-  wish.counts = wish.only_counts = (flags & kCensusFlag) != 0;
-  return in.ok() && wish.bytes > 0 ? std::optional(std::move(wish)) : std::nullopt;
+  ExportPageRequest page_request{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
+                                 in.varint(),          std::string(in.rest())};
+  page_request.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
+  page_request.counts = page_request.only_counts = (flags & kCensusFlag) != 0;
+  return in.ok() && page_request.bytes > 0 ? std::optional(std::move(page_request)) : std::nullopt;
 }
 
 std::string KeyPage::encode() const {

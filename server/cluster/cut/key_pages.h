@@ -17,7 +17,7 @@ class PinnedRows;
 
 namespace cairn::server {
 
-struct PageWish {
+struct ExportPageRequest {
   std::string dialect;     // its name
   bool survey = false;     // The page has no bytes, and tells of more keys.
   uint64_t now_ms = 0;     // what is due by then is left out
@@ -32,7 +32,7 @@ struct PageWish {
   uint64_t retention_ms = 0;      // of the keyspace, for the census of series; it is not sent to another node
 
   std::string encode() const;
-  static std::optional<PageWish> decode(std::string_view encoded);
+  static std::optional<ExportPageRequest> decode(std::string_view encoded);
 };
 
 struct KeyPage {
@@ -60,17 +60,19 @@ struct KeyPage {
   static std::optional<KeyPage> decode(std::string_view encoded);
 };
 
-Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const PageWish& wish);
+Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
+                              const ExportPageRequest& page_request);
 
 // In a convergent range each holder reads its rows behind the place, and one merges them.
 Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
                                         std::string_view place);
 Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
-                               const PageWish& wish);
+                               const ExportPageRequest& page_request);
 
 // One page of a range whose rows are all at hand: one copy, or the copies of a convergent range.
 Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
-                                const PageWish& wish);
-PageWish census_wish(uint64_t now_ms);  // for the first page of a census, which goes on behind unreadable keys
+                                const ExportPageRequest& page_request);
+ExportPageRequest census_request(
+    uint64_t now_ms);  // for the first page of a census, which goes on behind unreadable keys
 
 }  // namespace cairn::server

@@ -122,7 +122,7 @@ void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, I
   pump(at);
 }
 
-void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const Doubt& doubt,
+void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
                              std::string reply, Instant deadline) {
   const auto at = open_stream({session, range});
   Stream& stream = at->second;
@@ -394,26 +394,27 @@ void Forwarding::take_back(Stream& stream, Item& item) {
 }
 
 // Its first reply may still come, and counts as well.
-void Forwarding::inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply) {
+void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply) {
   metrics_.doubted.add_owned();
   note_leader_search(item.command.target());
   stream.refused = item.asking = item.doubted = true;
   item.sent = loop_.now();
-  auto done = [this, request = item.request, kept = std::move(kept_reply)](Finding finding, std::string_view reply) {
-    if (CAIRN_PLANTED("repeat-whatever-is-found")) finding = Finding::kNotApplied;
+  auto done = [this, request = item.request, kept = std::move(kept_reply)](WriteStatus finding,
+                                                                           std::string_view reply) {
+    if (CAIRN_PLANTED("repeat-whatever-is-found")) finding = WriteStatus::kNotApplied;
     settle(request, finding, reply.empty() ? kept : reply);
   };
   const Consistency level = is_write(item.command) ? item.command.target().consistency : Consistency::kQuorum;
   host_.inquire({item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)});
 }
 
-void Forwarding::settle(uint64_t request, Finding finding, std::string_view reply) {
+void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view reply) {
   const auto found = requests_.find(request);
   if (found == requests_.end()) return;
   const Request asked = found->second;
-  if (finding == Finding::kApplied) return answered(asked, reply);
+  if (finding == WriteStatus::kApplied) return answered(asked, reply);
   // A forwarded read may run again whatever became of it, unless a later write has overtaken it.
-  if (finding == Finding::kNotApplied || (asked.item->log && !is_write(asked.item->command))) {
+  if (finding == WriteStatus::kNotApplied || (asked.item->log && !is_write(asked.item->command))) {
     take_back(asked.stream->second, *asked.item);
     return pump_later(0);
   }

@@ -24,8 +24,8 @@
 #include "base/metrics.h"
 #include "base/types.h"
 #include "server/call/command_call.h"
-#include "server/cluster/forward/inquiries.h"
-#include "server/cluster/forward/key_prints.h"
+#include "server/cluster/forward/in_doubt_resolver.h"
+#include "server/cluster/forward/key_hashes.h"
 #include "server/cluster/forward/refused_streams.h"
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/forward/unrouted_commands.h"
@@ -79,7 +79,7 @@ class ForwardingHost {
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // None: the range keeps no receipts, so nobody can be asked about its writes.
   virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }
-  virtual void inquire(Inquiry inquiry) = 0;
+  virtual void inquire(InDoubtQuery inquiry) = 0;
   // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
   // unknown. May deliver replies before it returns.
   virtual bool resume(const CommandCall& call, Instant deadline) = 0;
@@ -101,8 +101,8 @@ class Forwarding {
   // `deadline`: earlier than cluster.wait_for_leader from now, for a command that has waited before.
   void add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline = kNever);
   // A command that ran here. It gets `reply` if the entry in doubt has committed, and else runs again.
-  void add_doubted(uint64_t session, RangeId range, const CommandCall& call, const Doubt& doubt, std::string reply,
-                   Instant deadline);
+  void add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
+                   std::string reply, Instant deadline);
   // Commands whose range this node does not know yet (it is starting, or the cluster has none): one queue for each
   // connection. While it is not empty, whatever else the connection sends has to queue behind.
   bool unrouted(uint64_t session) const {
@@ -160,12 +160,12 @@ class Forwarding {
     Instant sent = 0;
     uint32_t lost = 0;              // times that it was sent in vain
     std::string pieces;             // of its reply, as far as they have come
-    std::optional<KeyPrints> keys;  // made when they are first compared
+    std::optional<KeyHashes> keys;  // made when they are first compared
     std::optional<KnownLog> log;    // The command has asked for a receipt.
     bool asking = false;            // it is in doubt, and counts as sent
     bool doubted = false;           // now or before
     bool overtaken = false;         // a later write of one of its keys may have been applied
-    const KeyPrints& prints() { return keys ? *keys : keys.emplace(command); }
+    const KeyHashes& prints() { return keys ? *keys : keys.emplace(command); }
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
   };
@@ -205,8 +205,8 @@ class Forwarding {
   void note_progress(const Key& key, Stream& stream);
   void credit_time_at_leader(Stream& stream, const Item& item);
   void script_answered(uint64_t session);
-  void inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply = {});
-  void settle(uint64_t request, Finding finding, std::string_view reply);
+  void inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply = {});
+  void settle(uint64_t request, WriteStatus finding, std::string_view reply);
   static void note_overtaking(Stream& stream, Item& item);
   void raise_floor();
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);

@@ -100,7 +100,7 @@ void IndexClients::drop(const CommandCall& call, const Index& index) {
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
   if (!deletes) return request(dropped, delivery(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
-  auto question = search::Question::parse(index.definition, words);
+  auto question = search::SearchRequest::parse(index.definition, words);
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words)};
   plan.deletes = true;
@@ -142,9 +142,9 @@ void IndexClients::inform(const CommandCall& call, const Index& index) {
 }
 
 void IndexClients::explain(const CommandCall& call, const Index& index) {
-  const auto parsed = search::Question::parse(index.definition, words_of_question(*call.spec, call.argv));
+  const auto parsed = search::SearchRequest::parse(index.definition, words_of_question(*call.spec, call.argv));
   if (!parsed) return refuse(call, parsed.error().message);
-  const search::Question& question = **parsed;
+  const search::SearchRequest& question = **parsed;
   const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
   std::string text = question.explain(), bytes;
   if (question.keys()) {
@@ -170,7 +170,7 @@ void IndexClients::query(const CommandCall& call, const Index& index) {
   const std::vector<std::string_view> words = words_of_question(*call.spec, call.argv);
   if (words.empty())
     return refuse(call, "ERR FT.PROFILE takes: index SEARCH|AGGREGATE [LIMITED] QUERY query [options]");
-  auto question = search::Question::parse(index.definition, words);
+  auto question = search::SearchRequest::parse(index.definition, words);
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words), finds_by_terms(index),
                         call.spec->name == "FT.PROFILE"};

@@ -21,7 +21,7 @@ std::string error_reply(std::string_view text) {
 }
 }  // namespace
 
-std::vector<std::string> required_terms(const search::Question& question) {
+std::vector<std::string> required_terms(const search::SearchRequest& question) {
   using Kind = search::Lookup::Kind;
   const search::Lookup& lookup = question.lookup();
   std::vector<std::string> terms;
@@ -44,7 +44,7 @@ IndexQuery::IndexQuery(const IndexAsker& asker, const CommandCall& call, Plan pl
       began_(asker.loop.now()) {}
 
 void IndexQuery::start() {
-  const search::Question& question = *plan_.question;
+  const search::SearchRequest& question = *plan_.question;
   if (const uint64_t ms = std::min(question.timeout_ms(), kTimeoutMaxMs); ms != 0)
     timeout_ = asker_.loop.run_after(ms * kMillisecond, [self = shared_from_this()] { self->end(kQueryTimedOut); });
   if (question.keys()) {
@@ -98,8 +98,9 @@ void IndexQuery::ask_ranges() {
       });
 }
 
-void IndexQuery::ask(const CommandSpec& spec, std::function<AskAll::Part(const sharding::RangeMap::Span&)> part_for) {
-  AskAll all = question_for(spec, call_);
+void IndexQuery::ask(const CommandSpec& spec,
+                     std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
+  RangeBroadcast all = question_for(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
     error.empty() ? self->make_reply() : self->end(error);
@@ -107,32 +108,32 @@ void IndexQuery::ask(const CommandSpec& spec, std::function<AskAll::Part(const s
   ask_all(asker_.loop, asker_.ranges, asker_.router, std::move(all));
 }
 
-AskAll::Part IndexQuery::page(const std::string& from, const std::string& to) {
+RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string& to) {
   if (from >= to) return {};
   return {plan_.deletes ? &indexing::kDeletePageCommand : &indexing::kQueryPageCommand,
           {plan_.encoded, maker_->hint(), from, to},
           static_cast<uint16_t>(indexing::slot_at(from)),
-          [this, from, to](std::string_view reply) -> AskAll::Part {
+          [this, from, to](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t keys = 0;
             std::string error = take(reply, next, keys);
             if (error.empty() && next <= from) error = kUnreadableIndexPage;
-            return error.empty() ? page(next, to) : AskAll::Part{.error = std::move(error)};
+            return error.empty() ? page(next, to) : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 
-AskAll::Part IndexQuery::page(const Keys& keys, size_t first, size_t end) {
+RangeBroadcast::Part IndexQuery::page(const Keys& keys, size_t first, size_t end) {
   if (first >= end) return {};
   std::vector<std::string> arguments{plan_.encoded, maker_->hint()};
   std::copy_n(keys->begin() + static_cast<ptrdiff_t>(first), std::min(end - first, kKeysOfQueryPage),
               std::back_inserter(arguments));
   return {&indexing::kQueryKeysCommand, std::move(arguments), sharding::key_slot((*keys)[first]),
-          [this, keys, first, end](std::string_view reply) -> AskAll::Part {
+          [this, keys, first, end](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t done = 0;
             std::string error = take(reply, next, done);
             if (error.empty() && done == 0) error = kUnreadableIndexPage;
-            return error.empty() ? page(keys, first + done, end) : AskAll::Part{.error = std::move(error)};
+            return error.empty() ? page(keys, first + done, end) : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 

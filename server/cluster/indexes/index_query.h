@@ -4,18 +4,18 @@
 #include <map>
 
 #include "server/cluster/indexes/index_status.h"
-#include "server/commands/search/question.h"
+#include "server/commands/search/search_request.h"
 
 namespace cairn::server {
 
 // The exact terms that every hit has. A global index finds its documents by any one of them; the unique ones are first.
-std::vector<std::string> required_terms(const search::Question& question);
+std::vector<std::string> required_terms(const search::SearchRequest& question);
 
 // Its callbacks keep it alive. Thread safety: on the range loop.
 class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
  public:
   struct Plan {
-    std::shared_ptr<const search::Question> question;
+    std::shared_ptr<const search::SearchRequest> question;
     std::string encoded;
     bool by_terms = false;  // the index is global, and built
     bool profiles = false, deletes = false;
@@ -35,9 +35,9 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   void ask_next_term();
   void ask_keys(std::vector<std::string> keys);
   void ask_ranges();
-  void ask(const CommandSpec& spec, std::function<AskAll::Part(const sharding::RangeMap::Span&)> part_for);
-  AskAll::Part page(const std::string& from, const std::string& to);
-  AskAll::Part page(const Keys& keys, size_t first, size_t end);
+  void ask(const CommandSpec& spec, std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
+  RangeBroadcast::Part page(const std::string& from, const std::string& to);
+  RangeBroadcast::Part page(const Keys& keys, size_t first, size_t end);
   std::string take(std::string_view reply, std::string& next, uint64_t& keys);  // the result is an error
   void make_reply();
   std::string with_profile(const std::string& reply) const;

@@ -11,12 +11,12 @@ struct StatusChain {
   std::string index;
   bool counts = false;
 
-  AskAll::Part part(const std::string& from, const std::string& to) const {
+  RangeBroadcast::Part part(const std::string& from, const std::string& to) const {
     if (from >= to) return {};
     return {&indexing::kIndexStatusCommand,
             {index, from, to, counts ? "counts" : ""},
             static_cast<uint16_t>(indexing::slot_at(from)),
-            [self = *this, from, to](std::string_view reply) -> AskAll::Part {
+            [self = *this, from, to](std::string_view reply) -> RangeBroadcast::Part {
               const auto page = decode_bulk<indexing::StatusPage>(reply);
               if (!page || page->next <= from) return {.error = std::string(kUnreadableIndexPage)};
               self.all->add(*page);
@@ -27,13 +27,13 @@ struct StatusChain {
 
 }  // namespace
 
-AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
-                          const std::function<AskAll::Part(std::string from, std::string to)>& page) {
+RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
+                                  const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page) {
   return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
 }
 
-AskAll question_for(const CommandSpec& page, const CommandCall& call) {
-  AskAll all{{&page, {}, call.place, 2, call.target}, kNever, {}, {}, true};
+RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call) {
+  RangeBroadcast all{{&page, {}, call.place, 2, call.target}, kNever, {}, {}, true};
   if (all.call.target.consistency == Consistency::kSession) all.call.target.consistency = Consistency::kDefault;
   return all;
 }
@@ -41,7 +41,7 @@ AskAll question_for(const CommandSpec& page, const CommandCall& call) {
 void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
                       IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index), counts};
-  AskAll all = question_for(indexing::kIndexStatusCommand, call);
+  RangeBroadcast all = question_for(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
   };

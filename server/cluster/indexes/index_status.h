@@ -1,7 +1,7 @@
 // Asks all ranges of a keyspace how far an index is.
 #pragma once
 
-#include "server/cluster/router/ask_all.h"
+#include "server/cluster/router/range_broadcast.h"
 #include "server/commands/index/status_page.h"
 
 namespace cairn::server {
@@ -22,8 +22,8 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t
                       IndexStatusDone done);
 
 // A chain of pages goes through the slots of each range. `page` makes the part that begins at a position.
-AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
-                          const std::function<AskAll::Part(std::string from, std::string to)>& page);
-AskAll question_for(const CommandSpec& page, const CommandCall& call);
+RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
+                                  const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
+RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call);
 
 }  // namespace cairn::server

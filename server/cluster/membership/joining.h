@@ -19,7 +19,7 @@
 
 namespace cairn::server {
 
-class Founding;
+class BootstrapCheck;
 class LinkDriver;
 class PlannerDriver;
 struct AdviceFacts;
@@ -30,8 +30,8 @@ std::string removed_text(NodeId node);  // what a node says that is a member no 
 class Joining : NodePart {
  public:
   // `adopt_identity` runs once, when the node begins to take part. It makes `links`.
-  Joining(const NodePart& part, Founding& founding, PlannerDriver& planner, const std::unique_ptr<LinkDriver>& links,
-          std::function<Result<void>()> adopt_identity)
+  Joining(const NodePart& part, BootstrapCheck& founding, PlannerDriver& planner,
+          const std::unique_ptr<LinkDriver>& links, std::function<Result<void>()> adopt_identity)
       : NodePart(part),
         founding_(founding),
         planner_(planner),
@@ -54,7 +54,7 @@ class Joining : NodePart {
   void add_address_facts(AdviceFacts& facts) const;
 
  private:
-  struct Inquiry;
+  struct InDoubtQuery;
   enum class NamedBy : uint8_t { kItself, kOthers };  // who has named the address of a peer
   // Where a member says that it is, while its record has another address or none.
   struct Announced {
@@ -96,15 +96,15 @@ class Joining : NodePart {
   // joining_lives.cc
   LifeFrame own_life(bool takes_part) const;
   bool is_this_node(const LifeReplyFrame& reply) const;  // another process that is this node, too
-  void inquire(const std::string& address, const std::shared_ptr<Inquiry>& inquiry);
-  void decide(const Inquiry& inquiry);
+  void inquire(const std::string& address, const std::shared_ptr<InDoubtQuery>& inquiry);
+  void decide(const InDoubtQuery& inquiry);
   void refuse_start(const Error& why, Incarnation outlived);
   void serve_life(const LifeFrame& frame, Transport::CallDone done);
   bool note_life(const LifeFrame& frame);
   void tell_life();
   void note_lives();
 
-  Founding& founding_;
+  BootstrapCheck& founding_;
   PlannerDriver& planner_;
   const std::unique_ptr<LinkDriver>& links_;
   const std::function<Result<void>()> adopt_identity_;

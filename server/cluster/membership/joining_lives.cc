@@ -3,10 +3,10 @@
 
 #include <algorithm>
 
-#include "server/cluster/membership/early_calls.h"
-#include "server/cluster/membership/founding.h"
+#include "server/cluster/membership/bootstrap_check.h"
 #include "server/cluster/membership/joining.h"
 #include "server/cluster/membership/restore.h"
+#include "server/cluster/membership/startup_responder.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
@@ -17,7 +17,7 @@ constexpr Duration kTellPause = kSecond;
 }  // namespace
 
 // What those say that a node asks before it takes part again.
-struct Joining::Inquiry {
+struct Joining::InDoubtQuery {
   size_t open = 0;    // questions without an answer
   std::string twin;   // where another process is this node; empty: nowhere
   Incarnation newer;  // life of this node that its directory does not know; 0: none
@@ -41,7 +41,7 @@ Result<void> Joining::come_back() {
       for (const PeerHint& peer : peers_) addresses.insert(peer.address);
       addresses.erase(state_.options.addresses.peer);
       addresses.erase("");
-      const auto inquiry = std::make_shared<Inquiry>();
+      const auto inquiry = std::make_shared<InDoubtQuery>();
       inquiry->open = addresses.size();
       for (const std::string& address : addresses) inquire(address, inquiry);
       if (addresses.empty()) decide(*inquiry);
@@ -68,7 +68,7 @@ Result<void> Joining::come_back() {
   return {};
 }
 
-void Joining::inquire(const std::string& address, const std::shared_ptr<Inquiry>& inquiry) {
+void Joining::inquire(const std::string& address, const std::shared_ptr<InDoubtQuery>& inquiry) {
   who_is_at(address, [this, address, inquiry](const std::optional<LifeReplyFrame>& reply) {
     if (reply && is_this_node(*reply)) inquiry->twin = address;
     if (reply) inquiry->newer = std::max(inquiry->newer, reply->newer);
@@ -76,7 +76,7 @@ void Joining::inquire(const std::string& address, const std::shared_ptr<Inquiry>
   });
 }
 
-void Joining::decide(const Inquiry& inquiry) {
+void Joining::decide(const InDoubtQuery& inquiry) {
   const std::string& dir = state_.options.data_dir;
   if (!inquiry.twin.empty()) {
     return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,

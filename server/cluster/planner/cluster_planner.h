@@ -9,8 +9,8 @@
 #include <variant>
 #include <vector>
 
-#include "server/cluster/planner/director.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/planner/range_director.h"
 #include "server/cluster/planner/recovery.h"
 #include "sharding/slot_map.h"
 
@@ -38,7 +38,7 @@ class Planner {
   std::optional<PlannedStep> other_leader(const PlannerFacts& facts);
   std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
 
-  Director director_;
+  RangeDirector director_;
   Recovery recovery_;
   std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
   std::vector<uint64_t> mapped_;                        // all that the slot map was last found right for

@@ -309,7 +309,7 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
 
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kTogetherLevel)
+  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kCrossRangeLevel)
     return objection("the number {} gets no keyspace by itself", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;

@@ -8,7 +8,7 @@
 #include "base/plant.h"
 #include "server/cluster/convergent/convergent.h"
 #include "server/cluster/ranges/repairs.h"
-#include "server/cluster/ranges/reshapes.h"
+#include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
@@ -45,7 +45,7 @@ bool is_answer(const consensus::Message& message) {
 }  // namespace
 
 Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events,
-               Convergent& convergent, Repairs& repairs, Reshapes& reshapes)
+               Convergent& convergent, Repairs& repairs, SplitsAndMerges& reshapes)
     : ShardPart(part),
       storage_(storage),
       host_(host),

@@ -28,7 +28,7 @@ namespace cairn::server {
 class Convergent;
 class Repairs;
 class ReplicaHost;
-class Reshapes;
+class SplitsAndMerges;
 struct ConsensusFrame;
 
 // The rest of a shard learns by these what has become of its replicas.
@@ -47,7 +47,7 @@ class Ranges : ShardPart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
   Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events, Convergent& convergent,
-         Repairs& repairs, Reshapes& reshapes);
+         Repairs& repairs, SplitsAndMerges& reshapes);
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
@@ -85,7 +85,7 @@ class Ranges : ShardPart {
   // The replica that a message is for. Null: an unknown range, or another life of a replica: it is dropped.
   Replica* addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
 
-  // For Reshapes. The replica of this node in `range` has never been here, and nothing stands in its way.
+  // For SplitsAndMerges. The replica of this node in `range` has never been here, and nothing stands in its way.
   bool may_make(const sharding::RangeDescriptor& range) const;
   void record(const sharding::RangeDescriptor& range);  // in the log, before its tablet is made
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
@@ -121,7 +121,7 @@ class Ranges : ShardPart {
   RangeEvents& events_;
   Convergent& convergent_;
   Repairs& repairs_;
-  Reshapes& reshapes_;
+  SplitsAndMerges& reshapes_;
   Instant started_at_ = 0;
   boost::unordered_flat_map<uint64_t, Replica*> by_id_;  // replicas_ again: a forwarded command asks several times
   Replicas replicas_;

@@ -5,7 +5,7 @@
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 namespace cairn::server {
 namespace {

@@ -29,7 +29,7 @@ class Messaging final : ShardPart, public Peers {
   // Peers
   NodeId self() const override;
   uint32_t level() const override;
-  const Audience& audience() const override { return *audience_; }
+  const SubscriberCounts& audience() const override { return *audience_; }
   void listen(Topic topic, std::string_view name, uint64_t listeners) override;
   void tell(NodeId node, const Notice& notice) override;
   void before_reply(NodeId node) override;
@@ -40,7 +40,7 @@ class Messaging final : ShardPart, public Peers {
   void stamp(Notice& message, uint64_t session) override;
   void kill_scripts(ReplyDone done) override;
 
-  const std::shared_ptr<Audience>& shared_audience() const { return audience_; }
+  const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
   // `done` runs when every member has applied the system range up to `index`, or after `limit`.
   void when_applied(LogIndex index, Duration limit, Task done);
 
@@ -106,7 +106,7 @@ class Messaging final : ShardPart, public Peers {
   RangeRouter& range_router_;
   SharedRows& shared_rows_;
   SessionHub& hub_;
-  const std::shared_ptr<Audience> audience_ = std::make_shared<Audience>();
+  const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();
   std::map<NodeId, Peer> peers_;
   std::map<uint64_t, Confirmation> confirmations_;
   uint64_t last_number_ = 0;  // of a confirmation or a message

@@ -82,7 +82,8 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
   const bool leads = replica != nullptr && replica->leads();
   if (leads && frame->terms) tell_log(*replica, from.node, &*frame->terms);
-  if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kOnceLevel) tell_log(*replica, from.node);
+  if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
+    tell_log(*replica, from.node);
   const bool barred = leads && frame->terms && !replica->admits(target, frame->terms->term, frame->terms->floor);
   range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred);
   if (frame->argv.capacity() <= kSpareArgumentsMax) spare_argv_ = std::move(frame->argv);

@@ -37,7 +37,7 @@ RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& conv
       hub_(hub),
       resume_(std::move(resume)),
       forwarding_(loop_, *this, relay, node_.options.wait_for_leader),
-      inquiries_(loop_, [this](const CommandCall& call, RangeId range, Instant deadline, ReplyDone done) {
+      in_doubt_resolver_(loop_, [this](const CommandCall& call, RangeId range, Instant deadline, ReplyDone done) {
         ask(call, range, std::move(done), deadline);
       }) {}
 
@@ -130,7 +130,7 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
 }
 
-void RangeRouter::doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) {
+void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) {
   if (awaited(call.target))
     forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
 }
@@ -141,7 +141,7 @@ void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
-  if (node_.directory.level() < kOnceLevel || range == kSystemRange) return std::nullopt;
+  if (node_.directory.level() < kWriteReceiptsLevel || range == kSystemRange) return std::nullopt;
   const Replica* replica = ranges_.find(range);
   if (replica != nullptr ? replica->convergent() : is_convergent(range)) return std::nullopt;
   KnownLog log = known_logs_[range];

@@ -38,8 +38,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
-  void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply);  // see ReplicaHost
-  void hold_behind(const ReplyTarget& script, RangeId range);                                 // likewise
+  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply);  // see ReplicaHost
+  void hold_behind(const ReplyTarget& script, RangeId range);                                        // likewise
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
@@ -86,7 +86,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId leader) override;
-  void inquire(Inquiry inquiry) override { inquiries_.begin(std::move(inquiry)); }
+  void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.begin(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
   // The replica here takes the call if it leads, or is the origin, and has the keys. Null: it does not.
@@ -103,7 +103,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   SessionHub& hub_;
   const Resume resume_;
   Forwarding forwarding_;
-  Inquiries inquiries_;
+  InDoubtResolver in_doubt_resolver_;
   FollowerReads follower_reads_{*this, *this, ranges_, hub_};
   PeerCommands peer_commands_{*this, *this, ranges_, relay_};
   std::map<RangeId, NodeId> leader_hints_;

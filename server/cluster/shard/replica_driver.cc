@@ -5,11 +5,11 @@
 #include <algorithm>
 
 #include "server/cluster/convergent/convergent.h"
-#include "server/cluster/cut/holdings.h"
-#include "server/cluster/indexes/index_tending.h"
+#include "server/cluster/cut/cut_images.h"
+#include "server/cluster/indexes/index_maintenance.h"
 #include "server/cluster/ranges/repairs.h"
-#include "server/cluster/ranges/reshapes.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
@@ -104,7 +104,7 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
   gathering_.clear();
 }
 
-void ReplicaDriver::tend_indexes(RangeId range, bool all) { index_tending_.wake(range, all); }
+void ReplicaDriver::maintain_indexes(RangeId range, bool all) { index_maintenance_.wake(range, all); }
 
 void ReplicaDriver::touch_those_with_orders() {
   for (const RangeId range : node_.directory.with_orders()) {
@@ -160,7 +160,7 @@ void ReplicaDriver::forget(Replica& replica) {
 
 RowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
 
-void ReplicaDriver::marked(Replica& replica, uint64_t cut) { holdings_.marked(replica, cut); }
+void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(replica, cut); }
 
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
                           const storage::AppliedPosition& at) {

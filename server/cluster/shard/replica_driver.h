@@ -13,16 +13,16 @@
 
 namespace cairn::server {
 
-class Holdings;
-class IndexTending;
+class CutImages;
+class IndexMaintenance;
 class Snapshots;
 
 class ReplicaDriver final : ShardPart, public ReplicaHost {
  public:
   ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
                 WriteAdmission& admission, RangeRouter& range_router, Messaging& messaging, Convergent& convergent,
-                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs, IndexTending& index_tending,
-                Holdings& holdings)
+                Snapshots& snapshots, SplitsAndMerges& reshapes, Repairs& repairs, IndexMaintenance& index_maintenance,
+                CutImages& cut_images)
       : ShardPart(part),
         host_(host),
         storage_(storage),
@@ -34,8 +34,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         snapshots_(snapshots),
         reshapes_(reshapes),
         repairs_(repairs),
-        index_tending_(index_tending),
-        holdings_(holdings) {}
+        index_maintenance_(index_maintenance),
+        cut_images_(cut_images) {}
 
   bool any_touched() const { return !touched_.empty(); }
   void end_turns();  // of the replicas that were touched
@@ -54,7 +54,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   const consensus::LivenessView& liveness() const override { return node_; }
   void touch(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
-  std::shared_ptr<const Audience> audience() const override { return messaging_.shared_audience(); }
+  std::shared_ptr<const SubscriberCounts> audience() const override { return messaging_.shared_audience(); }
   void send_notices(RangeId range, NodeId client_node, Notices notices) override {
     messaging_.send(range, client_node, std::move(notices));
   }
@@ -64,10 +64,10 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void still_queued(const ReplyTarget& target) override { range_router_.peer_commands().still_queued(target); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router_.redispatch(call, range); }
   void hold_behind(const ReplyTarget& script, RangeId range) override { range_router_.hold_behind(script, range); }
-  void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) override {
+  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) override {
     range_router_.doubt(call, range, doubt, std::move(reply));
   }
-  void tend_indexes(RangeId range, bool all) override;
+  void maintain_indexes(RangeId range, bool all) override;
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
@@ -95,10 +95,10 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   Messaging& messaging_;
   Convergent& convergent_;
   Snapshots& snapshots_;
-  Reshapes& reshapes_;
+  SplitsAndMerges& reshapes_;
   Repairs& repairs_;
-  IndexTending& index_tending_;
-  Holdings& holdings_;
+  IndexMaintenance& index_maintenance_;
+  CutImages& cut_images_;
   uint64_t status_changes_ = 0;
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done

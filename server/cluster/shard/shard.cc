@@ -56,7 +56,7 @@ void Shard::tick(Instant now) {
   transactions_.tick();
   index_watch_.tick();
   if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
-  holdings_.tick(log().has_room());
+  cut_images_.tick(log().has_room());
   cuts_.calls().tick();
   exports_.tick();
   reports_.tick();

@@ -3,23 +3,23 @@
 
 #include <map>
 
+#include "server/cluster/clients/admin_command_runner.h"
 #include "server/cluster/clients/command_router.h"
-#include "server/cluster/clients/lent_sessions.h"
 #include "server/cluster/convergent/convergent.h"
-#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/cut/exports.h"
-#include "server/cluster/indexes/index_tending.h"
+#include "server/cluster/indexes/index_maintenance.h"
 #include "server/cluster/indexes/index_watch.h"
 #include "server/cluster/ranges/log_purge.h"
 #include "server/cluster/ranges/repairs.h"
-#include "server/cluster/ranges/reshapes.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/router/user_row.h"
 #include "server/cluster/shard/disk_watch.h"
 #include "server/cluster/shard/replica_driver.h"
 #include "server/cluster/shard/replica_reports.h"
-#include "server/cluster/transactions/transactions.h"
+#include "server/cluster/transactions/transaction_coordinator.h"
 
 namespace cairn::server {
 
@@ -47,19 +47,19 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   RangeRouter& range_router() { return range_router_; }
   Ranges& ranges() { return ranges_; }
   Convergent& convergent() { return convergent_; }
-  Cuts& cuts() { return cuts_; }
+  CutCoordinator& cuts() { return cuts_; }
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
   const UserRow& user_row() const { return user_row_; }
   SharedRows& shared_rows() { return shared_rows_; }
   ReplicaReports& reports() { return reports_; }
-  LentSessions& lent_sessions() { return lent_sessions_; }
+  AdminCommandRunner& admin_commands() { return admin_commands_; }
   FrameSender& sender() { return sender_; }
   ShardStorage& storage() { return storage_; }
   storage::SharedLog& log() const { return storage_.log(); }
   storage::TabletStore& store() const { return storage_.store(); }
   const WriteAdmission& admission() const { return admission_; }
-  Transactions& transactions() { return transactions_; }
+  TransactionCoordinator& transactions() { return transactions_; }
   const ShardMetrics& counters() const { return counters_; }
 
   uint64_t status_changes() const { return driver_.status_changes(); }
@@ -112,26 +112,26 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   SharedRows shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
   DiskWatch disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
-  Holdings holdings_{part_, ranges_, convergent_};
+  CutImages cut_images_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_, host_};
-  ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,     range_router_, messaging_,
-                        convergent_, snapshots_, reshapes_, repairs_, index_tending_, holdings_};
+  ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,
+                        convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
   Convergent convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
-  Reshapes reshapes_{part_, storage_, ranges_, driver_};
+  SplitsAndMerges reshapes_{part_, storage_, ranges_, driver_};
   LogPurge purge_{ranges_};
   SessionHub hub_{node_.options.parameters};
   UserRow user_row_{part_, shared_rows_, hub_};  // It enters itself into both.
   RangeRouter range_router_;
-  Transactions transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
-  IndexTending index_tending_{part_, ranges_, range_router_, shared_rows_, transactions_};
+  TransactionCoordinator transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
+  IndexMaintenance index_maintenance_{part_, ranges_, range_router_, shared_rows_, transactions_};
   IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
-  Cuts cuts_{part_, ranges_, range_router_, holdings_};
+  CutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
   Exports exports_{part_, cuts_, hub_};  // It enters itself into the hub.
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
-  LentSessions lent_sessions_{loop_, router_};
+  AdminCommandRunner admin_commands_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last
   bool ending_turn_ = false;
 };

@@ -28,7 +28,7 @@ struct NodeOptions : config::NodeSettings {
   std::string data_dir;
   NodeAddresses addresses;          // to advertise
   std::string cluster_address;      // of the cluster port that it offers to a new cluster; empty: none
-  bool bootstrap = false;           // create a cluster (founding.h); no effect on existing data
+  bool bootstrap = false;           // create a cluster (bootstrap_check.h); no effect on existing data
   uint32_t initial_nodes = 1;       // with bootstrap: the ranges are created once so many have joined
   bool ranges_named = true;         // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer
   std::vector<std::string> join;    // peer addresses of members

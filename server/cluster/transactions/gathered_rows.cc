@@ -5,7 +5,7 @@
 #include "base/key_place.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/rows/row_format.h"
-#include "server/replica/evaluation/own_rows.h"
+#include "server/replica/evaluation/background_writes.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "sharding/token_keys.h"

@@ -7,7 +7,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/keys.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/once.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/data_entry.h"
@@ -69,7 +69,7 @@ GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts
   set_limits(facts_.options);
   set_retention(facts_.retention);
   catalog = facts_.indexes.get();
-  if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) upkeep_.emplace(static_cast<RowView&>(*this));
+  if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
 }
 
 // The published terms of a document come with its lock.
@@ -87,7 +87,7 @@ std::vector<std::string_view> GroupEvaluation::named_keys() const {
 void GroupEvaluation::want(std::string_view key) {
   const std::string_view prefix = rows_.want(key).prefix;
   const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };
-  if (!upkeep_ || std::ranges::none_of(commands_, writes)) return;
+  if (!index_updater_ || std::ranges::none_of(commands_, writes)) return;
   for (const search::Definition& index : catalog->indexes) {
     if (index.scope == search::Scope::kGlobal && index.covers(key))
       (void)rows_.get(indexing::record_key(prefix, indexing::Part::kPublished, index.id));
@@ -199,8 +199,8 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
     const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
-    if (upkeep_ && status == EvalStatus::kDone) status = upkeep_->finish_across_ranges(reply, 0);
-    if (upkeep_) upkeep_->forget();
+    if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->finish_across_ranges(reply, 0);
+    if (index_updater_) index_updater_->forget();
     end_command();
     if (cancelled_) return Result::kTooLong;
     if (is_void()) continue;  // the later ones name their keys too
@@ -315,7 +315,7 @@ bool GroupEvaluation::has_marks(std::string_view key_prefix) const {
 }
 
 bool GroupEvaluation::takes_write(std::string_view row_key, bool is_prefix) {
-  if (upkeep_) upkeep_->note(row_key, is_prefix);
+  if (index_updater_) index_updater_->note(row_key, is_prefix);
   return key_of(row_key) != nullptr;
 }
 

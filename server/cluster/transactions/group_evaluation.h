@@ -9,8 +9,8 @@
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
 #include "server/cluster/transactions/gathered_rows.h"
-#include "server/commands/index/upkeep.h"
-#include "server/replica/evaluation/own_rows.h"
+#include "server/commands/index/index_updater.h"
+#include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "sharding/range_descriptor.h"
 
@@ -25,7 +25,7 @@ class GroupEvaluation final : private ReplicaView {
  public:
   struct Facts {
     sharding::RangeDescriptor keyspace;  // what all its ranges have in common
-    std::shared_ptr<const Audience> audience;
+    std::shared_ptr<const SubscriberCounts> audience;
     uint32_t level = kBuildLevel;
     Retention retention;
     ReplicaOptions options;
@@ -151,8 +151,8 @@ class GroupEvaluation final : private ReplicaView {
   uint64_t script_us_ = 0;
   uint64_t guesses_ = 0;  // steps of scripts behind the first miss
   std::optional<SeededRandom> random_;
-  std::optional<OwnRows> own_;
-  std::optional<indexing::Upkeep> upkeep_;  // with an index that is global and not ASYNC
+  std::optional<BackgroundWrites> own_;
+  std::optional<indexing::IndexUpdater> index_updater_;  // with an index that is global and not ASYNC
 };
 
 }  // namespace cairn::server

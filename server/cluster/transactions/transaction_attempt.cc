@@ -41,10 +41,10 @@ constexpr std::string_view kTooFewCopies =
 
 }  // namespace
 
-TransactionAttempt::TransactionAttempt(const Loop& loop, Settlement& settlement, StepSender sender, Plan plan,
+TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, StepSender sender, Plan plan,
                                        std::shared_ptr<GroupEvaluation> evaluation, Owner owner)
     : loop_(loop),
-      settlement_(settlement),
+      intent_resolver_(intent_resolver),
       sender_(sender),
       plan_(std::move(plan)),
       evaluation_(std::move(evaluation)),
@@ -326,7 +326,8 @@ void TransactionAttempt::send_share(size_t share, ReplyDone done) {
     if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].first_key);
   }
   const std::string body =
-      Share{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}.encode();
+      PrepareRequest{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}
+          .encode();
   const std::vector<std::string> words = step_words();
   const std::vector<std::string_view> views(words.begin(), words.end());
   sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
@@ -359,8 +360,8 @@ void TransactionAttempt::commit() {
   size_t keys = 0;
   for (const RangeShare& share : shares_) keys += share.keys.size();
   const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
-  settlement_.commit(sender_, plan_.id, shares_[anchor_].first_key, others(), plan_.writer, std::move(resolved),
-                     ranges_at_once);
+  intent_resolver_.commit(sender_, plan_.id, shares_[anchor_].first_key, others(), plan_.writer, std::move(resolved),
+                          ranges_at_once);
   if (!plan_.awaits_all) end(End::kDone);
 }
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "server/cluster/transactions/group_evaluation.h"
-#include "server/cluster/transactions/settlement.h"
+#include "server/cluster/transactions/intent_resolver.h"
 
 namespace cairn::server {
 
@@ -42,7 +42,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     std::function<void(End)> ended;   // once; perhaps inside start()
   };
 
-  TransactionAttempt(const Loop& loop, Settlement& settlement, StepSender sender, Plan plan,
+  TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, StepSender sender, Plan plan,
                      std::shared_ptr<GroupEvaluation> evaluation, Owner owner);
 
   void start(KeyNames further_keys);  // It locks these beside the keys that its commands name.
@@ -112,7 +112,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void free_rows();
 
   const Loop& loop_;
-  Settlement& settlement_;
+  IntentResolver& intent_resolver_;
   const StepSender sender_;
   const Plan plan_;
   std::shared_ptr<GroupEvaluation> evaluation_;

@@ -42,7 +42,7 @@ enum class FrameKind : uint8_t {
   kSnapshotResume = 36,
   kReportRequest = 37,  // replica_report.h
   kReport = 38,
-  kCutRequest = 44,  // server/cluster/cut/cut_calls.h
+  kCutRequest = 44,  // server/cluster/cut/cut_requests.h
   kCutAnswer = 45,
   kJoin = 48,
   kJoinReply = 49,

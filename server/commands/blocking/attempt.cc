@@ -7,11 +7,12 @@
 namespace cairn::server {
 namespace {
 
-std::optional<Ticket> decode_ticket(std::string_view bytes) {
+std::optional<BlockingTicket> decode_ticket(std::string_view bytes) {
   Decoder in(bytes);
-  const Ticket ticket{ClientId::decode(in), in.varint(), in.varint(), static_cast<Ticket::Mode>(in.u8()),
-                      in.u8() != 0,         in.varint(), in.varint(), in.varint()};
-  return in.ok() && ticket.mode <= Ticket::Mode::kWithdraw ? std::optional(ticket) : std::nullopt;
+  const BlockingTicket ticket{
+      ClientId::decode(in), in.varint(), in.varint(), static_cast<BlockingTicket::Mode>(in.u8()),
+      in.u8() != 0,         in.varint(), in.varint(), in.varint()};
+  return in.ok() && ticket.mode <= BlockingTicket::Mode::kWithdraw ? std::optional(ticket) : std::nullopt;
 }
 
 EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view error = {}) {
@@ -85,7 +86,7 @@ void ClientId::encode(std::string& out) const {
 
 ClientId ClientId::decode(Decoder& in) { return {in.number<NodeIdTag>(), in.varint(), in.varint()}; }
 
-std::string Ticket::encode() const {
+std::string BlockingTicket::encode() const {
   std::string out;
   client.encode(out);
   for (const uint64_t part :

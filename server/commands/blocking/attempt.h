@@ -21,7 +21,7 @@ struct ClientId {
 };
 
 // The node may send a command several times. At most one of these attempts takes an element.
-struct Ticket {
+struct BlockingTicket {
   enum class Mode : uint8_t {
     kWait,
     kLastTry,   // the time is over
@@ -63,7 +63,7 @@ extern const CommandSpec kWakeCommand;
 
 // Views into the arguments of either command.
 struct Attempt {
-  Ticket ticket;
+  BlockingTicket ticket;
   const CommandSpec* spec = nullptr;
   Argv argv;
   Wait wait;

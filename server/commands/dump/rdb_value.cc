@@ -18,7 +18,7 @@ namespace {
 // The first fault fails the input, which ends every loop.
 class ValueReader {
  public:
-  ValueReader(Input& in, uint16_t version, const Admit& admit, const Cutting& cutting)
+  ValueReader(Input& in, uint16_t version, const Admit& admit, const PieceOptions& cutting)
       : in_(in), version_(version), admit_(admit), cutting_(cutting), long_texts_(in.long_texts()) {}
 
   Value read(Type type) {
@@ -310,7 +310,7 @@ class ValueReader {
   Input& in_;
   const uint16_t version_;
   const Admit& admit_;
-  const Cutting& cutting_;
+  const PieceOptions& cutting_;
   const uint64_t long_texts_;  // in front of this value
   Value value_;
   size_t piece_bytes_ = 0, ended_bytes_ = 0;  // of value_; the second without the element that is being read
@@ -331,7 +331,7 @@ std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t ve
   return std::unexpected(in.fault().empty() ? "the payload ends inside the value" : in.fault());
 }
 
-Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting) {
+Value read_pieces(Input& in, Type type, uint16_t version, const PieceOptions& cutting) {
   return ValueReader(
              in, version, [](size_t) { return true; }, cutting)
       .read(type);

@@ -42,14 +42,14 @@ struct Value {
 std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit);
 
 // A piece has whole elements, fields or entries: one, or as many as fit.
-struct Cutting {
+struct PieceOptions {
   size_t piece_bytes = SIZE_MAX;
   size_t item_bytes = 0;                        // what each item counts besides its own
   std::function<bool(const Value&)> take = {};  // with false the reading fails
 };
 // Returns the last piece, which also has the ids and groups of a stream. `in` tells of faults and of long texts.
 // A member that occurs twice is noticed only within a piece.
-Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting);
+Value read_pieces(Input& in, Type type, uint16_t version, const PieceOptions& cutting);
 
 // The payload of a stream with these groups, and without entries. XADD can then fill it from the lowest id on.
 std::string groups_payload(const std::map<std::string, StreamGroup>& groups);

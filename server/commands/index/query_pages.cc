@@ -6,7 +6,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/index/stored_document.h"
-#include "server/commands/search/question.h"
+#include "server/commands/search/search_request.h"
 #include "server/commands/transaction.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
@@ -21,8 +21,9 @@ constexpr size_t kQuestionsKept = 8;
 constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range could not read the query";
 
 // Each thread keeps the last few, because a query brings its words with every page. Null: the bytes are malformed.
-std::shared_ptr<const search::Question> question_of(std::string_view encoded) {
-  thread_local std::vector<std::pair<std::string, std::shared_ptr<const search::Question>>> kept;  // the latest last
+std::shared_ptr<const search::SearchRequest> question_of(std::string_view encoded) {
+  thread_local std::vector<std::pair<std::string, std::shared_ptr<const search::SearchRequest>>>
+      kept;  // the latest last
   const auto known = std::ranges::find(kept, encoded, [](const auto& one) { return std::string_view(one.first); });
   if (known != kept.end()) {
     std::rotate(known, known + 1, kept.end());
@@ -32,7 +33,7 @@ std::shared_ptr<const search::Question> question_of(std::string_view encoded) {
   const auto index =
       read_words(encoded, words) && words.size() > 2 ? search::Definition::decode(words[0]) : std::nullopt;
   if (!index) return nullptr;
-  auto question = search::Question::parse(*index, Argv(words).subspan(1));
+  auto question = search::SearchRequest::parse(*index, Argv(words).subspan(1));
   if (!question) return nullptr;
   if (kept.size() == kQuestionsKept) kept.erase(kept.begin());
   return kept.emplace_back(encoded, std::move(*question)).second;
@@ -41,7 +42,7 @@ std::shared_ptr<const search::Question> question_of(std::string_view encoded) {
 // It goes on behind a document that is not in memory, so that one fetch brings them all.
 class PageWalk {
  public:
-  PageWalk(EvalContext& ctx, const search::Question& question, std::string_view hint, bool deletes)
+  PageWalk(EvalContext& ctx, const search::SearchRequest& question, std::string_view hint, bool deletes)
       : ctx_(ctx), question_(question), maker_(question.page_maker(hint)), deletes_(deletes) {}
 
   void walk(std::string_view from, std::string_view to) {
@@ -107,7 +108,7 @@ class PageWalk {
   }
 
   EvalContext& ctx_;
-  const search::Question& question_;
+  const search::SearchRequest& question_;
   const std::unique_ptr<search::PageMaker> maker_;
   const bool deletes_;
   QueryPage page_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/commands/index/publication.h"
+#include "server/commands/index/global_index_writer.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/row_page.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "server/commands/databases.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -1,15 +1,15 @@
 #include "server/commands/messages/publish.h"
 
 #include "server/commands/key_access.h"
-#include "server/commands/messages/audience.h"
 #include "server/commands/messages/message_commands.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
 
 int64_t send_message(EvalContext& ctx, Notice message) {
-  const Audience* audience = ctx.rows.audience;
+  const SubscriberCounts* audience = ctx.rows.audience;
   const uint64_t receivers = audience == nullptr ? 0 : audience->receivers(message.kind, message.name);
   if (receivers > 0) ctx.rows.notices.push_back(std::move(message));
   return static_cast<int64_t>(receivers);

@@ -12,13 +12,13 @@ inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, 
 inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
 inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
 inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
-inline constexpr uint32_t kOnceLevel = 9;         // entries have the receipts of forwarded writes
-inline constexpr uint32_t kTogetherLevel = 10;    // transactions across ranges
-inline constexpr uint32_t kIndexesLevel = 11;     // secondary indexes; the sharding compound
-inline constexpr uint32_t kUsersLevel = 12;       // stored users; the TLS ports of nodes
-inline constexpr uint32_t kTransferLevel = 13;    // imports that go on, cuts and backups
-inline constexpr uint32_t kSafetyLevel = 14;      // the formats that docs/operating/upgrading.md lists for it
-inline constexpr uint32_t kSoleRangeLevel = 15;   // The leader of a sole range runs any command; scripts list keys.
+inline constexpr uint32_t kWriteReceiptsLevel = 9;  // entries have the receipts of forwarded writes
+inline constexpr uint32_t kCrossRangeLevel = 10;    // transactions across ranges
+inline constexpr uint32_t kIndexesLevel = 11;       // secondary indexes; the sharding compound
+inline constexpr uint32_t kUsersLevel = 12;         // stored users; the TLS ports of nodes
+inline constexpr uint32_t kTransferLevel = 13;      // imports that go on, cuts and backups
+inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/operating/upgrading.md lists for it
+inline constexpr uint32_t kSoleRangeLevel = 15;     // The leader of a sole range runs any command; scripts list keys.
 inline constexpr uint32_t kBuildLevel = kSoleRangeLevel;
 
 }  // namespace cairn::server

@@ -30,7 +30,7 @@ namespace indexing {
 struct Catalog;
 }  // namespace indexing
 
-class Audience;
+class SubscriberCounts;
 class RowSteps;
 
 enum class RowState : uint8_t {
@@ -216,9 +216,9 @@ class RowView : public RowLimits {
   uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever
   uint64_t block_period_ms = 2 * 60 * 60 * 1000;  // A block is sealed when a sample lies in a later period.
 
-  const Audience* audience = nullptr;  // null: nobody listens
-  uint32_t events = 0;                 // see notify()
-  Notices notices;                     // of this evaluation; they leave when its reply may
+  const SubscriberCounts* audience = nullptr;  // null: nobody listens
+  uint32_t events = 0;                         // see notify()
+  Notices notices;                             // of this evaluation; they leave when its reply may
 
  private:
   LazyQueue<std::string, 16> kept_;

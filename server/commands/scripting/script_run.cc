@@ -4,13 +4,13 @@
 #include <map>
 #include <memory>
 
-#include "server/commands/acl/judge.h"
+#include "server/commands/acl/authorize.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_calls.h"
 #include "sharding/slot.h"
@@ -117,7 +117,8 @@ class ScriptRun final : private lua::Host {
   }
 
   std::optional<acl::Denial> denial_of(const Invocation& command) const {
-    return selectors_ == nullptr ? std::nullopt : acl::judge(*selectors_, command, acl::Scene(number_of(ctx_)));
+    return selectors_ == nullptr ? std::nullopt
+                                 : acl::authorize(*selectors_, command, acl::AccessContext(number_of(ctx_)));
   }
 
   std::string deny(const acl::Denial& denial) {

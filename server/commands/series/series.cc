@@ -13,7 +13,7 @@ constexpr size_t kTrimmedBySeal = 8;
 constexpr uint64_t kFirstBlocks = 8;  // that a scan reads
 constexpr uint64_t kWindowsOfRetention = 16;
 
-// All limits follow from RowView::block_samples_min; the comments have their values for 240.
+// All limits follow from RowLimits::block_samples_min; the comments have their values for 240.
 size_t block_samples_max(const RowView& rows) {  // 1,024; a sealed block is halved above twice that
   return std::clamp<size_t>(size_t{rows.block_samples_min} * 64 / 15, 2, kBlockSamplesMax / 4);
 }

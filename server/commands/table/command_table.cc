@@ -54,7 +54,7 @@ constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"scripting", kScriptCommands, kCollectionsLevel},
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
-    {"connection", kOnceCommands, kTogetherLevel},
+    {"connection", kOnceCommands, kCrossRangeLevel},
     {"generic", kSettleCommands, kSafetyLevel},
     {"server", kImportCommands, kTransferLevel},
     {"string", kSiblingCommands, kProtocolsLevel},

@@ -7,7 +7,7 @@
 #include "server/call/peers.h"
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {
@@ -202,7 +202,7 @@ bool Batches::append(std::string payload) {
   const uint64_t stamp = replica_.host.level() >= kCrossingsLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
   // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
   const bool answerable =
-      (replica_.host.level() >= kOnceLevel && !replica_.convergent() && replica_.range.value != 0) ||
+      (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||
       replica_.write_receipts.open_bytes() > 0;
   const Term term = replica_.core().term();
   std::string receipts = answerable ? replica_.write_receipts.take_open(term) : std::string();

@@ -10,7 +10,7 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/call/command_call.h"
-#include "server/call/doubt.h"
+#include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
 #include "server/replica/commit/hot_locks.h"
 
@@ -63,7 +63,7 @@ class ReplicaHost {
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
   virtual void touch(Replica& replica) = 0;
   virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
-  virtual std::shared_ptr<const Audience> audience() const = 0;
+  virtual std::shared_ptr<const SubscriberCounts> audience() const = 0;
   // In the order of the evaluations. `client_node` has the connection; 0: this one. It calls no replica.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
   virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
@@ -75,11 +75,11 @@ class ReplicaHost {
   // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // In the same order: a command of this node that gets `reply` if the entry in doubt commits, and else runs again.
-  virtual void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) = 0;
+  virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
   // The script goes back to its origin (leaving.h). Later commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
   // Its indexes may need work; with `all` also a pass through its keys. It calls no replica.
-  virtual void tend_indexes(RangeId range, bool all) = 0;
+  virtual void maintain_indexes(RangeId range, bool all) = 0;
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order

@@ -55,7 +55,7 @@ struct ReplicaState {
   WriteReceipts write_receipts;
   const Loop& loop = host.loop();
   ReplicaMetrics& metrics = host.metrics();
-  const std::shared_ptr<const Audience> audience = host.audience();
+  const std::shared_ptr<const SubscriberCounts> audience = host.audience();
   const Lifetime life = {};
   RangeClock clock = {};
   Retention retention = {};  // of its keyspace

@@ -268,7 +268,7 @@ void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
     OwnedCommand command = batch.commands.take(write.number, write.target);
     if (may_be_doubted(*command.spec()))
       return left.again.push_back(
-          {write.order, std::move(command), Doubt{batch.term, batch.index.prev()}, std::move(write.text)});
+          {write.order, std::move(command), InDoubtWrite{batch.term, batch.index.prev()}, std::move(write.text)});
   }
   left.unknown.push_back(write.target);
 }
@@ -285,7 +285,8 @@ void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
     return left.again.push_back({read.order, std::move(*read.retry)});
   if (read.batch < proposed_.front().number) return left.done.push_back(std::move(read));
   const Batch& next = proposed_[read.batch - proposed_.front().number];
-  left.again.push_back({read.order, std::move(*read.retry), Doubt{next.term, next.index.prev()}, std::move(read.text)});
+  left.again.push_back(
+      {read.order, std::move(*read.retry), InDoubtWrite{next.term, next.index.prev()}, std::move(read.text)});
 }
 
 ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {

@@ -12,7 +12,7 @@
 
 #include "base/lazy_queue.h"
 #include "server/call/command_call.h"
-#include "server/call/doubt.h"
+#include "server/call/in_doubt_write.h"
 #include "server/replica/commit/ack_gate.h"
 
 namespace cairn::server {
@@ -101,8 +101,8 @@ class ReplyGate {
   struct Unfinished {
     uint64_t order = 0;
     OwnedCommand command;
-    std::optional<Doubt> doubt = {};  // none: it had no effect
-    std::string reply = {};           // if the entry in doubt commits
+    std::optional<InDoubtWrite> doubt = {};  // none: it had no effect
+    std::string reply = {};                  // if the entry in doubt commits
   };
   // What is left of the replies at the end of a leadership.
   struct Leftovers {

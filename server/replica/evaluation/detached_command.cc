@@ -5,7 +5,7 @@
 
 #include "server/commands/collection/collection.h"
 #include "server/commands/databases.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
@@ -25,7 +25,7 @@ void BulkRows::add_copy(std::string_view from, std::string_view to) {
   prefixes_.emplace(to);
 }
 
-void BulkRows::take_from(storage::WriteBatch& effects, const OwnRows& own) {
+void BulkRows::take_from(storage::WriteBatch& effects, const BackgroundWrites& own) {
   const std::string all = effects.take();
   effects.mutable_bytes().assign(kBatchHeader, '\0');
   storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
@@ -87,10 +87,10 @@ void DetachedCommand::evaluate() {
   std::vector<std::string_view> argv;
   const CommandCall call = command_.call(argv);
   RespWriter reply(reply_, call.proto);
-  OwnRows own(facts_.version_counter + 1);
+  BackgroundWrites own(facts_.version_counter + 1);
   own_ = &own;
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
-  if (status == EvalStatus::kDone && !leader_wanted_) status = upkeep_.finish_in_range(*call.spec, reply, 0);
+  if (status == EvalStatus::kDone && !leader_wanted_) status = index_updater_.finish_in_range(*call.spec, reply, 0);
   own_ = nullptr;
   drop_kept();
   if (status != EvalStatus::kDone || leader_wanted_) {

@@ -13,10 +13,10 @@
 
 #include "base/random.h"
 #include "server/call/command_call.h"
-#include "server/commands/index/upkeep.h"
+#include "server/commands/index/index_updater.h"
+#include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
-#include "server/replica/evaluation/own_rows.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/write_batch.h"
@@ -38,7 +38,7 @@ class BulkRows {
   // The rows are read when their piece is made. Copies come before all other operations.
   void add_copy(std::string_view from, std::string_view to);
   // Takes the operations on fresh versions out of `effects`, which has a header.
-  void take_from(storage::WriteBatch& effects, const OwnRows& own);
+  void take_from(storage::WriteBatch& effects, const BackgroundWrites& own);
 
   bool empty() const { return copies_.empty() && pieces_.empty(); }
   const Prefixes& prefixes() const { return prefixes_; }
@@ -62,7 +62,7 @@ class DetachedCommand final : private ReplicaView {
     uint64_t now_ms = 0;
     uint64_t version_counter = 0;
     uint64_t seed = 0;
-    std::shared_ptr<const Audience> audience;
+    std::shared_ptr<const SubscriberCounts> audience;
     sharding::RangeDescriptor range;
     uint32_t level = kBuildLevel;
     Retention retention = {};
@@ -89,7 +89,7 @@ class DetachedCommand final : private ReplicaView {
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
-  bool take_index_work() { return upkeep_.take_left_work(); }
+  bool take_index_work() { return index_updater_.take_left_work(); }
   uint64_t last_version() const { return last_version_; }
   storage::WriteBatch& effects() { return effects_; }  // behind a header
 
@@ -97,7 +97,7 @@ class DetachedCommand final : private ReplicaView {
   void evaluate();
   bool stopped() const;
   std::string_view noted(std::string_view row_key, bool is_prefix = false) {
-    if (facts_.range.has_indexes()) upkeep_.note(row_key, is_prefix);
+    if (facts_.range.has_indexes()) index_updater_.note(row_key, is_prefix);
     return row_key;
   }
   void scan_committed(const storage::RowPage& page, const RowVisit& visit);
@@ -159,8 +159,8 @@ class DetachedCommand final : private ReplicaView {
   KeyLookups lookups_;
   storage::WriteBatch effects_, piece_;
   BulkRows bulk_;
-  indexing::Upkeep upkeep_{*this};
-  OwnRows* own_ = nullptr;  // during the evaluation
+  indexing::IndexUpdater index_updater_{*this};
+  BackgroundWrites* own_ = nullptr;  // during the evaluation
 };
 
 }  // namespace cairn::server

@@ -8,7 +8,7 @@
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
-#include "server/commands/messages/audience.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/transaction.h"
 #include "sharding/token_keys.h"
 
@@ -137,8 +137,8 @@ std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
 EvalStatus Evaluator::keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
                                    size_t effects_start) {
   storage::BatchReader written(std::string_view(batch_.bytes()).substr(effects_start));
-  for (storage::Op op{}; written.next(op);) upkeep_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
-  return upkeep_.finish_in_range(spec, reply, reply_start);
+  for (storage::Op op{}; written.next(op);) index_updater_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
+  return index_updater_.finish_in_range(spec, reply, reply_start);
 }
 
 bool Evaluator::certainly_lacks(std::string_view row_key) {

@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
-#include "server/commands/index/upkeep.h"
+#include "server/commands/index/index_updater.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/data_epochs.h"
@@ -68,7 +68,7 @@ class Evaluator final : private ReplicaView {
   struct Setting {
     Term term;
     uint64_t leadership = 0;  // tells the evaluators of one term apart
-    const Audience* audience = nullptr;
+    const SubscriberCounts* audience = nullptr;
     RowSteps* steps = nullptr;                          // in a convergent range
     std::function<bool(std::string_view key)> may_use;  // says whether the script that runs may use a key
     uint64_t &script_us, &evaluation;                   // go on where the evaluator before has left them
@@ -124,7 +124,7 @@ class Evaluator final : private ReplicaView {
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
   std::shared_ptr<const indexing::Catalog> indexes();  // of the range as it is now
-  bool take_index_work() { return upkeep_.take_left_work(); }
+  bool take_index_work() { return index_updater_.take_left_work(); }
   // Only effects that stay in a batch count.
   const DataEpochs& epochs() const { return epochs_; }
 
@@ -181,7 +181,7 @@ class Evaluator final : private ReplicaView {
   Overlay overlay_;
   WatchTable watched_;
   std::shared_ptr<const indexing::Catalog> indexes_;
-  indexing::Upkeep upkeep_{*this};
+  indexing::IndexUpdater index_updater_{*this};
   storage::WriteBatch batch_;
   size_t batch_bytes_expected_ = 0;
   uint64_t batch_number_ = 1;  // of batch_

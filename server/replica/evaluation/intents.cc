@@ -52,7 +52,7 @@ std::string Intents::prefix_of(std::string_view key) const {
 }
 
 void Intents::add(std::string_view id, std::string_view row) {
-  const auto share = Share::decode(row);
+  const auto share = PrepareRequest::decode(row);
   if (!share || records_.contains(id)) return;
   Record& record = records_[std::string(id)];
   record.decides = share->decides;

@@ -15,7 +15,7 @@ class Intents {
  public:
   struct Record {
     bool decides = false;
-    std::vector<std::string> keys, others;  // as in its Share
+    std::vector<std::string> keys, others;  // as in its PrepareRequest
   };
   using Records = std::map<std::string, Record, std::less<>>;  // by the id of the transaction
 

@@ -11,7 +11,7 @@ const Receipt* Receipts::find(const ClientId& client) const {
   return found == by_client_.end() ? nullptr : &*found->second;
 }
 
-void Receipts::add(const Ticket& ticket, std::string_view reply, uint64_t batch) {
+void Receipts::add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch) {
   Receipt& receipt = pending_[ticket.client];
   receipt = {ticket.client, ticket.command,
              reply.size() <= kReplyMax ? std::string(reply) : verdict_text(Verdict::kUnknown), batch};

@@ -13,7 +13,7 @@ namespace cairn::server {
 
 struct Receipt {
   ClientId client;
-  uint64_t command = 0;  // see Ticket
+  uint64_t command = 0;  // see BlockingTicket
   std::string reply;     // with its verdict
   uint64_t batch = 0;    // of the leader, until it is applied
   LogIndex index = {};
@@ -30,10 +30,10 @@ class Receipts {
 
   const Receipt* find(const ClientId& client) const;
   // Whether a missing receipt proves that the command was not served.
-  bool complete_for(const Ticket& ticket) const { return ticket.unserved_to >= missed_to_.value; }
+  bool complete_for(const BlockingTicket& ticket) const { return ticket.unserved_to >= missed_to_.value; }
 
   // On the leader. The open receipts go with the open batch.
-  void add(const Ticket& ticket, std::string_view reply, uint64_t batch);
+  void add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch);
   size_t open_bytes() const { return open_.empty() ? 0 : open_.size() + sizeof(uint32_t); }
   std::string take_open() { return std::exchange(open_, {}); }
   void forget_pending();

@@ -25,7 +25,7 @@ Waiter* Waiters::find(const ClientId& client) {
   return found == waiters_.end() ? nullptr : &found->second;
 }
 
-bool Waiters::admit(const Ticket& ticket) {
+bool Waiters::admit(const BlockingTicket& ticket) {
   for (const auto* attempts : {&attempts_, &earlier_attempts_}) {
     const auto latest = attempts->find(ticket.client);
     if (latest != attempts->end() && latest->second > ticket.attempt) return false;
@@ -45,7 +45,7 @@ bool Waiters::has_rival(KeyPlace place, const Wait& wait) const {
 }
 
 void Waiters::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
-  const Ticket& ticket = attempt.ticket;
+  const BlockingTicket& ticket = attempt.ticket;
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front

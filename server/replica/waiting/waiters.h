@@ -19,7 +19,7 @@ struct Waiter {
     size_t index = 0;    // among the keys of its Wait
     bool woken = false;  // the leader is going to look at it
   };
-  Ticket ticket;
+  BlockingTicket ticket;
   OwnedCommand command;
   std::string line;  // clients with the same key and line compete for the same elements; empty for XREAD
   std::map<std::string, Key, std::less<>> keys;
@@ -36,7 +36,7 @@ class Waiters {
   Waiter* find(const ClientId& client);
 
   // Notes the attempt. False: a later one of its client has overtaken it.
-  bool admit(const Ticket& ticket);
+  bool admit(const BlockingTicket& ticket);
   // Whether an earlier client is about to get what this one asks for.
   bool has_rival(KeyPlace place, const Wait& wait) const;
   // `look`: its keys may have something. The client is no waiter yet.

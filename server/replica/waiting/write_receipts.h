@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/lazy_queue.h"
-#include "server/call/doubt.h"
+#include "server/call/in_doubt_write.h"
 
 namespace cairn::server {
 
@@ -21,7 +21,7 @@ class WriteReceipts {
   static constexpr size_t kTermsMax = 16;
 
   struct Answer {
-    Finding finding = Finding::kNotApplied;
+    WriteStatus finding = WriteStatus::kNotApplied;
     std::string_view reply = {};  // valid until the next change
   };
 
@@ -39,7 +39,7 @@ class WriteReceipts {
   void proposed(LogIndex index, std::string receipts);
   void forget_pending();
   // Sets the fence: from now on the request is not admitted. The caller has applied all entries of earlier terms.
-  Answer settle(NodeId origin, const Doubt& doubt);
+  Answer settle(NodeId origin, const InDoubtWrite& doubt);
 
   // On every replica, for every entry.
   void applied(LogIndex index, uint64_t time_ms, std::string_view receipts);

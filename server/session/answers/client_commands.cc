@@ -5,7 +5,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/transaction.h"
 #include "server/resp/number.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
 
@@ -78,25 +78,27 @@ bool parse_kill_filter(Argv options, const acl::UserTable* users, KillFilter& fi
   return true;
 }
 
-void on_or_off(const OwnCall& call, bool& flag) {
+void on_or_off(const ConnectionCall& call, bool& flag) {
   const bool on = equals_ignoring_case(call.argv[2], "ON");
   if (!on && !equals_ignoring_case(call.argv[2], "OFF")) return call.reply.error(kSyntaxError);
   flag = on;
   call.reply.ok();
 }
 
-void getname(const OwnCall& call) { call.client.name.empty() ? call.reply.null() : call.reply.bulk(call.client.name); }
+void getname(const ConnectionCall& call) {
+  call.client.name.empty() ? call.reply.null() : call.reply.bulk(call.client.name);
+}
 
-void setname(const OwnCall& call) {
+void setname(const ConnectionCall& call) {
   if (set_client_name(call, call.argv[2])) call.reply.ok();
 }
 
-void unpause(const OwnCall& call) {
+void unpause(const ConnectionCall& call) {
   call.hub.unpause();
   call.reply.ok();
 }
 
-void setinfo(const OwnCall& call) {
+void setinfo(const ConnectionCall& call) {
   const bool name = equals_ignoring_case(call.argv[2], "LIB-NAME");
   if (!name && !equals_ignoring_case(call.argv[2], "LIB-VER")) {
     return call.reply.error(quoted_error("ERR Unrecognized option '", call.argv[2]));
@@ -137,7 +139,7 @@ std::optional<std::string> listed_clients(const SessionHub& hub, Argv argv, Resp
 }
 
 // `conclude` makes the reply of what the other nodes answer to the same words.
-void ask_other_nodes(const OwnCall& call, Duration limit,
+void ask_other_nodes(const ConnectionCall& call, Duration limit,
                      std::function<void(const PeerAnswers&, RespWriter&)> conclude) {
   std::string words;
   append_words(words, call.argv);
@@ -152,7 +154,7 @@ void ask_other_nodes(const OwnCall& call, Duration limit,
   });
 }
 
-void list(const OwnCall& call) {
+void list(const ConnectionCall& call) {
   std::optional<std::string> own = listed_clients(call.hub, call.argv, call.reply);
   if (!own) return;
   if (!call.sees_all_nodes() || call.late == nullptr) return call.reply.verbatim(*own);
@@ -180,7 +182,7 @@ int64_t kill_clients(SessionHub& hub, const KillFilter& filter, ClientState* ask
   return killed;
 }
 
-void kill(const OwnCall& call) {
+void kill(const ConnectionCall& call) {
   KillFilter filter;
   const bool by_address = call.argv.size() == 3;  // CLIENT KILL host:port
   if (by_address) {
@@ -206,7 +208,7 @@ void kill(const OwnCall& call) {
   });
 }
 
-void pause(const OwnCall& call) {
+void pause(const ConnectionCall& call) {
   PauseMode mode = PauseMode::kAll;
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
   if (call.argv.size() == 4) {
@@ -226,13 +228,13 @@ void pause(const OwnCall& call) {
   call.reply.ok();
 }
 
-void reply(const OwnCall& call) {
+void reply(const ConnectionCall& call) {
   if (equals_ignoring_case(call.argv[2], "ON")) return call.reply.ok();
   if (equals_ignoring_case(call.argv[2], "OFF") || equals_ignoring_case(call.argv[2], "SKIP")) return;
   call.reply.error(kSyntaxError);
 }
 
-void unblock(const OwnCall& call) {
+void unblock(const ConnectionCall& call) {
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
   if (call.argv.size() == 4 && !equals_ignoring_case(call.argv[3], "TIMEOUT") &&
       !equals_ignoring_case(call.argv[3], "ERROR")) {
@@ -244,14 +246,14 @@ void unblock(const OwnCall& call) {
   call.reply.integer(call.sink.unblock(static_cast<uint64_t>(id), error ? Unblock::kError : Unblock::kTimeout));
 }
 
-constexpr OwnCommand kClientAnswers[] = {
+constexpr ConnectionCommand kClientAnswers[] = {
     {"CLIENT GETNAME", getname},
-    {"CLIENT ID", [](const OwnCall& c) { c.reply.integer(static_cast<int64_t>(c.client.id)); }},
-    {"CLIENT INFO", [](const OwnCall& c) { c.reply.verbatim(c.session.client_line() + "\n"); }},
+    {"CLIENT ID", [](const ConnectionCall& c) { c.reply.integer(static_cast<int64_t>(c.client.id)); }},
+    {"CLIENT INFO", [](const ConnectionCall& c) { c.reply.verbatim(c.session.client_line() + "\n"); }},
     {"CLIENT KILL", kill},
     {"CLIENT LIST", list},
-    {"CLIENT NO-EVICT", [](const OwnCall& c) { on_or_off(c, c.client.no_evict); }},
-    {"CLIENT NO-TOUCH", [](const OwnCall& c) { on_or_off(c, c.client.no_touch); }},
+    {"CLIENT NO-EVICT", [](const ConnectionCall& c) { on_or_off(c, c.client.no_evict); }},
+    {"CLIENT NO-TOUCH", [](const ConnectionCall& c) { on_or_off(c, c.client.no_touch); }},
     {"CLIENT PAUSE", pause},
     {"CLIENT REPLY", reply},
     {"CLIENT SETINFO", setinfo},
@@ -262,7 +264,7 @@ constexpr OwnCommand kClientAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> client_answers() { return kClientAnswers; }
+std::span<const ConnectionCommand> client_answers() { return kClientAnswers; }
 
 std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now) {
   std::vector<std::string_view> argv;

@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/commands/key_access.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -180,7 +180,7 @@ const TopologyNode* named_node(const Topology& topology, std::string_view hex, R
   return nullptr;
 }
 
-void forget(const OwnCall& call) {
+void forget(const ConnectionCall& call) {
   const Topology topology = call.sink.topology();
   if (!topology.cluster_mode) return call.reply.error(kNoClusterSupport);
   const TopologyNode* node = named_node(topology, call.argv[2], call.reply);
@@ -190,7 +190,7 @@ void forget(const OwnCall& call) {
 }
 
 // No option skips the agreement of the majority.
-void failover(const OwnCall& call) {
+void failover(const ConnectionCall& call) {
   const auto is_option = [](std::string_view word) {
     return equals_ignoring_case(word, "FORCE") || equals_ignoring_case(word, "TAKEOVER");
   };
@@ -200,7 +200,7 @@ void failover(const OwnCall& call) {
   call.answer_later([&sink = call.sink](ReplyDone done) { sink.lead_one_more(std::move(done)); });
 }
 
-void cluster(const OwnCall& call) {
+void cluster(const ConnectionCall& call) {
   const std::string_view subcommand = call.subcommand_name();
   const Topology topology = call.sink.topology();
   RespWriter& reply = call.reply;
@@ -229,11 +229,11 @@ void cluster(const OwnCall& call) {
   reply.bulk(self->hex_id);
 }
 
-constexpr OwnCommand kClusterAnswers[] = {
+constexpr ConnectionCommand kClusterAnswers[] = {
     {"CLUSTER", cluster}, {"CLUSTER FAILOVER", failover}, {"CLUSTER FORGET", forget}};
 
 }  // namespace
 
-std::span<const OwnCommand> cluster_answers() { return kClusterAnswers; }
+std::span<const ConnectionCommand> cluster_answers() { return kClusterAnswers; }
 
 }  // namespace cairn::server

@@ -5,7 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/glob.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -14,12 +14,12 @@ namespace {
 const std::string kEventsParameter = "notify-keyspace-events";  // of the whole cluster
 
 // A name without wildcards is answered as it was asked for; each parameter once, whatever patterns it matches.
-void get(const OwnCall& call) {
+void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
   // A node that loads does not know its cluster.
-  if (call.hub.shared != nullptr && (has_databases(call.sink) || has_vacancies(call.sink)))
+  if (call.hub.shared != nullptr && (has_databases(call.sink) || has_lazy_keyspaces(call.sink)))
     parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
@@ -37,7 +37,7 @@ void get(const OwnCall& call) {
   }
 }
 
-void set(const OwnCall& call) {
+void set(const ConnectionCall& call) {
   if (call.argv.size() % 2 != 0) return call.reply.error(kSyntaxError);
   Parameters::Changes changes;
   std::set<std::string> seen;
@@ -69,19 +69,19 @@ void set(const OwnCall& call) {
   });
 }
 
-void resetstat(const OwnCall& call) {
+void resetstat(const ConnectionCall& call) {
   if (call.stats != nullptr) call.stats->reset();
   call.reply.ok();
 }
 
-void rewrite(const OwnCall& call) {
+void rewrite(const ConnectionCall& call) {
   if (const auto written = call.hub.parameters().rewrite(); !written) {
     return call.reply.error("ERR " + written.error().message);
   }
   call.reply.ok();
 }
 
-constexpr OwnCommand kConfigAnswers[] = {
+constexpr ConnectionCommand kConfigAnswers[] = {
     {"CONFIG GET", get},
     {"CONFIG RESETSTAT", resetstat},
     {"CONFIG REWRITE", rewrite},
@@ -90,6 +90,6 @@ constexpr OwnCommand kConfigAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> config_answers() { return kConfigAnswers; }
+std::span<const ConnectionCommand> config_answers() { return kConfigAnswers; }
 
 }  // namespace cairn::server

@@ -8,16 +8,16 @@
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/answers/info_reply.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 namespace {
 
 // False: an error was written.
-bool log_in(const OwnCall& call, std::string_view user, std::string_view password) {
+bool log_in(const ConnectionCall& call, std::string_view user, std::string_view password) {
   const std::shared_ptr<const acl::User> before = call.client.login.user;
   if (!guard_of(call.client, call.sink).log_in(user, password)) {
     const std::string name(user.substr(0, acl::UserTable::kNameBytesMax));
@@ -33,7 +33,7 @@ bool log_in(const OwnCall& call, std::string_view user, std::string_view passwor
   return true;
 }
 
-void auth(const OwnCall& call) {
+void auth(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   if (call.argv.size() == 2 && call.hub.users.table()->default_user()->is_open(node_passwords(call.sink))) {
     return call.reply.error(
@@ -43,7 +43,7 @@ void auth(const OwnCall& call) {
   if (log_in(call, call.argv.size() == 3 ? call.argv[1] : acl::kDefaultName, call.argv.back())) call.reply.ok();
 }
 
-void hello(const OwnCall& call) {
+void hello(const ConnectionCall& call) {
   const Argv argv = call.argv;
   int64_t proto = call.client.proto;
   if (argv.size() > 1) {
@@ -93,7 +93,7 @@ void hello(const OwnCall& call) {
   write_modules(map);
 }
 
-void ping(const OwnCall& call) {
+void ping(const ConnectionCall& call) {
   if (call.argv.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
   if (call.client.subscribed && call.client.proto == 2) {
     call.reply.array(2);
@@ -103,12 +103,12 @@ void ping(const OwnCall& call) {
   return call.argv.size() == 2 ? call.reply.bulk(call.argv[1]) : call.reply.status("PONG");
 }
 
-void quit(const OwnCall& call) {
+void quit(const ConnectionCall& call) {
   call.client.closing = true;
   call.reply.ok();
 }
 
-void reset(const OwnCall& call) {
+void reset(const ConnectionCall& call) {
   call.hub.listeners.forget(call.client.id);
   ClientState fresh;
   fresh.id = call.client.id;
@@ -124,7 +124,7 @@ void reset(const OwnCall& call) {
   call.reply.status("RESET");
 }
 
-void select(const OwnCall& call) {
+void select(const ConnectionCall& call) {
   int64_t index = 0;
   if (!parse_integer(call.argv[1], index) || index > INT32_MAX || index < INT32_MIN) {
     return call.reply.error(kNotAnInteger);
@@ -136,29 +136,29 @@ void select(const OwnCall& call) {
 }
 
 // Where there is only one database.
-void swapdb(const OwnCall& call) {
+void swapdb(const ConnectionCall& call) {
   if (!call.sink.whole()) return call.reply.error("ERR SWAPDB is not allowed in cluster mode");
   uint8_t first = 0, second = 0;
   const std::string_view error = parse_swap(call.argv, 1, first, second);
   error.empty() ? call.reply.ok() : call.reply.error(error);
 }
 
-void asking(const OwnCall& call) {
+void asking(const ConnectionCall& call) {
   call.client.cluster_client = true;
   call.reply.ok();
 }
 
-void readonly(const OwnCall& call) {
+void readonly(const ConnectionCall& call) {
   call.client.cluster_client = call.client.read_only = true;
   call.reply.ok();
 }
 
-void readwrite(const OwnCall& call) {
+void readwrite(const ConnectionCall& call) {
   call.client.read_only = false;
   call.reply.ok();
 }
 
-void unwatch(const OwnCall& call) {
+void unwatch(const ConnectionCall& call) {
   call.client.transaction.unwatch();
   call.reply.ok();
 }
@@ -166,7 +166,7 @@ void unwatch(const OwnCall& call) {
 constexpr std::string_view kUnknownLevel =
     "ERR the consistency is one of DEFAULT, STRONG, ALL, QUORUM, LOCAL, THREE, TWO, ONE and SESSION";
 
-void answer_consistency(const OwnCall& call) {
+void answer_consistency(const ConnectionCall& call) {
   if (call.argv.size() == 1) {
     call.reply.array(2);
     call.reply.bulk(to_string(call.client.reads));
@@ -186,19 +186,19 @@ void answer_consistency(const OwnCall& call) {
 }
 
 // One that is right never comes here: the session runs its command.
-void refuse_with(const OwnCall& call) {
+void refuse_with(const ConnectionCall& call) {
   if (!parse_consistency(call.argv[1])) return call.reply.error(kUnknownLevel);
   call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");
 }
 
-void refuse_once(const OwnCall& call) {
+void refuse_once(const ConnectionCall& call) {
   call.reply.error("ERR CAIRN.ONCE stands once before a command, and behind CAIRN.WITH");
 }
 
-constexpr OwnCommand kConnectionAnswers[] = {
+constexpr ConnectionCommand kConnectionAnswers[] = {
     {"ASKING", asking},
     {"AUTH", auth},
-    {"ECHO", [](const OwnCall& c) { c.reply.bulk(c.argv[1]); }},
+    {"ECHO", [](const ConnectionCall& c) { c.reply.bulk(c.argv[1]); }},
     {"HELLO", hello},
     {"PING", ping},
     {"QUIT", quit},
@@ -215,9 +215,9 @@ constexpr OwnCommand kConnectionAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> connection_answers() { return kConnectionAnswers; }
+std::span<const ConnectionCommand> connection_answers() { return kConnectionAnswers; }
 
-bool set_client_name(const OwnCall& call, std::string_view name) {
+bool set_client_name(const ConnectionCall& call, std::string_view name) {
   if (!printable(name)) {
     call.reply.error("ERR Client names cannot contain spaces, newlines or special characters.");
     return false;

@@ -3,36 +3,37 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/info/refusals.h"
 #include "server/commands/key_access.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 namespace cairn::server {
 namespace {
 
-void choose_file(const OwnCall& call) {
+void choose_file(const ConnectionCall& call) {
   if (call.argv.size() % 2 == 0) return call.reply.error(kSyntaxError);
-  FileWish wish = call.client.file;
+  ExportOptions page_request = call.client.file;
   for (size_t at = 1; at < call.argv.size(); at += 2) {
     const auto is = [&](std::string_view option) { return equals_ignoring_case(call.argv[at], option); };
     const std::string_view value = call.argv[at + 1];
     if (is("CAPA")) {
-      wish.takes_end_mark = wish.takes_end_mark || equals_ignoring_case(value, "EOF");
+      page_request.takes_end_mark = page_request.takes_end_mark || equals_ignoring_case(value, "EOF");
     } else if (is("RDB-ONLY") || is("CAIRN-LOSSY")) {
       if (value != "0" && value != "1") return call.reply.error(kNotAnInteger);
-      (is("RDB-ONLY") ? wish.only_file : wish.lossy) = value == "1";
+      (is("RDB-ONLY") ? page_request.only_file : page_request.lossy) = value == "1";
     } else if (is("CAIRN-FOR")) {
-      wish.dialect = value.empty() ? nullptr : rdb::find_dialect(value);
-      if (wish.dialect == nullptr) return call.reply.error("ERR this node writes no file for that server");
+      page_request.dialect = value.empty() ? nullptr : rdb::find_dialect(value);
+      if (page_request.dialect == nullptr) return call.reply.error("ERR this node writes no file for that server");
     } else {
       return call.reply.error("ERR Unrecognized REPLCONF option: " + std::string(call.argv[at].substr(0, 128)));
     }
   }
-  call.client.file = wish;
+  call.client.file = page_request;
   call.reply.ok();
 }
 
-void send_file(const OwnCall& call) {
-  const FileWish& wish = call.client.file;
-  if (!wish.only_file || (!wish.takes_end_mark && wish.dialect == nullptr) || call.hub.exporter == nullptr)
+void send_file(const ConnectionCall& call) {
+  const ExportOptions& page_request = call.client.file;
+  if (!page_request.only_file || (!page_request.takes_end_mark && page_request.dialect == nullptr) ||
+      call.hub.exporter == nullptr)
     return call.reply.error(*find_refusal("PSYNC"));
   if (call.client.listens() || call.client.replies_off || call.hub.listeners.tracking.find(call.client.id) != nullptr)
     return call.reply.error("ERR SYNC needs a connection that gets replies, and nothing else");
@@ -40,10 +41,10 @@ void send_file(const OwnCall& call) {
       [&exporter = *call.hub.exporter, id = call.client.id](ReplyDone done) { exporter.begin(id, std::move(done)); });
 }
 
-constexpr OwnCommand kExportAnswers[] = {{"REPLCONF", choose_file}, {"SYNC", send_file}};
+constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", choose_file}, {"SYNC", send_file}};
 
 }  // namespace
 
-std::span<const OwnCommand> export_answers() { return kExportAnswers; }
+std::span<const ConnectionCommand> export_answers() { return kExportAnswers; }
 
 }  // namespace cairn::server

@@ -4,7 +4,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 namespace cairn::server {
 namespace {
@@ -85,7 +85,7 @@ void rename_import(SessionHub& hub, const std::string& id, const std::string& ne
 }
 }  // namespace
 
-void answer_import(const OwnCall& call) {
+void answer_import(const ConnectionCall& call) {
   const Argv argv = call.argv;
   const auto is = [&](std::string_view action, size_t words) {
     return argv.size() == words && equals_ignoring_case(argv[1], action);

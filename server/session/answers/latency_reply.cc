@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/commands/info/command_info.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -126,7 +126,7 @@ void answer_histogram(Argv names, const CommandStats* stats, RespWriter& reply) 
 
 }  // namespace
 
-void answer_latency(const OwnCall& call) {
+void answer_latency(const ConnectionCall& call) {
   if (call.subcommand_name() == "LATEST") return answer_latest(call.hub.latency, call.reply);
   if (call.subcommand_name() == "HISTORY") return answer_history(call.hub.latency, call.argv[2], call.reply);
   if (call.subcommand_name() == "RESET") return answer_reset(call.hub.latency, call.argv.subspan(2), call.reply);

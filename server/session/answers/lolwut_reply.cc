@@ -1,11 +1,11 @@
 // LOLWUT.
 #include "base/version.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 namespace cairn::server {
 
 // A pile of stones, drawn from the node's id: every node has one of its own.
-void answer_lolwut(const OwnCall& call) {
+void answer_lolwut(const ConnectionCall& call) {
   const Topology topology = call.sink.topology();
   const auto self = std::ranges::find(topology.nodes, topology.self, &TopologyNode::id);
   const std::string run_id = self != topology.nodes.end() ? self->hex_id : "";

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -24,7 +24,7 @@ uint64_t info_number(const InfoSections& sections, std::string_view name) {
   return 0;
 }
 
-void answer_memory(const OwnCall& call) {
+void answer_memory(const ConnectionCall& call) {
   const InfoSections facts = call.sink.info_sections();
   uint64_t clients = 0;
   for (const auto& [id, session] : call.hub.sessions()) clients += session->memory_bytes();

@@ -4,7 +4,7 @@
 #include "base/ascii.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/answers/info_reply.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -23,7 +23,7 @@ std::string with_key_counts(std::string text, const KeyCounts& counts) {
   return text.replace(first, end - first, lines);
 }
 
-void info(const OwnCall& call) {
+void info(const ConnectionCall& call) {
   std::string text = info_text(call.sink.info_sections(), call.argv.subspan(1), call.sink.whole(), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
@@ -38,28 +38,28 @@ void info(const OwnCall& call) {
 }
 
 // What INFO replication says.
-void role(const OwnCall& call) {
+void role(const ConnectionCall& call) {
   call.reply.array(3);
   call.reply.bulk("master");
   call.reply.integer(static_cast<int64_t>(info_number(call.sink.info_sections(), "master_repl_offset")));
   call.reply.array(0);
 }
 
-void time(const OwnCall& call) {
+void time(const ConnectionCall& call) {
   const uint64_t now_us = call.sink.wall_us();
   call.reply.array(2);
   for (const uint64_t part : {now_us / 1'000'000, now_us % 1'000'000}) call.reply.bulk(std::to_string(part));
 }
 
 // WAIT and WAITAOF where they do not block: inside MULTI, and with wrong arguments.
-void copies_now(const OwnCall& call) {
+void copies_now(const ConnectionCall& call) {
   CopyRequest request;
   const std::string_view error = request.parse(call.argv);
   error.empty() ? request.answer(call.sink.certain_followers(call.written), call.reply) : call.reply.error(error);
 }
 
 // An OK without a store would make a tool copy a file that does not exist.
-bool refuses_saves(const OwnCall& call) {
+bool refuses_saves(const ConnectionCall& call) {
   if (call.hub.saves != nullptr && call.hub.saves->has_store()) return false;
   call.reply.error(
       "ERR Cairn writes no RDB file, and every acknowledged write is on disk already; to back up, set backup.stores "
@@ -67,7 +67,7 @@ bool refuses_saves(const OwnCall& call) {
   return true;
 }
 
-void save(const OwnCall& call) {
+void save(const ConnectionCall& call) {
   if (call.argv.size() > 2 || (call.argv.size() == 2 && !equals_ignoring_case(call.argv[1], "SCHEDULE")))
     return call.reply.error(kSyntaxError);
   if (refuses_saves(call)) return;
@@ -76,20 +76,20 @@ void save(const OwnCall& call) {
   });
 }
 
-void last_save(const OwnCall& call) {
+void last_save(const ConnectionCall& call) {
   if (!refuses_saves(call)) call.reply.integer(static_cast<int64_t>(call.hub.saves->last_save_ms() / 1000));
 }
 
-constexpr OwnCommand kNodeAnswers[] = {
+constexpr ConnectionCommand kNodeAnswers[] = {
     {"BGSAVE", save},
     {"CAIRN.IMPORT", answer_import},
-    {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
+    {"COMMAND", [](const ConnectionCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"INFO", info},
     {"LASTSAVE", last_save},
     {"LATENCY", answer_latency},
     {"LOLWUT", answer_lolwut},
     {"MEMORY", answer_memory},
-    {"MODULE", [](const OwnCall& c) { write_modules(c.reply); }},
+    {"MODULE", [](const ConnectionCall& c) { write_modules(c.reply); }},
     {"ROLE", role},
     {"SAVE", save},
     {"SLOWLOG", answer_slowlog},
@@ -100,6 +100,6 @@ constexpr OwnCommand kNodeAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> node_answers() { return kNodeAnswers; }
+std::span<const ConnectionCommand> node_answers() { return kNodeAnswers; }
 
 }  // namespace cairn::server

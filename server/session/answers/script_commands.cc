@@ -5,7 +5,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
 #include "server/commands/scripting/libraries.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
 
@@ -23,26 +23,26 @@ std::string bulk_text(std::string_view bytes) {
 
 // ---- SCRIPT ----
 
-void script_load(const OwnCall& call) {
+void script_load(const ConnectionCall& call) {
   const auto script = call.hub.scripts.load(call.argv[2]);
   if (!script) return call.reply.error(script.error().message);
   call.hub.peers->tell({}, {.kind = Notice::Kind::kScript, .data = (*script)->text});
   call.answer_when_heard(bulk_text((*script)->sha), false);
 }
 
-void script_exists(const OwnCall& call) {
+void script_exists(const ConnectionCall& call) {
   call.reply.array(call.argv.size() - 2);
   for (const std::string_view sha : call.argv.subspan(2)) call.reply.integer(call.hub.scripts.find(sha) != nullptr);
 }
 
-void script_flush(const OwnCall& call) {
+void script_flush(const ConnectionCall& call) {
   if (!is_flush_mode(call.argv.subspan(2))) return call.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   call.hub.scripts.clear();
   call.hub.peers->tell({}, {.kind = Notice::Kind::kScriptsFlushed});
   call.answer_when_heard("+OK\r\n", true);
 }
 
-void script_kill(const OwnCall& call) {
+void script_kill(const ConnectionCall& call) {
   call.answer_later([&peers = *call.hub.peers](ReplyDone done) {
     peers.kill_scripts([done = std::move(done)](std::string_view reply) {
       done(reply == ":0\r\n" ? "-NOTBUSY No scripts in execution right now.\r\n" : reply[0] == ':' ? "+OK\r\n" : reply);
@@ -50,7 +50,7 @@ void script_kill(const OwnCall& call) {
   });
 }
 
-void script_debug(const OwnCall& call) {
+void script_debug(const ConnectionCall& call) {
   if (equals_ignoring_case(call.argv[2], "NO")) return call.reply.ok();
   const bool known = equals_ignoring_case(call.argv[2], "YES") || equals_ignoring_case(call.argv[2], "SYNC");
   call.reply.error(known ? "ERR there is no debugger: use redis.log and MONITOR, or debug the script on a redis-server"
@@ -60,7 +60,7 @@ void script_debug(const OwnCall& call) {
 // ---- FUNCTION ----
 
 // `success`: the reply, once all nodes have the change.
-void change_libraries(const OwnCall& call, std::function<Result<void>(Libraries&)> edit,
+void change_libraries(const ConnectionCall& call, std::function<Result<void>(Libraries&)> edit,
                       std::string success = "+OK\r\n") {
   const auto change = [edit = std::move(edit)](std::string_view row) -> Result<std::string> {
     Libraries libraries = Libraries::decode(row);
@@ -90,7 +90,7 @@ Result<void> add_library(Libraries& libraries, const StoredLibrary& library, boo
                        replace || (repeats && known != libraries.all().end() && known->second.text == library.text));
 }
 
-void function_load(const OwnCall& call) {
+void function_load(const ConnectionCall& call) {
   const Argv options = call.argv.subspan(2, call.argv.size() - 3);
   for (const std::string_view option : options) {
     if (!equals_ignoring_case(option, "REPLACE"))
@@ -103,14 +103,14 @@ void function_load(const OwnCall& call) {
   change_libraries(call, add, bulk_text(library->declared.name));
 }
 
-void function_delete(const OwnCall& call) {
+void function_delete(const ConnectionCall& call) {
   change_libraries(
       call, [name = std::string(call.argv[2]), repeats = call.session.of_cluster_client()](Libraries& all) {
         return all.remove(name) || repeats ? Result<void>() : Error{ErrorCode::kNotFound, "ERR Library not found"};
       });
 }
 
-void function_flush(const OwnCall& call) {
+void function_flush(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("FUNCTION", call.argv[1]));
   if (!is_flush_mode(call.argv.subspan(2)))
     return call.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
@@ -120,7 +120,7 @@ void function_flush(const OwnCall& call) {
   });
 }
 
-void function_restore(const OwnCall& call) {
+void function_restore(const ConnectionCall& call) {
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("FUNCTION", call.argv[1]));
   const std::string_view policy = call.argv.size() == 4 ? call.argv[3] : "APPEND";
   const bool flush = equals_ignoring_case(policy, "FLUSH"), replace = equals_ignoring_case(policy, "REPLACE");
@@ -152,7 +152,7 @@ void function_restore(const OwnCall& call) {
   });
 }
 
-void function_dump(const OwnCall& call) {
+void function_dump(const ConnectionCall& call) {
   std::string payload;
   for (const auto& [name, library] : call.hub.shared->libraries().all()) {
     put_u8(payload, rdb::kLibrary);
@@ -181,7 +181,7 @@ void write_library(const StoredLibrary& library, bool with_code, RespWriter& rep
   reply.bulk(library.text);
 }
 
-void function_list(const OwnCall& call) {
+void function_list(const ConnectionCall& call) {
   bool with_code = false;
   std::optional<std::string_view> pattern;
   for (size_t at = 2; at < call.argv.size(); ++at) {
@@ -203,7 +203,7 @@ void function_list(const OwnCall& call) {
   for (const StoredLibrary* library : listed) write_library(*library, with_code, call.reply);
 }
 
-void function_stats(const OwnCall& call) {
+void function_stats(const ConnectionCall& call) {
   const Libraries& libraries = call.hub.shared->libraries();
   call.reply.map(2);
   call.reply.bulk("running_script");
@@ -218,7 +218,7 @@ void function_stats(const OwnCall& call) {
   call.reply.integer(static_cast<int64_t>(libraries.functions()));
 }
 
-constexpr OwnCommand kScriptAnswers[] = {
+constexpr ConnectionCommand kScriptAnswers[] = {
     {"FUNCTION DELETE", function_delete},   {"FUNCTION DUMP", function_dump},   {"FUNCTION FLUSH", function_flush},
     {"FUNCTION KILL", script_kill},         {"FUNCTION LIST", function_list},   {"FUNCTION LOAD", function_load},
     {"FUNCTION RESTORE", function_restore}, {"FUNCTION STATS", function_stats}, {"SCRIPT DEBUG", script_debug},
@@ -228,6 +228,6 @@ constexpr OwnCommand kScriptAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> script_answers() { return kScriptAnswers; }
+std::span<const ConnectionCommand> script_answers() { return kScriptAnswers; }
 
 }  // namespace cairn::server

@@ -2,7 +2,7 @@
 
 #include "server/commands/info/command_info.h"
 #include "server/resp/number.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -22,7 +22,7 @@ void write_entry(const SlowLog::Entry& entry, RespWriter& reply) {
 
 }  // namespace
 
-void answer_slowlog(const OwnCall& call) {
+void answer_slowlog(const ConnectionCall& call) {
   const auto& entries = call.hub.slow_log.entries();
   if (call.subcommand_name() == "LEN") return call.reply.integer(static_cast<int64_t>(entries.size()));
   if (call.subcommand_name() == "RESET") {

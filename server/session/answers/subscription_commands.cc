@@ -2,7 +2,7 @@
 #include "base/ascii.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -11,7 +11,7 @@ namespace {
 constexpr std::string_view kTooManySubscriptions =
     "ERR too many subscriptions on this node: the limits are 4000000, 10000 patterns, and 33554432 bytes of names";
 
-void confirm(const OwnCall& call, Topic topic, std::optional<std::string_view> name, RespWriter& reply) {
+void confirm(const ConnectionCall& call, Topic topic, std::optional<std::string_view> name, RespWriter& reply) {
   const auto count = [&](Topic of) { return call.hub.listeners.subscriptions().of(call.client.id, of).size(); };
   const size_t plain = count(Topic::kChannel) + count(Topic::kPattern), sharded = count(Topic::kShardChannel);
   call.client.subscribed = plain + sharded > 0;
@@ -23,7 +23,7 @@ void confirm(const OwnCall& call, Topic topic, std::optional<std::string_view> n
 
 // Who has the confirmation gets every later message, on whichever node it is published.
 template <Topic kTopic>
-void subscribe(const OwnCall& call) {
+void subscribe(const ConnectionCall& call) {
   std::string text;
   RespWriter reply(text, call.client.proto);
   for (const std::string_view name : call.argv.subspan(1)) {
@@ -37,7 +37,7 @@ void subscribe(const OwnCall& call) {
 }
 
 template <Topic kTopic>
-void unsubscribe(const OwnCall& call) {
+void unsubscribe(const ConnectionCall& call) {
   std::string text;
   RespWriter reply(text, call.client.proto);
   const auto& own = call.hub.listeners.subscriptions().of(call.client.id, kTopic);
@@ -52,11 +52,11 @@ void unsubscribe(const OwnCall& call) {
 }
 
 // A cluster client adds up what all nodes say.
-NodeId node_asked_about(const OwnCall& call) {
+NodeId node_asked_about(const ConnectionCall& call) {
   return call.session.of_cluster_client() ? call.hub.peers->self() : NodeId{};
 }
 
-std::vector<std::string_view> names_with_listeners(const OwnCall& call, Topic topic) {
+std::vector<std::string_view> names_with_listeners(const ConnectionCall& call, Topic topic) {
   const NodeId node = node_asked_about(call);
   std::vector<std::string_view> names;
   for (const auto& [name, counts] : call.hub.peers->audience().names(topic)) {
@@ -67,7 +67,7 @@ std::vector<std::string_view> names_with_listeners(const OwnCall& call, Topic to
 }
 
 template <Topic kTopic>
-void channels(const OwnCall& call) {
+void channels(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("PUBSUB", call.argv[1]));
   const auto names = names_with_listeners(call, kTopic);
   call.reply.array(names.size());
@@ -75,7 +75,7 @@ void channels(const OwnCall& call) {
 }
 
 template <Topic kTopic>
-void numsub(const OwnCall& call) {
+void numsub(const ConnectionCall& call) {
   call.reply.array(2 * (call.argv.size() - 2));
   for (const std::string_view name : call.argv.subspan(2)) {
     call.reply.bulk(name);
@@ -83,16 +83,16 @@ void numsub(const OwnCall& call) {
   }
 }
 
-void numpat(const OwnCall& call) { call.reply.integer(std::ssize(names_with_listeners(call, Topic::kPattern))); }
+void numpat(const ConnectionCall& call) { call.reply.integer(std::ssize(names_with_listeners(call, Topic::kPattern))); }
 
-void monitor(const OwnCall& call) {
+void monitor(const ConnectionCall& call) {
   if (call.late == nullptr) return call.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   if (std::exchange(call.client.monitor, true)) return;  // Redis does not answer either
   call.hub.listeners.monitor(call.client.id);
   call.answer_when_heard("+OK\r\n", false);
 }
 
-constexpr OwnCommand kSubscriptionAnswers[] = {
+constexpr ConnectionCommand kSubscriptionAnswers[] = {
     {"MONITOR", monitor},
     {"PSUBSCRIBE", subscribe<Topic::kPattern>},
     {"PUBSUB CHANNELS", channels<Topic::kChannel>},
@@ -109,6 +109,6 @@ constexpr OwnCommand kSubscriptionAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> subscription_answers() { return kSubscriptionAnswers; }
+std::span<const ConnectionCommand> subscription_answers() { return kSubscriptionAnswers; }
 
 }  // namespace cairn::server

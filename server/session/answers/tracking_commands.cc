@@ -1,7 +1,7 @@
 // CLIENT TRACKING and the subcommands around it.
 #include "server/commands/acl/user.h"
 #include "server/resp/number.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
 
@@ -15,7 +15,7 @@ bool is_of_same_user(const ClientState& client, const Session* other) {
 }
 
 // These return the error, or nothing.
-std::string_view parse_tracking_options(const OwnCall& call, Tracking::Mode& mode,
+std::string_view parse_tracking_options(const ConnectionCall& call, Tracking::Mode& mode,
                                         std::vector<std::string_view>& prefixes) {
   const std::pair<std::string_view, bool*> flags[] = {
       {"BCAST", &mode.broadcast}, {"OPTIN", &mode.opt_in}, {"OPTOUT", &mode.opt_out}, {"NOLOOP", &mode.no_loop}};
@@ -80,7 +80,7 @@ std::string check_prefixes(Argv prefixes, const Tracking::Mode* earlier) {
 }
 
 // Reads are tracked once every leader tells this node of its writes.
-void confirm_tracking(const OwnCall& call) {
+void confirm_tracking(const ConnectionCall& call) {
   const auto confirm = [&tracking = call.hub.listeners.tracking, id = call.client.id](const ReplyDone& done) {
     Tracking::Mode* mode = tracking.find(id);
     const bool broken = mode != nullptr && mode->redirect_broken;
@@ -97,7 +97,7 @@ void confirm_tracking(const OwnCall& call) {
   };
 }
 
-void client_tracking(const OwnCall& call) {
+void client_tracking(const ConnectionCall& call) {
   Tracking& tracking = call.hub.listeners.tracking;
   Tracking::Mode mode;
   std::vector<std::string_view> prefixes;
@@ -117,7 +117,7 @@ void client_tracking(const OwnCall& call) {
   confirm_tracking(call);
 }
 
-void client_caching(const OwnCall& call) {
+void client_caching(const ConnectionCall& call) {
   Tracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
   if (mode == nullptr) {
     return call.reply.error(
@@ -133,12 +133,12 @@ void client_caching(const OwnCall& call) {
   call.reply.ok();
 }
 
-void client_getredir(const OwnCall& call) {
+void client_getredir(const ConnectionCall& call) {
   const Tracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
   call.reply.integer(mode == nullptr ? -1 : static_cast<int64_t>(mode->redirect));
 }
 
-void client_trackinginfo(const OwnCall& call) {
+void client_trackinginfo(const ConnectionCall& call) {
   const Tracking::Mode off, *found = call.hub.listeners.tracking.find(call.client.id);
   const Tracking::Mode& mode = found != nullptr ? *found : off;
   const std::pair<std::string_view, bool> flags[] = {{found != nullptr ? "on" : "off", true},
@@ -162,7 +162,7 @@ void client_trackinginfo(const OwnCall& call) {
   for (const std::string& prefix : mode.prefixes) call.reply.bulk(prefix);
 }
 
-constexpr OwnCommand kTrackingAnswers[] = {
+constexpr ConnectionCommand kTrackingAnswers[] = {
     {"CLIENT CACHING", client_caching},
     {"CLIENT GETREDIR", client_getredir},
     {"CLIENT TRACKING", client_tracking},
@@ -171,6 +171,6 @@ constexpr OwnCommand kTrackingAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> tracking_answers() { return kTrackingAnswers; }
+std::span<const ConnectionCommand> tracking_answers() { return kTrackingAnswers; }
 
 }  // namespace cairn::server

@@ -9,14 +9,14 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/resp/number.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
-#include "server/session/users/guard.h"
+#include "server/session/users/access_guard.h"
 
 namespace cairn::server {
 namespace {
 
-const acl::UserTable& users_of(const OwnCall& call) { return *call.hub.users.table(); }
+const acl::UserTable& users_of(const ConnectionCall& call) { return *call.hub.users.table(); }
 
 void write_bulks(const acl::Words& words, RespWriter& reply) {
   for (const std::string& word : words) reply.bulk(word);
@@ -31,7 +31,7 @@ void write_rights(const acl::Selector& selector, size_t other_fields, RespWriter
   if (selector.databases()) write_bulks({"databases", selector.database_word()}, reply);
 }
 
-void acl_getuser(const OwnCall& call) {
+void acl_getuser(const ConnectionCall& call) {
   const auto user = users_of(call).find(call.argv[2]);
   RespWriter& reply = call.reply;
   if (user == nullptr) return reply.null();
@@ -49,18 +49,18 @@ void acl_getuser(const OwnCall& call) {
   for (const acl::Selector& selector : acl::Selectors(user->selectors).subspan(1)) write_rights(selector, 0, reply);
 }
 
-void acl_list(const OwnCall& call) {
+void acl_list(const ConnectionCall& call) {
   call.reply.array(users_of(call).users().size());
   for (const auto& [name, user] : users_of(call).users())
     call.reply.bulk(fmt::format("user {} {}", name, acl::joined(user->words(node_passwords(call.sink)))));
 }
 
-void acl_users(const OwnCall& call) {
+void acl_users(const ConnectionCall& call) {
   call.reply.array(users_of(call).users().size());
   for (const auto& [name, user] : users_of(call).users()) call.reply.bulk(name);
 }
 
-void acl_dryrun(const OwnCall& call) {
+void acl_dryrun(const ConnectionCall& call) {
   const auto user = users_of(call).find(call.argv[2]);
   if (user == nullptr) return call.reply.error(quoted_error("ERR User '", call.argv[2], "' not found"));
   const Invocation asked = look_up(call.argv.subspan(3));
@@ -71,7 +71,7 @@ void acl_dryrun(const OwnCall& call) {
   call.reply.bulk(denial->dry_run_reply());
 }
 
-void acl_cat(const OwnCall& call) {
+void acl_cat(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
   const std::vector<std::string_view> categories = acl_categories();
   const auto names =
@@ -81,7 +81,7 @@ void acl_cat(const OwnCall& call) {
   write_bulks(*names, call.reply);
 }
 
-void acl_genpass(const OwnCall& call) {
+void acl_genpass(const ConnectionCall& call) {
   constexpr int64_t kBitsMax = 4096;
   int64_t bits = 256;
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
@@ -95,7 +95,7 @@ void acl_genpass(const OwnCall& call) {
   call.reply.bulk(fmt::format("{:02x}", fmt::join(bytes, "")).substr(0, static_cast<size_t>(bits + 3) / 4));
 }
 
-void acl_log(const OwnCall& call) {
+void acl_log(const ConnectionCall& call) {
   DenialLog& log = call.hub.users.log;
   int64_t most = 10;
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
@@ -121,7 +121,7 @@ void acl_log(const OwnCall& call) {
 }
 
 // `reply` is what the client gets in place of +OK. `may_open` says that the command names what opens a door.
-void edit_users(const OwnCall& call, UserStore::Edit edit, bool may_open,
+void edit_users(const ConnectionCall& call, UserStore::Edit edit, bool may_open,
                 std::shared_ptr<std::string> reply = nullptr) {
   UserStore* store = call.hub.users.store;
   if (store == nullptr) return call.reply.error(kLoadingError);
@@ -133,7 +133,7 @@ void edit_users(const OwnCall& call, UserStore::Edit edit, bool may_open,
   });
 }
 
-void acl_setuser(const OwnCall& call) {
+void acl_setuser(const ConnectionCall& call) {
   const auto is_nopass = [](std::string_view rule) { return equals_ignoring_case(rule, "NOPASS"); };
   const auto edit = [words = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
                      level = call.sink.level()](acl::UserTable& table) {
@@ -143,7 +143,7 @@ void acl_setuser(const OwnCall& call) {
   edit_users(call, edit, call.argv[2] != acl::kDefaultName || std::ranges::any_of(call.argv.subspan(3), is_nopass));
 }
 
-void acl_deluser(const OwnCall& call) {
+void acl_deluser(const ConnectionCall& call) {
   const auto reply = std::make_shared<std::string>();
   const auto edit = [names = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
                      reply](acl::UserTable& table) -> Result<void> {
@@ -158,7 +158,7 @@ void acl_deluser(const OwnCall& call) {
   edit_users(call, edit, true, reply);
 }
 
-constexpr auto kUserAnswers = std::to_array<OwnCommand>({
+constexpr auto kUserAnswers = std::to_array<ConnectionCommand>({
     {"ACL CAT", acl_cat},
     {"ACL DELUSER", acl_deluser},
     {"ACL DRYRUN", acl_dryrun},
@@ -166,14 +166,14 @@ constexpr auto kUserAnswers = std::to_array<OwnCommand>({
     {"ACL GETUSER", acl_getuser},
     {"ACL LIST", acl_list},
     {"ACL LOG", acl_log},
-    {"ACL SAVE", [](const OwnCall& call) { call.reply.ok(); }},
+    {"ACL SAVE", [](const ConnectionCall& call) { call.reply.ok(); }},
     {"ACL SETUSER", acl_setuser},
     {"ACL USERS", acl_users},
-    {"ACL WHOAMI", [](const OwnCall& call) { call.reply.bulk(call.client.login.user->name); }},
+    {"ACL WHOAMI", [](const ConnectionCall& call) { call.reply.bulk(call.client.login.user->name); }},
 });
 
 }  // namespace
 
-std::span<const OwnCommand> user_answers() { return kUserAnswers; }
+std::span<const ConnectionCommand> user_answers() { return kUserAnswers; }
 
 }  // namespace cairn::server

@@ -32,7 +32,7 @@ void LargeCommands::grant_front() {
   granted_(next.session, next.bytes);
 }
 
-bool Upload::seek_room() {
+bool LargeCommandUpload::seek_room() {
   const size_t bytes = parser_.announced();
   if (room_ == Room::kSlow) {
     count_slow(arrived());
@@ -47,26 +47,26 @@ bool Upload::seek_room() {
   return false;
 }
 
-void Upload::granted(size_t bytes) {
+void LargeCommandUpload::granted(size_t bytes) {
   room_ = Room::kFilling;
   seen_.reset();
   (void)input_.space(bytes - std::min(bytes, arrived()));
 }
 
 // Its command was answered, or never came to its end.
-void Upload::leave_room(bool answered) {
+void LargeCommandUpload::leave_room(bool answered) {
   if ((room_ == Room::kFilling || room_ == Room::kSlow) && parser_.announced() <= kLargeCommandBytes)
     room_ = Room::kAnswering;
   if (room_ == Room::kAnswering && answered) release();
 }
 
-void Upload::release() {
+void LargeCommandUpload::release() {
   room_ = Room::kNone;
   count_slow(0);
   sink_.release_room(session_);
 }
 
-bool Upload::watch() {
+bool LargeCommandUpload::watch() {
   if (room_ != Room::kFilling) return false;
   const std::optional<size_t> before = std::exchange(seen_, arrived());
   if (!before || arrived() >= *before + kUploadPaceBytes) return false;

@@ -62,9 +62,10 @@ class LargeCommands {
 };
 
 // A session has room for one large command at a time, until that has its reply.
-class Upload {
+class LargeCommandUpload {
  public:
-  Upload(uint64_t session, CommandSink& sink, const RequestParser& parser, InputBuffer& input, size_t& all_slow_bytes)
+  LargeCommandUpload(uint64_t session, CommandSink& sink, const RequestParser& parser, InputBuffer& input,
+                     size_t& all_slow_bytes)
       : session_(session), sink_(sink), parser_(parser), input_(input), all_slow_bytes_(all_slow_bytes) {}
 
   bool has_begun() const { return room_ != Room::kNone; }

@@ -20,7 +20,7 @@ struct Dialect;
 }
 
 // What REPLCONF has chosen for SYNC.
-struct FileWish {
+struct ExportOptions {
   bool only_file = false, takes_end_mark = false, lossy = false;
   const rdb::Dialect* dialect = nullptr;  // `cairnd export` names one, and gets the file in frames
 };
@@ -58,7 +58,7 @@ struct ClientState {
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command
   bool subscribed = false, monitor = false;
-  FileWish file;
+  ExportOptions file;
   Transaction transaction;
 
   // See cluster_clients.h.

@@ -67,7 +67,7 @@ class LiveComparison {
   Result<void> compare(Scanned& scanned, const std::vector<KeyName>* only) {
     const auto pass = [&](Sink& sink) { return scanned.file.read(job_.facts.piece_bytes(), sink, [](double) {}); };
     CAIRN_TRY_VOID(await_imports(job_));
-    Survey survey(job_.target, job_.facts, job_.choices, job_.clock);
+    ImportSurvey survey(job_.target, job_.facts, job_.choices, job_.clock);
     CAIRN_TRY_VOID(pass(survey));
     CAIRN_TRY(Plan plan, survey.finish());
     plan.exact_expiries = scanned.exact_expiries;

@@ -34,7 +34,7 @@ bool flushes_slots(const Command& command) {
 // One master's way from its spool into the cluster.
 class ShardFeed final : private Sink {
  public:
-  ShardFeed(const LiveJob& job, Following& following, const SourceShard& shard, Spool& spool)
+  ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, Spool& spool)
       : job_(job),
         following_(following),
         whole_source_(shard.slots.all()),
@@ -106,22 +106,22 @@ class ShardFeed final : private Sink {
     if (warned_.emplace(text).second) job_.tell(fmt::format("warning: {}", text));
   }
   Result<void> take_command(const Command& command) override {
-    using enum Deed::Kind;
-    const Deed deed = deed_of(command);
-    if (deed.kind == kSwap || flushes_slots(command) ||
-        (!whole_source_ && (deed.kind == kFlush || deed.kind == kFlushAll)))
+    using enum ReplayAction::Kind;
+    const ReplayAction replay_action = replay_action_of(command);
+    if (replay_action.kind == kSwap || flushes_slots(command) ||
+        (!whole_source_ && (replay_action.kind == kFlush || replay_action.kind == kFlushAll)))
       return Error{ErrorCode::kNotFound, "the source has run " + shown(command.words[0])};
-    CAIRN_TRY_VOID(without_new_copy(survey_.check(command, deed)));
-    return without_new_copy(replay_.apply(command, deed, kCommandPositions + command.offset));
+    CAIRN_TRY_VOID(without_new_copy(survey_.check(command, replay_action)));
+    return without_new_copy(replay_.apply(command, replay_action, kCommandPositions + command.offset));
   }
 
   const LiveJob& job_;
-  Following& following_;
+  ImportProgress& following_;
   const bool whole_source_;
   Spool& spool_;
   LeftOutKeys left_out_;  // These are the keys that are left out behind the commands that were sent.
   size_t reasons_told_ = 0;
-  Survey survey_;
+  ImportSurvey survey_;
   Replay replay_;
   CommandsRead sent_;
   std::deque<std::pair<uint64_t, Instant>> arrivals_;  // when the spool was first seen with each size
@@ -141,7 +141,7 @@ class LiveImport {
     for (size_t i = 0; i < shards_.size(); ++i) {
       CAIRN_TRY(spools_.emplace_back(), Spool::open(fmt::format("{}/shard-{}", job_.spool, i)));
     }
-    CAIRN_TRY(Following following, Following::open(job_.target, name()));
+    CAIRN_TRY(ImportProgress following, ImportProgress::open(job_.target, name()));
     CAIRN_TRY_VOID(following.flush({}, 1));  // if it was interrupted while it began again
     CAIRN_TRY_VOID(check_databases(following));
     bool fits = true;
@@ -176,7 +176,7 @@ class LiveImport {
   }
 
   // Before the source has the work of a full copy.
-  Result<void> check_databases(Following& following) const {
+  Result<void> check_databases(ImportProgress& following) const {
     CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
     CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
     const auto& chosen = job_.choices.databases;
@@ -185,7 +185,7 @@ class LiveImport {
   }
 
   // With all that the positions depend on.
-  std::string run_of(const Following& following, size_t shard) const {
+  std::string run_of(const ImportProgress& following, size_t shard) const {
     std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
     const TargetFacts &limits = job_.facts, usual;
     if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)
@@ -195,7 +195,7 @@ class LiveImport {
   }
 
   // The words of a command do not always tell that the cluster will refuse it: an APPEND may make a string too long.
-  Result<void> follow_past_refusals(Following& following) {
+  Result<void> follow_past_refusals(ImportProgress& following) {
     for (;; following.rewind()) {
       Result<void> done = follow(following);
       const std::optional<WriteId> refused = following.refused();
@@ -213,7 +213,7 @@ class LiveImport {
     }
   }
 
-  Result<void> follow(Following& following) {
+  Result<void> follow(ImportProgress& following) {
     std::deque<ShardFeed> feeds;
     for (size_t i = 0; i < shards_.size(); ++i) feeds.emplace_back(job_, following, shards_[i], *spools_[i]);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());

@@ -8,7 +8,7 @@
 
 #include "server/transfer/aof_source.h"
 #include "server/transfer/left_out.h"
-#include "server/transfer/replay/following.h"
+#include "server/transfer/replay/import_progress.h"
 
 namespace cairn::server::transfer {
 

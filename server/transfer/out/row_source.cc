@@ -20,9 +20,9 @@ class RowReader final : Sink {
   RowReader(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
             const RowReading& reading, Sink& sink)
       : range_(range), copies_(copies), reading_(reading), sink_(sink) {
-    wish_.skips_unreadable = reading.skips_unreadable;
-    wish_.only_counts = false;
-    wish_.retention_ms = reading.retention_ms;
+    page_request_.skips_unreadable = reading.skips_unreadable;
+    page_request_.only_counts = false;
+    page_request_.retention_ms = reading.retention_ms;
   }
 
   Result<Census> read() {
@@ -32,7 +32,7 @@ class RowReader final : Sink {
         if (key.kind == KeyPage::Odd::Kind::kSiblings) sink_.warn("a string with siblings keeps only the newest one");
         if (key.kind == KeyPage::Odd::Kind::kSeries) CAIRN_TRY_VOID(read_series(key));
       }
-    } while (!wish_.place.empty());
+    } while (!page_request_.place.empty());
     if (offset_ == census_.keys()) return std::move(census_);
     return Error{ErrorCode::kCorruption,
                  fmt::format("range {} has {} keys, but {} were read", range_.id.value, census_.keys(), offset_)};
@@ -53,17 +53,17 @@ class RowReader final : Sink {
   // The pages up to one that ends between two keys are read as one file.
   Result<void> read_whole_keys() {
     Result<void> outcome;
-    std::string bytes = rdb::find_dialect(wish_.dialect)->head(true);
+    std::string bytes = rdb::find_dialect(page_request_.dialect)->head(true);
     bool begun = false, ended = false;
     const auto more = [&]() -> std::string_view {
       if (!std::exchange(begun, true)) return bytes;
       for (bytes.clear(); bytes.empty() && !ended;) {
-        Result<KeyPage> page = read_local_page(copies_, range_, wish_);
+        Result<KeyPage> page = read_local_page(copies_, range_, page_request_);
         ended = !page || !page->inside_key;
         if (!page) return (outcome = page.error(), "");
         std::ranges::move(page->odd, std::back_inserter(odd_));
         census_.add(page->census);
-        wish_.place = std::move(page->place);
+        page_request_.place = std::move(page->place);
         bytes = std::move(page->bytes);
         if (ended) bytes += kEndWithoutChecksum;
       }
@@ -108,7 +108,7 @@ class RowReader final : Sink {
   const std::span<storage::PinnedRows* const> copies_;
   const RowReading& reading_;
   Sink& sink_;
-  PageWish wish_ = census_wish(reading_.now_ms);
+  ExportPageRequest page_request_ = census_request(reading_.now_ms);
   Census census_;
   std::vector<KeyPage::Odd> odd_;
   Key key_;
@@ -124,13 +124,13 @@ Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<stora
 Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
                           const std::function<Result<void>()>& go_on) {
   Census census;
-  PageWish wish = census_wish(now_ms);
+  ExportPageRequest page_request = census_request(now_ms);
   do {
     CAIRN_TRY_VOID(go_on());
-    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, wish));
+    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, page_request));
     census.add(page.census);
-    wish.place = std::move(page.place);
-  } while (!wish.place.empty());
+    page_request.place = std::move(page.place);
+  } while (!page_request.place.empty());
   return census;
 }
 

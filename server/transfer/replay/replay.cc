@@ -40,27 +40,30 @@ Result<void> Replay::take(const Piece& piece) {
 }
 
 Result<void> Replay::take_command(const Command& command) {
-  return ++commands_ > plan_.commands ? Result<void>() : apply(command, deed_of(command), position_++);
+  return ++commands_ > plan_.commands ? Result<void>() : apply(command, replay_action_of(command), position_++);
 }
 
-Result<void> Replay::apply(const Command& command, const Deed& deed, uint64_t position) {
+Result<void> Replay::apply(const Command& command, const ReplayAction& replay_action, uint64_t position) {
   const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
-  switch (deed.kind) {
-    case Deed::Kind::kUnknown:  // The survey has let it pass.
+  switch (replay_action.kind) {
+    case ReplayAction::Kind::kUnknown:  // The survey has let it pass.
       note_foreign_command(left_out_, command.database, command.words);
       break;
-    case Deed::Kind::kNothing: break;
-    case Deed::Kind::kCode: return load_code(command);
-    case Deed::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
-    case Deed::Kind::kFlush: left_out_.flush(deed.database); return following_.flush(place_of(deed.database), position);
-    case Deed::Kind::kSwap:
-      std::swap(place_of(deed.database), place_of(deed.other.value_or(0)));
-      left_out_.swap_databases(deed.database, deed.other.value_or(0));
+    case ReplayAction::Kind::kNothing: break;
+    case ReplayAction::Kind::kCode: return load_code(command);
+    case ReplayAction::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
+    case ReplayAction::Kind::kFlush:
+      left_out_.flush(replay_action.database);
+      return following_.flush(place_of(replay_action.database), position);
+    case ReplayAction::Kind::kSwap:
+      std::swap(place_of(replay_action.database), place_of(replay_action.other.value_or(0)));
+      left_out_.swap_databases(replay_action.database, replay_action.other.value_or(0));
       break;
-    case Deed::Kind::kMove:
-    case Deed::Kind::kCopy: return carry(command, deed, position, what);
-    case Deed::Kind::kSplit: return split(command, deed, position, what);
-    case Deed::Kind::kApply: return write(deed.database, *deed.spec, command.words, position, what);
+    case ReplayAction::Kind::kMove:
+    case ReplayAction::Kind::kCopy: return carry(command, replay_action, position, what);
+    case ReplayAction::Kind::kSplit: return split(command, replay_action, position, what);
+    case ReplayAction::Kind::kApply:
+      return write(replay_action.database, *replay_action.spec, command.words, position, what);
   }
   return {};
 }
@@ -90,44 +93,49 @@ Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words wor
   return alone ? target_.wait() : Result<void>();
 }
 
-Result<void> Replay::split(const Command& command, const Deed& deed, uint64_t position, const What& what) {
+Result<void> Replay::split(const Command& command, const ReplayAction& replay_action, uint64_t position,
+                           const What& what) {
   const std::span<const std::string> words = command.words;
-  const auto step = static_cast<size_t>(deed.spec->step);
+  const auto step = static_cast<size_t>(replay_action.spec->step);
   std::map<uint16_t, std::vector<std::string>> parts;
   for (size_t at = 1; at < words.size(); at += step) {
     std::vector<std::string>& part = parts.try_emplace(sharding::key_slot(words[at]), 1, words[0]).first->second;
     std::ranges::copy(words.subspan(at, step), std::back_inserter(part));
   }
-  for (auto& [slot, part] : parts) CAIRN_TRY_VOID(write(deed.database, *deed.spec, std::move(part), position, what));
+  for (auto& [slot, part] : parts)
+    CAIRN_TRY_VOID(write(replay_action.database, *replay_action.spec, std::move(part), position, what));
   return {};
 }
 
 // No command reaches two keyspaces. If the key is no longer as it was, its copy has been written, and is skipped.
-Result<void> Replay::carry(const Command& command, const Deed& deed, uint64_t position, const What& what) {
-  const bool moves = deed.kind == Deed::Kind::kMove;
+Result<void> Replay::carry(const Command& command, const ReplayAction& replay_action, uint64_t position,
+                           const What& what) {
+  const bool moves = replay_action.kind == ReplayAction::Kind::kMove;
   const std::string &key = command.words[1], &copy = command.words[moves ? 1 : 2];
-  const uint64_t other = deed.other.value_or(0);
-  const std::string* known = left_out_.reason(deed.database, key);
-  const std::string reason = known != nullptr ? *known : objection_to(*deed.spec, command.words, position, copy);
-  if (moves) left_out_.remove(deed.database, key);
+  const uint64_t other = replay_action.other.value_or(0);
+  const std::string* known = left_out_.reason(replay_action.database, key);
+  const std::string reason =
+      known != nullptr ? *known : objection_to(*replay_action.spec, command.words, position, copy);
+  if (moves) left_out_.remove(replay_action.database, key);
   reason.empty() ? left_out_.remove(other, copy) : left_out_.add(other, copy, reason);
   if (following_.has_passed(position)) return {};
   Words change{"DEL", copy};
   What failed = what;
   if (reason.empty()) {
-    auto payload = following_.look(place_of(deed.database), "DUMP", key);
+    auto payload = following_.look(place_of(replay_action.database), "DUMP", key);
     if (!payload && payload.error().code != ErrorCode::kUnsupported) return with_context(payload.error(), what());
     if (payload && payload->empty()) return {};
     // The key may have grown too large only after an earlier run has carried it. Then the cluster skips the write.
     // Otherwise it refuses an empty payload.
     if (!payload) failed = [text = with_context(payload.error(), what()).message] { return text + "; so"; };
-    CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), "PEXPIRETIME", key));
+    CAIRN_TRY(const std::string expiry, following_.look(place_of(replay_action.database), "PEXPIRETIME", key));
     change = {"RESTORE", copy,     expiry.starts_with('-') ? "0" : expiry, std::move(payload).value_or(""),
               "ABSTTL",  "REPLACE"};
   }
   CAIRN_TRY_VOID(send(other, copy, position, change, failed));
   CAIRN_TRY_VOID(target_.wait());
-  return moves ? send(deed.database, key, position, std::vector<std::string>{"DEL", key}, what) : Result<void>();
+  return moves ? send(replay_action.database, key, position, std::vector<std::string>{"DEL", key}, what)
+               : Result<void>();
 }
 
 // These have no slot. They are written so that a repetition of their sequence ends where the first run did.

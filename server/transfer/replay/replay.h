@@ -3,10 +3,10 @@
 
 #include <bitset>
 
-#include "server/transfer/deed.h"
-#include "server/transfer/replay/following.h"
+#include "server/transfer/import_survey.h"
+#include "server/transfer/replay/import_progress.h"
 #include "server/transfer/replay/omission.h"
-#include "server/transfer/survey.h"
+#include "server/transfer/replay_action.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -20,7 +20,7 @@ class Replay final : public Sink {
  public:
   // The commands keep `left_out` current. `slots` are those that the source may write. The cluster has refused the
   // writes in `refused` before, so their keys are left out.
-  Replay(Target& target, Following& following, const Plan& plan, LeftOutKeys& left_out,
+  Replay(Target& target, ImportProgress& following, const Plan& plan, LeftOutKeys& left_out,
          const Slots& slots = Slots().set(), std::set<WriteId> refused = {})
       : target_(target),
         following_(following),
@@ -31,7 +31,7 @@ class Replay final : public Sink {
 
   Result<void> take(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;  // only as many as the plan has seen
-  Result<void> apply(const Command& command, const Deed& deed, uint64_t position);
+  Result<void> apply(const Command& command, const ReplayAction& replay_action, uint64_t position);
 
  private:
   using What = std::function<std::string()>;
@@ -39,19 +39,19 @@ class Replay final : public Sink {
                     What what);
   Result<void> write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position, const What& what);
   std::string objection_to(const CommandSpec& spec, const Words& words, uint64_t position, std::string_view key) const;
-  Result<void> split(const Command& command, const Deed& deed, uint64_t position, const What& what);
-  Result<void> carry(const Command& command, const Deed& deed, uint64_t position, const What& what);
+  Result<void> split(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
+  Result<void> carry(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
   Result<void> load_code(const Command& command);
   uint64_t& place_of(uint64_t database);
 
   Target& target_;
-  Following& following_;
+  ImportProgress& following_;
   const Plan& plan_;
   LeftOutKeys& left_out_;
   const Slots slots_;
   const std::set<WriteId> refused_;
   std::map<uint64_t, uint64_t> places_;  // as Plan::databases, after the SWAPDBs so far
-  uint64_t position_ = Following::kFirstPosition, commands_ = 0;
+  uint64_t position_ = ImportProgress::kFirstPosition, commands_ = 0;
 };
 
 }  // namespace cairn::server::transfer

@@ -18,7 +18,7 @@ using crossing::Connection;
 using crossing::Reply;
 using crossing::Violation;
 using crossing::Words;
-using server::BackupBook;
+using server::BackupCatalog;
 using server::BackupJob;
 using server::Census;
 using JobStage = BackupJob::Stage;
@@ -44,7 +44,7 @@ class BackupLife {
     copy();
     if (cancels_) {
       ++report_.faults["cancel"];
-      change_book([](BackupBook& book) { book.end(Error{ErrorCode::kInUse, "it was cancelled"}, 0); });
+      change_book([](BackupCatalog& catalog) { catalog.end(Error{ErrorCode::kInUse, "it was cancelled"}, 0); });
     } else {
       prove();
     }
@@ -80,23 +80,23 @@ class BackupLife {
   }
 
   // `edit` may be applied more than once.
-  void change_book(const std::function<void(BackupBook&)>& edit) {
+  void change_book(const std::function<void(BackupCatalog&)>& edit) {
     repeat_until("a change of the book", [&] {
-      const auto edited = std::make_shared<BackupBook>();
+      const auto edited = std::make_shared<BackupCatalog>();
       const auto change = [edit, edited](std::string_view row) {
-        edit(*edited = BackupBook::decode(row));
+        edit(*edited = BackupCatalog::decode(row));
         return Result<std::string>(edited->encode());
       };
       const auto reply = answer_of<std::string>(awake_machine(), [change](server::Shard& shard, auto done) {
         shard.shared_rows().change(server::SharedValues::Name::kBackups, change, done);
       });
-      book_ = *edited;
+      catalog_ = *edited;
       return reply && reply->starts_with('+');
     });
   }
   void change_job(const std::function<void(BackupJob&)>& edit, std::optional<size_t> share = {}) {
-    change_book([edit, share, then = *book_.job](BackupBook& book) {
-      if (book.waits_for(then, share)) edit(*book.job);
+    change_book([edit, share, then = *catalog_.job](BackupCatalog& catalog) {
+      if (catalog.waits_for(then, share)) edit(*catalog.job);
     });
   }
 
@@ -157,17 +157,17 @@ class BackupLife {
   // The pages are small, so they end inside keys.
   SavedRange read_image(const storage::TabletImage& image, const sharding::RangeDescriptor& range) {
     SavedRange saved;
-    server::PageWish wish = server::census_wish(backup_ms_);
-    wish.only_counts = false;
-    wish.bytes = random_.between(1, 400);
+    server::ExportPageRequest page_request = server::census_request(backup_ms_);
+    page_request.only_counts = false;
+    page_request.bytes = random_.between(1, 400);
     std::string records;
     do {
-      Result<server::KeyPage> page = server::read_key_page(*image.rows(), range, wish);
+      Result<server::KeyPage> page = server::read_key_page(*image.rows(), range, page_request);
       if (!page) throw Violation(page.error().message);
       records += page->bytes;
       saved.census.add(page->census);
-      wish.place = page->place;
-    } while (!wish.place.empty());
+      page_request.place = page->place;
+    } while (!page_request.place.empty());
     uint64_t expire_ms = 0;
     for (server::rdb::Input in(records); !in.at_end();) {
       const uint8_t type = in.u8();
@@ -198,7 +198,7 @@ class BackupLife {
       if (std::ranges::count(share.ranges, part.range.id) == 0) continue;
       SimMachine* machine = cluster_.machine_of(share.node);
       if (machine == nullptr) return false;
-      const auto image = answer_of<Result<server::Cuts::Image>>(
+      const auto image = answer_of<Result<server::CutCoordinator::Image>>(
           *machine, [id = cut.id, part](server::Shard& shard, auto done) { shard.cuts().open(id, part, done); });
       if (!image || !*image) return false;
       saved_[part.range.id] = read_image(***image, part.range);
@@ -208,9 +208,10 @@ class BackupLife {
 
   // The source changes behind the cut, and perhaps a holder dies.
   void back_up() {
-    change_book([](BackupBook& book) { (void)book.begin({}, 0); });
-    while (book_.job->stage != JobStage::kFinish) {
-      if (book_.job->attempt > BackupJob::kAttemptsMax) throw Violation("the backup fails: " + book_.job->trouble);
+    change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
+    while (catalog_.job->stage != JobStage::kFinish) {
+      if (catalog_.job->attempt > BackupJob::kAttemptsMax)
+        throw Violation("the backup fails: " + catalog_.job->trouble);
       const server::Cut cut = take_cut(kSourceNumber);
       backup_ms_ = cut.wall_ms;
       const Result<Census> at_cut = count(cut);
@@ -221,18 +222,18 @@ class BackupLife {
       change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
       write(kSourceNumber, {{"SET", key_number(0), "later"}, {"DEL", key_number(1)}});
       if (random_.chance(0.5)) restart(awake_machine(), "kill in a backup");
-      for (size_t at = 0; book_.job->stage == JobStage::kCopy; ++at) {
-        const BackupJob::Share share = book_.job->shares.at(at);
+      for (size_t at = 0; catalog_.job->stage == JobStage::kCopy; ++at) {
+        const BackupJob::Share share = catalog_.job->shares.at(at);
         if (share.ranges.empty()) continue;
         save_share(cut, share) ? change_job([at](BackupJob& job) { job.finish_share(at, 0, 0); }, at)
                                : change_job([share](BackupJob& job) { job.drop(share.node, "it lacks the cut"); }, at);
       }
       Census census;
       for (const auto& [range, saved] : saved_) census.add(saved.census);
-      if (book_.job->stage == JobStage::kFinish && at_cut && !census.difference_from(*at_cut).empty())
+      if (catalog_.job->stage == JobStage::kFinish && at_cut && !census.difference_from(*at_cut).empty())
         throw Violation("the backup is not of its cut: " + census.difference_from(*at_cut));
     }
-    change_book([](BackupBook& book) { book.end(std::string("complete"), 0); });
+    change_book([](BackupCatalog& catalog) { catalog.end(std::string("complete"), 0); });
     cluster_.settle();
   }
 
@@ -257,7 +258,7 @@ class BackupLife {
   }
 
   void begin_restore() {
-    change_book([](BackupBook& book) { (void)book.begin({.kind = server::BackupOrder::Kind::kRestore}, 0); });
+    change_book([](BackupCatalog& catalog) { (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore}, 0); });
     std::vector<NodeId> nodes;
     for (const auto& machine : cluster_.machines()) nodes.push_back(machine->node()->identity().node);
     std::vector<BackupJob::Part> parts;
@@ -275,7 +276,7 @@ class BackupLife {
   std::deque<Batch> batches_for(const BackupJob::Share& share) const {
     std::deque<Batch> batches{{{"SELECT", std::to_string(kTargetNumber)}}};
     for (const RangeId range : share.ranges) {
-      if (book_.job->has_restored(range)) continue;
+      if (catalog_.job->has_restored(range)) continue;
       const std::vector<Words>& commands = saved_.at(range).commands;
       for (size_t at = 0; at < commands.size(); ++at) {
         if (at % kKeysInBatch == 0) batches.resize(batches.size() + 2);
@@ -288,14 +289,14 @@ class BackupLife {
 
   // A node begins its share when its own copy of the book shows it.
   void start_workers() {
-    for (size_t at = 0; at < book_.job->shares.size(); ++at) {
-      const BackupJob::Share& share = book_.job->shares[at];
+    for (size_t at = 0; at < catalog_.job->shares.size(); ++at) {
+      const BackupJob::Share& share = catalog_.job->shares[at];
       SimMachine* machine = cluster_.machine_of(share.node);
-      if (started_.contains(at) || !book_.waits_for(*book_.job, at) || machine == nullptr) continue;
-      const BackupBook seen = BackupBook::of(machine->node()->directory());
-      if (!seen.job || seen.job->shares.size() <= at || !seen.waits_for(*book_.job, at)) continue;
+      if (started_.contains(at) || !catalog_.waits_for(*catalog_.job, at) || machine == nullptr) continue;
+      const BackupCatalog seen = BackupCatalog::of(machine->node()->directory());
+      if (!seen.job || seen.job->shares.size() <= at || !seen.waits_for(*catalog_.job, at)) continue;
       const std::deque<Batch> batches = batches_for(share);
-      Worker& worker = workers_.emplace_back(cluster_, *machine, *book_.job, at, batches);
+      Worker& worker = workers_.emplace_back(cluster_, *machine, *catalog_.job, at, batches);
       started_.insert(at);
       if (late_ == nullptr && batches.size() > 1)
         (late_ = &worker)->stand_still_at(random_.between(1, batches.size() - 1));
@@ -310,7 +311,7 @@ class BackupLife {
 
   // One worker stands still for longer than every lease. Either its whole node does, or another node dies meanwhile.
   void drop_late_worker() {
-    const NodeId node = book_.job->shares.at(late_->share()).node;
+    const NodeId node = catalog_.job->shares.at(late_->share()).node;
     if (random_.chance(0.5)) {
       ++report_.faults["a node stands still"];
       paused_ = &late_->machine();
@@ -346,21 +347,21 @@ class BackupLife {
     if (random_.chance(0.5)) split_target();
     repeat_until("the copying", [&] {
       start_workers();
-      if (late_ != nullptr && late_->stands_still() && book_.waits_for(late_->job(), late_->share())) {
+      if (late_ != nullptr && late_->stands_still() && catalog_.waits_for(late_->job(), late_->share())) {
         if (cancels_) return true;
         drop_late_worker();
       }
       for (const Worker& worker : workers_) {
         if (!worker.failure().empty()) throw Violation("a worker is answered: " + worker.failure());
-        if (worker.is_done() && book_.waits_for(worker.job(), worker.share())) finish_share(worker.share());
+        if (worker.is_done() && catalog_.waits_for(worker.job(), worker.share())) finish_share(worker.share());
       }
-      return book_.job->stage == JobStage::kProve;
+      return catalog_.job->stage == JobStage::kProve;
     });
   }
 
   void finish_share(size_t share) {
     std::map<RangeId, Census> written;
-    for (const RangeId range : book_.job->shares.at(share).ranges)
+    for (const RangeId range : catalog_.job->shares.at(share).ranges)
       written[range] = saved_.at(range).census.renumbered({{kSourceNumber, kTargetNumber}});
     const auto finish = [written, share](BackupJob& job) {
       for (const auto& [range, census] : written) job.note_restored(range, census);
@@ -373,10 +374,11 @@ class BackupLife {
     if (random_.chance(0.3)) wake_late_worker("before the proof");
     Result<Census> found;
     repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
-    if (found->keys() == 0 || !found->difference_from(book_.job->restored.census).empty())
-      throw Violation("the restore is not equal to its backup: " + found->difference_from(book_.job->restored.census));
+    if (found->keys() == 0 || !found->difference_from(catalog_.job->restored.census).empty())
+      throw Violation("the restore is not equal to its backup: " +
+                      found->difference_from(catalog_.job->restored.census));
     change_job([](BackupJob& job) { job.end_proof(); });
-    change_book([](BackupBook& book) { book.end(std::string("restored"), 0); });
+    change_book([](BackupCatalog& catalog) { catalog.end(std::string("restored"), 0); });
   }
 
   void outlast_late_workers() {
@@ -401,7 +403,7 @@ class BackupLife {
   LifeReport& report_;
   const bool cancels_ = random_.chance(0.25);
   bool convergent_ = false;  // the target
-  BackupBook book_;          // as of the last change
+  BackupCatalog catalog_;    // as of the last change
   uint64_t backup_ms_ = 0;
   std::map<RangeId, SavedRange> saved_;
   std::list<Worker> workers_;

@@ -38,9 +38,9 @@ TimerId Worker::run_after(Duration delay, Task task) {
 
 void Worker::prepare_batch() {
   if (batches_.empty()) return;
-  const server::BackupBook book = server::BackupBook::of(machine_.node()->directory());
-  if (!book.waits_for(job_, share_)) return;
-  server::OwnSession::Batch batch{.commands = {}, .import = server::import_number(book.job->fence().import)};
+  const server::BackupCatalog catalog = server::BackupCatalog::of(machine_.node()->directory());
+  if (!catalog.waits_for(job_, share_)) return;
+  server::OwnSession::Batch batch{.commands = {}, .import = server::import_number(catalog.job->fence().import)};
   for (const crossing::Words& command : batches_.front()) batch.commands += command_bytes(command);
   sent_++ == stands_still_at_ ? void(held_ = std::move(batch)) : send(batch);
 }

@@ -5,7 +5,7 @@
 #include <deque>
 #include <memory>
 
-#include "server/cluster/backups/backup_book.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/clients/own_session.h"
 #include "test/sim/crossing/cluster.h"
 #include "test/sim/crossing/command.h"

@@ -67,11 +67,11 @@ class Bank final : public Activity {
       const std::string declared = std::to_string(random.chance(0.5) ? 3 : random.below(3));
       tools_.requests.send(
           client, {"EVAL", std::string(kTransferScript), declared, transfer.from, transfer.to, ledger.counter, amount},
-          Kind::kWrite, book(transfer));
+          Kind::kWrite, catalog(transfer));
     } else if (dice < 80) {
       tools_.requests.send_exec(
           client, {{"DECRBY", transfer.from, amount}, {"INCRBY", transfer.to, amount}, {"INCR", ledger.counter}},
-          Kind::kWrite, book(transfer));
+          Kind::kWrite, catalog(transfer));
     }
     audit(client, ledger);
   }
@@ -117,7 +117,7 @@ class Bank final : public Activity {
                                       {"SET", transfer.to, std::to_string(before.at(1) + transfer.amount)},
                                       {"INCR", transfer.ledger->counter}};
     if (tools_.random.chance(0.5)) return write_with_token(client, transfer, commands);
-    tools_.requests.send_exec(client, commands, Kind::kWatchedWrite, book(transfer));
+    tools_.requests.send_exec(client, commands, Kind::kWatchedWrite, catalog(transfer));
   }
 
   void write_with_token(SimClient& client, const Transfer& transfer, const std::vector<Words>& commands) {
@@ -150,7 +150,7 @@ class Bank final : public Activity {
     if (*known != applied) tools_.requests.complain("the token " + sent.token + " has had two outcomes", {sent.token});
   }
 
-  Requests::Done book(const Transfer& transfer) {
+  Requests::Done catalog(const Transfer& transfer) {
     ++transfer.ledger->possible;
     return [this, transfer](Outcome outcome, std::string_view) { count(transfer, outcome); };
   }

@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "server/cli/lab/bench/bench_cluster.h"
-#include "server/cli/lab/bench/witnesses.h"
+#include "server/cli/lab/bench/fault_probes.h"
 #include "server/cli/lab/rules/figure_table.h"
 
 namespace cairn::server {
@@ -29,20 +29,20 @@ class FaultRound {
   Result<void> run() {
     CAIRN_TRY_VOID(connect());
     const Instant began = rig_.now();
-    for (Witnesses& clients : witnesses_) clients.start();
+    for (FaultProbes& clients : witnesses_) clients.start();
     CAIRN_TRY_VOID(pass(kBeforeFault));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kStruck, began, kWritesBeforeFault, "before the fault"));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, began, kWritesBeforeFault, "before the fault"));
     CAIRN_TRY_VOID(strike());
-    for (Witnesses& clients : witnesses_) clients.add_writer();
+    for (FaultProbes& clients : witnesses_) clients.add_writer();
     CAIRN_TRY_VOID(pass(kFaultLasts));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
-    for (Witnesses& clients : witnesses_) clients.stop();
+    for (FaultProbes& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
     if (fault_ == BenchFault::kKill) CAIRN_TRY_VOID(rig_.switch_node(NodeSwitch::kStart, node(0).number));
     CAIRN_TRY_VOID(cluster_.restore());
     CAIRN_TRY_VOID(wait_for_replies("the last replies"));
-    for (Witnesses& clients : witnesses_) clients.audit();
+    for (FaultProbes& clients : witnesses_) clients.audit();
     return wait_for_replies("a read of all replicas");
   }
 
@@ -61,12 +61,12 @@ class FaultRound {
   Result<void> connect() {
     for (const BenchKeyspace& keyspace : plan_.keyspaces) {
       CAIRN_TRY(const BenchRange range, cluster_.range_of(keyspace.name, node(0)));
-      witnesses_.emplace_back(rig_, Witnesses::Places{.struck = &node(0),
-                                                      .spared = &node(1),
-                                                      .keyspace = cluster_.number_of(keyspace.name),
-                                                      .prefix = fmt::format("{}{}:", hash_tag_in(range), number_)});
+      witnesses_.emplace_back(rig_, FaultProbes::Places{.struck = &node(0),
+                                                        .spared = &node(1),
+                                                        .keyspace = cluster_.number_of(keyspace.name),
+                                                        .prefix = fmt::format("{}{}:", hash_tag_in(range), number_)});
     }
-    return wait_for([this] { return std::ranges::none_of(witnesses_, &Witnesses::connecting); }, "connections");
+    return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::connecting); }, "connections");
   }
 
   Result<void> strike() {
@@ -85,7 +85,7 @@ class FaultRound {
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what) {
     std::string failure;
     const auto is_over = [&] {
-      for (const Witnesses& clients : witnesses_) {
+      for (const FaultProbes& clients : witnesses_) {
         if (failure.empty()) failure = clients.failure();
       }
       return !failure.empty() || condition();
@@ -105,7 +105,7 @@ class FaultRound {
   }
 
   Result<void> wait_for_replies(std::string_view what) {
-    return wait_for([this] { return std::ranges::none_of(witnesses_, &Witnesses::busy); }, what);
+    return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::busy); }, what);
   }
 
   BenchCluster& cluster_;
@@ -113,7 +113,7 @@ class FaultRound {
   const BenchPlan& plan_;
   BenchFault fault_;
   unsigned number_;
-  std::deque<Witnesses> witnesses_;  // in the order of the plan
+  std::deque<FaultProbes> witnesses_;  // in the order of the plan
   Instant struck_at_ = kNever, ended_at_ = kNever;
 };
 

@@ -11,7 +11,7 @@
 namespace cairn::server::series {
 
 // One series of a delivery is made with these labels if it is missing.
-struct Parcel {
+struct SampleBatch {
   std::string key;
   std::string bytes;  // the length of the packed labels, these, and the packed samples (packed.h)
   uint16_t slot = 0;

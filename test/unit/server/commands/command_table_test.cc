@@ -7,7 +7,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/keys.h"
 #include "server/commands/rows/glob.h"
-#include "server/session/own_commands.h"
+#include "server/session/connection_commands.h"
 
 using namespace cairn::server;
 

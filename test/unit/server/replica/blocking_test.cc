@@ -62,7 +62,7 @@ TEST_CASE_METHOD(BlockedClient,
 
 TEST_CASE("receipts know from where on they are complete") {
   Receipts receipts(LogIndex{10});
-  Ticket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
+  BlockingTicket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
   CHECK_FALSE(receipts.complete_for(ticket));
   ticket.unserved_to = 10;
   receipts.add(ticket, "Rx", 1);

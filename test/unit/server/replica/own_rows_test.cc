@@ -1,4 +1,4 @@
-#include "server/replica/evaluation/own_rows.h"
+#include "server/replica/evaluation/background_writes.h"
 
 #include <catch2/catch.hpp>
 
@@ -32,7 +32,7 @@ struct Written {
     return text;
   }
 
-  OwnRows own{kFresh};
+  BackgroundWrites own{kFresh};
   std::vector<std::pair<std::string, std::string>> copies;
 };
 

@@ -41,18 +41,18 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in
   CHECK(ask(900).reply == ":5\r\n");
   CHECK(ask(5).reply == "+OK\r\n");
   CHECK(ask(6).reply.starts_with("-INDETERMINATE the command was applied"));
-  CHECK(ask(7).finding == Finding::kNotApplied);
+  CHECK(ask(7).finding == WriteStatus::kNotApplied);
 }
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, and admits none that was asked for") {
   const auto finding = [&](uint64_t request) { return leader.settle(kOrigin, {term, LogIndex{10}, request}).finding; };
   leader.add(kOrigin, 5, ":1\r\n");
-  CHECK(finding(5) == Finding::kNotYet);
+  CHECK(finding(5) == WriteStatus::kNotYet);
   const std::string bytes = propose();
-  CHECK(finding(5) == Finding::kNotYet);
+  CHECK(finding(5) == WriteStatus::kNotYet);
   commit(bytes);
-  CHECK(finding(5) == Finding::kApplied);
-  CHECK(finding(6) == Finding::kNotApplied);
+  CHECK(finding(5) == WriteStatus::kApplied);
+  CHECK(finding(6) == WriteStatus::kNotApplied);
   CHECK_FALSE(leader.admit(kOrigin, 6, 0));
   CHECK(leader.admit(kOrigin, 7, 0));
   CHECK(leader.admit(NodeId{3}, 6, 0));
@@ -73,7 +73,7 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a receipt that is gone never counts as a write 
     CHECK(follower.bytes() <= WriteReceipts::kBytesMax);
   }
   SECTION("after a restart") { follower = WriteReceipts(index); }
-  CHECK(ask(5).finding == Finding::kCannotTell);
+  CHECK(ask(5).finding == WriteStatus::kCannotTell);
 }
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "a former leader learns which of its entries have committed") {
@@ -83,13 +83,13 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a former leader learns which of its entries hav
   commit(propose());
   term = Term{4};
   commit(propose());
-  CHECK(finding(11) == Finding::kApplied);
-  CHECK(finding(12) == Finding::kNotApplied);
+  CHECK(finding(11) == WriteStatus::kApplied);
+  CHECK(finding(12) == WriteStatus::kNotApplied);
   for (size_t more = 0; more < WriteReceipts::kTermsMax; ++more) {
     ++term.value;
     commit(propose());
   }
-  CHECK(finding(11) == Finding::kCannotTell);
+  CHECK(finding(11) == WriteStatus::kCannotTell);
 }
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "writes that change nothing take little memory in a range without entries") {

@@ -1,5 +1,5 @@
 // Which keys of a pipeline are named ahead of their commands.
-#include "server/session/input/lookahead.h"
+#include "server/session/input/pipeline_prefetcher.h"
 
 #include <catch2/catch.hpp>
 
@@ -54,7 +54,7 @@ struct Pipeline {
   KeyPlaces places{client, sink, choices};
   InputMemory memory;
   InputBuffer input{memory};
-  Lookahead lookahead{input, places, sink};
+  PipelinePrefetcher lookahead{input, places, sink};
 
   // The commands arrive together, with `rest` behind them, and run one after another.
   Hints run(const std::vector<std::string>& commands, std::string_view rest = {}) {

@@ -41,7 +41,7 @@ struct KeyReplicas {
   void meet() {
     for (size_t i = 0; i < 2 * rows.size(); ++i) tell(i % rows.size(), (i + 1) % rows.size());
   }
-  // As purge.h has it. The last round reaches only the replicas in the bits of `reached`.
+  // As tombstone_purge.h has it. The last round reaches only the replicas in the bits of `reached`.
   void purge(uint64_t reached) {
     const uint64_t from_ms = purgeable_from_ms(rows[0]);
     if (from_ms == 0 || from_ms > now_ms || rows[1] != rows[0] || rows[2] != rows[0]) return;

@@ -60,7 +60,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   }
   NodeId leader_of(RangeId) override { return leader; }
   void learn_leader(RangeId, NodeId) override {}
-  void inquire(Inquiry) override { FAIL("these ranges keep no receipts"); }
+  void inquire(InDoubtQuery) override { FAIL("these ranges keep no receipts"); }
   void send(NodeId to, Channel channel, std::string frame) override {
     if (const auto withdraw = WithdrawFrame::decode(frame)) {
       withdrawn.push_back(std::to_string(to.value) + " " + std::to_string(withdraw->session) +

@@ -1,7 +1,7 @@
 // What a node answers to others while it loads its data, and what it remembers of them.
 #include <catch2/catch.hpp>
 
-#include "server/cluster/membership/early_calls.h"
+#include "server/cluster/membership/startup_responder.h"
 #include "storage/io/memory_file_system.h"
 
 using namespace cairn;
@@ -33,7 +33,7 @@ TEST_CASE("a node that loads its data says who it is, and who is an older copy")
   identity.uuid = std::string(16, 'x');
   identity.cluster = kCluster;
   identity.node = {1};
-  EarlyCalls calls(identity, {peer(3, "a:1", 7, 50)}, 99);
+  StartupResponder calls(identity, {peer(3, "a:1", 7, 50)}, 99);
   std::optional<LifeReplyFrame> reply;
   const auto ask = [&](const LifeFrame& frame) {
     calls.on_call(frame.encode(), [&](const Result<std::string>& answer) { reply = LifeReplyFrame::decode(*answer); });

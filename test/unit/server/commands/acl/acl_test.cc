@@ -2,8 +2,8 @@
 #include <catch2/catch.hpp>
 #include <ranges>
 
-#include "server/commands/acl/judge.h"
-#include "server/commands/acl/needs.h"
+#include "server/commands/acl/authorize.h"
+#include "server/commands/acl/required_permissions.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
@@ -23,15 +23,15 @@ User user_with(std::string_view rules, User user = {}) {
 }
 
 // "key a", "command get", or nothing.
-std::string denied(std::string_view rules, std::string_view command, const Scene& scene = Scene(0)) {
+std::string denied(std::string_view rules, std::string_view command, const AccessContext& context = AccessContext(0)) {
   const std::vector<std::string_view> argv = words_in(command);
   REQUIRE(look_up(argv).has_arity());
-  const auto denial = judge(user_with(rules).selectors, look_up(argv), scene);
+  const auto denial = authorize(user_with(rules).selectors, look_up(argv), context);
   return denial ? std::string(denial->reason_name()) + " " + denial->object : "";
 }
 
-struct IndexScene final : Scene {
-  IndexScene() : Scene(0) {}
+struct IndexScene final : AccessContext {
+  IndexScene() : AccessContext(0) {}
   Words index_prefixes(const Invocation& /*command*/) const override { return {"a:1", "a:2"}; }
   uint32_t database_of(std::string_view key) const override { return key.starts_with("far") ? 7 : 0; }
 };
@@ -83,8 +83,8 @@ TEST_CASE("a command needs every database that it uses") {
                                                                   {"FLUSHALL", "database *"},
                                                                   {"MGET k far", "database 7"}})
     CHECK(denied(rules, command, IndexScene()) == denial);
-  CHECK(denied(rules, "DBSIZE", Scene(1)) == "database 1");
-  CHECK(denied(rules, "PUBLISH c m", Scene(1)).empty());
+  CHECK(denied(rules, "DBSIZE", AccessContext(1)) == "database 1");
+  CHECK(denied(rules, "PUBLISH c m", AccessContext(1)).empty());
 }
 
 // A new command joins by itself.
@@ -92,9 +92,9 @@ TEST_CASE("every command that reaches rows is held by keys or by a database") {
   for (const Invocation& command : with_subcommands(command_table())) {
     const CommandSpec& spec = *command.spec;
     if (spec.place == CommandPlace::kConnection || spec.place == CommandPlace::kHome || has_subcommands(spec)) continue;
-    const Needs& needs = needs_of(command);
+    const RequiredPermissions& needs = permissions_for(command);
     INFO(spec.name);
-    CHECK((needs.keys.any() || needs.databases != Needs::Databases::kNone));
+    CHECK((needs.keys.any() || needs.databases != RequiredPermissions::Databases::kNone));
     if (needs.keys.any() && (spec.flags & kWrite) != 0 && spec.name != "XREADGROUP")  // as in Redis
       CHECK(((needs.of_first_key | needs.of_other_keys) & kWrites) != 0);
   }
@@ -139,13 +139,13 @@ TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by
 }
 
 TEST_CASE("an absent index is unknown to who may run the command") {
-  struct NoIndexes final : Scene {
-    NoIndexes() : Scene(0) {}
+  struct NoIndexes final : AccessContext {
+    NoIndexes() : AccessContext(0) {}
     bool knows_index(std::string_view /*name*/) const override { return false; }
   };
   const std::vector<std::string_view> argv = words_in("FT.INFO i");
   const auto reply = [&](std::string_view rules) {
-    const auto denial = judge(user_with(rules).selectors, look_up(argv), NoIndexes());
+    const auto denial = authorize(user_with(rules).selectors, look_up(argv), NoIndexes());
     return denial ? denial->reply() : "";
   };
   CHECK(reply("+@all ~a:*") == "Unknown index name");

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <map>
 
-#include "server/commands/search/question.h"
+#include "server/commands/search/search_request.h"
 
 namespace cairn::server::search {
 
@@ -47,7 +47,7 @@ inline bool is_named(const Lookup& lookup, const std::vector<std::string>& terms
 }
 
 // With `by_index`, only the documents are offered that the index has and names. A failure gives an error reply.
-inline std::string answer(const Question& question, std::span<TestHash> hashes, size_t per_page, bool by_index,
+inline std::string answer(const SearchRequest& question, std::span<TestHash> hashes, size_t per_page, bool by_index,
                           int proto) {
   const auto reply = question.reply_maker();
   for (; !hashes.empty(); hashes = hashes.subspan(std::min(per_page, hashes.size()))) {

@@ -59,8 +59,8 @@ struct Shop {
       {"f", {{"tags", "red"}, {"g", "0,90"}}}};
 
   // Words are separated by semicolons.
-  Result<std::shared_ptr<const Question>> parsed(std::string_view command, std::string_view words) const {
-    return Question::parse(index, split_at(fmt::format("FT.{};i;{}", command, words), ';'));
+  Result<std::shared_ptr<const SearchRequest>> parsed(std::string_view command, std::string_view words) const {
+    return SearchRequest::parse(index, split_at(fmt::format("FT.{};i;{}", command, words), ';'));
   }
   std::string ask(std::string_view command, std::string_view words, int proto = 2) {
     const auto question = parsed(command, words);

@@ -1,0 +1,109 @@
+#include "server/backup/object_store.h"
+
+#include <poll.h>
+
+#include <algorithm>
+
+#include "server/backup/cipher.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server::backup {
+namespace {
+using storage::join_path;
+
+class DirectoryObjects final : public ObjectStore {
+ public:
+  explicit DirectoryObjects(std::string root) : root_(std::move(root)) {}
+
+  // Other nodes may write the same name, so each has a draft of its own. One that is left behind is listed and swept.
+  Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
+    const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
+    CAIRN_TRY(const std::string mark, random_bytes(8));
+    const std::string draft = join_path(root_, "drafts/" + hex_of(mark));
+    for (const std::string& dir : {folder, storage::parent_dir(draft)}) CAIRN_TRY_VOID(fs_->create_dirs(dir));
+    Result<void> done = write(draft, bytes);
+    if (done) done = replace ? fs_->rename(draft, path) : fs_->link(draft, path);
+    if (!done && done.error().code == ErrorCode::kUnsupported) done = storage::rename_without_replacing(draft, path);
+    if (!done || !replace) (void)fs_->remove(draft);
+    if (!done && (replace || !fs_->exists(path).value_or(false))) return done;
+    return fs_->sync_dir(folder);
+  }
+
+  Result<std::string> get(const std::string& name) override {
+    const std::string path = join_path(root_, name);
+    CAIRN_TRY(const storage::FileStatus status, fs_->status(path));
+    if (status.bytes > kObjectBytesMax) return Error{ErrorCode::kCorruption, name + " is too large"};
+    return storage::read_file(*fs_, path);
+  }
+
+  Result<Listing> list(const std::string& folder) override {
+    const std::string dir = join_path(root_, folder);
+    Listing found;
+    CAIRN_TRY(const bool exists, fs_->exists(dir));
+    if (!exists) return found;
+    CAIRN_TRY(const std::vector<std::string> names, fs_->list(dir));
+    for (const std::string& name : names) {
+      const auto status = fs_->status(join_path(dir, name));
+      if (!status && status.error().code != ErrorCode::kNotFound) return status.error();
+      if (status) found[name] = status->bytes;
+    }
+    return found;
+  }
+
+  Result<void> remove(const std::string& name) override {
+    const std::string path = join_path(root_, name);
+    const Result<void> removed = fs_->remove(path);
+    if (!removed) return removed.error().code == ErrorCode::kNotFound ? Result<void>() : removed;
+    return fs_->sync_dir(storage::parent_dir(path));
+  }
+
+  std::optional<uint64_t> free_bytes() override {
+    const Result<uint64_t> bytes = fs_->free_bytes(root_);
+    return bytes ? std::optional(*bytes) : std::nullopt;
+  }
+
+ private:
+  Result<void> write(const std::string& path, std::string_view bytes) {
+    CAIRN_TRY(const auto file, fs_->open(path, storage::OpenMode::kCreateNew));
+    CAIRN_TRY_VOID(file->write_at(0, bytes));
+    return file->sync();
+  }
+
+  const std::string root_;
+  const std::unique_ptr<storage::FileSystem> fs_ = storage::make_real_file_system();
+};
+
+}  // namespace
+
+std::vector<Result<std::string>> ObjectStore::get_all(std::span<const std::string> names) {
+  std::vector<Result<std::string>> all;
+  for (const std::string& name : names) all.push_back(get(name));
+  return all;
+}
+
+// It is never made here: that would hide a share that is not mounted.
+Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path) {
+  CAIRN_TRY(const bool exists, storage::make_real_file_system()->exists(path));
+  if (!exists) return Error{ErrorCode::kIoError, "there is no directory " + path};
+  return std::unique_ptr<ObjectStore>(std::make_unique<DirectoryObjects>(path));
+}
+
+Result<void> rest(uint64_t ms, const GoOn& go_on) {
+  constexpr uint64_t kLookMs = 50;
+  for (; ms > 0; ms -= std::min(ms, kLookMs)) {
+    CAIRN_TRY_VOID(go_on());
+    ::poll(nullptr, 0, static_cast<int>(std::min(ms, kLookMs)));
+  }
+  return go_on();
+}
+
+Result<std::string> read_small_file(const std::string& path) {
+  constexpr uint64_t kBytesMax = 1U << 20;
+  const auto fs = storage::make_real_file_system();
+  const auto status = fs->status(path);
+  if (!status) return Error{ErrorCode::kIoError, status.error().message};
+  if (status->bytes > kBytesMax) return Error{ErrorCode::kIoError, path + " is too large"};
+  return storage::read_file(*fs, path);
+}
+
+}  // namespace cairn::server::backup

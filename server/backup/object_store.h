@@ -1,0 +1,59 @@
+// A place that keeps bytes by name: a directory, or a part of an S3 bucket.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn {
+class Clock;
+namespace config {
+struct BackupSettings;
+struct NamedStore;
+}  // namespace config
+}  // namespace cairn
+
+namespace cairn::server::backup {
+
+inline constexpr size_t kObjectBytesMax = size_t{256} << 20;
+
+// In a Listing, in place of the size: the object is in an archive, and can be read only if somebody has thawed it.
+inline constexpr uint64_t kArchivedObject = UINT64_MAX;
+inline constexpr size_t kReadsAtOnce = 16;
+
+using Listing = std::map<std::string, uint64_t, std::less<>>;  // names in a folder, and their bytes
+using GoOn = std::function<Result<void>()>;                    // an error ends the work
+
+// Names are NAME or FOLDER/NAME, and need no escapes. Every call may block. Thread safety: one thread at a time.
+class ObjectStore {
+ public:
+  virtual ~ObjectStore() = default;
+  // Whole or not at all, and durable. Without `replace`, an object that is there stays.
+  virtual Result<void> put(const std::string& name, std::string_view bytes, bool replace) = 0;
+  virtual Result<std::string> get(const std::string& name) = 0;  // kNotFound: there is none
+  // At most kReadsAtOnce objects, all at once where that is faster. Then `go_on` is asked by several threads.
+  virtual std::vector<Result<std::string>> get_all(std::span<const std::string> names);
+  virtual Result<Listing> list(const std::string& folder) = 0;
+  virtual Result<void> remove(const std::string& name) = 0;  // fine if there is none
+  // A request of remove() has got no answer, so the place may still carry it out at any time.
+  virtual bool has_unanswered_removal() const { return false; }
+  virtual std::optional<uint64_t> free_bytes() = 0;  // none: not known
+};
+
+Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path);
+// `go_on` is asked while a request waits.
+Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store,
+                                                 const config::BackupSettings& settings, const Clock& clock,
+                                                 GoOn go_on);
+
+Result<void> rest(uint64_t ms, const GoOn& go_on);
+Result<std::string> read_small_file(const std::string& path);
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,52 @@
+// A write whose reply was lost with its leader, and the question that settles it
+// (docs/internals/decisions/indeterminate.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/codec.h"
+#include "base/types.h"
+#include "server/commands/blocking/attempt.h"
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+// What a node knows of the log of a range when it forwards a write. Only the leader of that term runs the write, so
+// its entry lies behind that index.
+struct KnownLog {
+  Term term;
+  LogIndex commit;
+};
+
+struct InDoubtWrite {
+  Term term;             // no other leader can have run the write
+  LogIndex after;        // its entry lies behind this one
+  uint64_t request = 0;  // of the node that asks. 0: that node led, and asks for its entry directly behind `after`
+
+  std::string encode() const {
+    std::string out;
+    for (const uint64_t part : {term.value, after.value, request}) put_varint(out, part);
+    return out;
+  }
+  static std::optional<InDoubtWrite> decode(std::string_view bytes) {
+    Decoder in(bytes);
+    const InDoubtWrite doubt{in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
+    return in.ok() && in.at_end() ? std::optional(doubt) : std::nullopt;
+  }
+};
+
+// The numbers are on the wire.
+enum class WriteStatus : uint8_t {
+  kNotApplied = 0,  // and it never will be
+  kNotYet = 1,      // it is still on its way, or the leader is a former one
+  kCannotTell = 2,
+  kApplied = 3,
+};
+
+// A blocked client has a ticket instead, because it keeps its place in line over many attempts.
+inline bool may_be_doubted(const CommandSpec& spec) { return (spec.flags & kWrite) != 0 && !is_attempt(spec); }
+
+}  // namespace cairn::server

@@ -1,0 +1,92 @@
+#include "server/cli/lab/bench/fault_probes.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kWitnessPause = 10 * kMillisecond;  // behind each write
+
+FaultSide other_side(FaultSide side) { return side == FaultSide::kStruck ? FaultSide::kSpared : FaultSide::kStruck; }
+bool has_value(const ReplyHead& reply) { return reply.type == '$' && reply.number >= 0; }
+
+}  // namespace
+
+FaultProbes::Side::Side(Rig& rig, const RigNode& node, unsigned keyspace)
+    : writer(rig.context(), node.place.client, keyspace), reader(rig.context(), node.place.client, keyspace) {}
+
+FaultProbes::FaultProbes(Rig& rig, Places places)
+    : rig_(rig),
+      places_(std::move(places)),
+      struck_(rig, *places_.struck, places_.keyspace),
+      spared_(rig, *places_.spared, places_.keyspace),
+      latecomer_(rig.context(), places_.spared->place.client, places_.keyspace),
+      auditor_(rig.context(), places_.spared->place.client, places_.keyspace) {}
+
+bool FaultProbes::connecting() const {
+  const std::array all{&struck_.writer, &struck_.reader, &spared_.writer, &spared_.reader, &latecomer_, &auditor_};
+  return std::ranges::any_of(all, &BenchConnection::selecting);
+}
+
+std::string FaultProbes::failure() const {
+  for (const BenchConnection* connection : {&spared_.writer, &spared_.reader, &latecomer_, &auditor_}) {
+    if (!connection->failure().empty()) return connection->failure();
+  }
+  return "";
+}
+
+void FaultProbes::start() {
+  for (const FaultSide side : {FaultSide::kStruck, FaultSide::kSpared}) write(side, at(side).writer);
+}
+
+void FaultProbes::write(FaultSide side, BenchConnection& connection) {
+  if (stopped_ || !connection.failure().empty()) return;
+  const size_t number = history_.begin_write(side, rig_.now());
+  ++unanswered_;
+  connection.send({"SET", key_of(number), "x"}, [this, side, number, &connection](const ReplyHead& reply) {
+    --unanswered_;
+    if (reply.type == '+') {
+      history_.acknowledge(number, rig_.now());
+      at(other_side(side)).unread = number;
+      read(at(other_side(side)));
+    }
+    connection.after(kWitnessPause, [this, side, &connection] { write(side, connection); });
+  });
+}
+
+void FaultProbes::read(Side& side) {
+  if (stopped_ || side.reading || !side.unread) return;
+  const size_t number = *side.unread;
+  side.unread.reset();
+  side.reading = true;
+  side.reader.send({"GET", key_of(number)}, [this, &side, number, began = rig_.now()](const ReplyHead& reply) {
+    if (reply.type != '-') history_.read(number, began, has_value(reply));
+    side.reading = false;
+    read(side);
+  });
+}
+
+void FaultProbes::audit() {
+  for (const size_t number : history_.acknowledged()) {
+    ++unanswered_;
+    audit_one(number);
+  }
+}
+
+void FaultProbes::audit_one(size_t write) {
+  auditor_.send({"CAIRN.WITH", "ALL", "GET", key_of(write)}, [this, write](const ReplyHead& reply) {
+    if (reply.type != '-') {
+      if (!has_value(reply)) history_.miss_at_end(write);
+      --unanswered_;
+      return;
+    }
+    to_audit_again_.push_back(write);
+    auditor_.after(kWitnessPause, [this] {
+      for (const size_t number : std::exchange(to_audit_again_, {})) audit_one(number);
+    });
+  });
+}
+
+}  // namespace cairn::server

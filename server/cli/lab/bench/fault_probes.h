@@ -1,0 +1,61 @@
+// The clients of one range on both sides of a fault. Each side writes new keys, and reads those of the other side as
+// soon as they are acknowledged. They note all in a history.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/cli/lab/bench/bench_connection.h"
+#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rules/client_history.h"
+
+namespace cairn::server {
+
+class FaultProbes {
+ public:
+  struct Places {
+    const RigNode* struck = nullptr;
+    const RigNode* spared = nullptr;
+    unsigned keyspace = 0;
+    std::string prefix;  // of the keys; it keeps them in one range, and no earlier key has it
+  };
+  FaultProbes(Rig& rig, Places places);
+
+  bool connecting() const;
+  std::string failure() const;  // of a connection to the spared node; empty: none
+  void start();
+  // A further writer on the spared side, for the moment of the fault: the first one may be in the middle of a write.
+  void add_writer() { write(FaultSide::kSpared, latecomer_); }
+  void stop() { stopped_ = true; }  // what is under way still enters the history
+
+  // After stop(), and when all is well again: asks all replicas for each acknowledged write, until they answer.
+  void audit();
+  bool busy() const { return unanswered_ > 0; }
+
+  const ClientHistory& history() const { return history_; }
+
+ private:
+  struct Side {
+    Side(Rig& rig, const RigNode& node, unsigned keyspace);
+    BenchConnection writer, reader;
+    std::optional<size_t> unread;  // the newest write of the other side
+    bool reading = false;
+  };
+  Side& at(FaultSide side) { return side == FaultSide::kStruck ? struck_ : spared_; }
+  std::string key_of(size_t write) const { return places_.prefix + std::to_string(write); }
+  void write(FaultSide side, BenchConnection& connection);
+  void read(Side& side);
+  void audit_one(size_t write);
+
+  Rig& rig_;
+  Places places_;
+  Side struck_, spared_;
+  BenchConnection latecomer_, auditor_;
+  ClientHistory history_;
+  std::vector<size_t> to_audit_again_;
+  size_t unanswered_ = 0;  // writes and audits
+  bool stopped_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,155 @@
+#include "server/cluster/backups/backup_catalog.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/fields.h"
+#include "server/call/peers.h"
+#include "server/cluster/state/directory.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint8_t kCatalogFormat = 1;
+constexpr uint64_t kRetryMs = 300'000;
+
+struct FencedCatalog {
+  RestoreFence fence;
+  BackupCatalog catalog;
+};
+template <class Io>
+void fields(Io& io, FencedCatalog& b) {
+  io(b.fence, b.catalog);
+}
+}  // namespace
+
+template <class Io>
+void fields(Io& io, BackupOrder& o) {
+  io(o.kind, o.store, o.backup, o.keyspace, o.as, o.deep, o.users);
+}
+template <class Io>
+void fields(Io& io, BackupJob::Part& p) {
+  io(p.range, p.able, p.copies);
+}
+template <class Io>
+void fields(Io& io, BackupJob::Share& s) {
+  io(s.node, s.ranges, s.done, s.bytes, s.moved);
+}
+template <class Io>
+void fields(Io& io, BackupJob& j) {
+  io(j.serial, j.order, j.began_ms, j.stage, j.attempt, j.cut, j.parts, j.shares, j.bytes, j.moved, j.trouble);
+}
+template <class Io>
+void fields(Io& io, BackupJob::Restored& r) {
+  io(r.admitted, r.fenced, r.epoch, r.ranges, r.census);
+}
+template <class Io>
+void fields(Io& io, BackupCatalog::Store& s) {
+  io(s.schedule.every_ms, s.schedule.keep_last, s.schedule.keep_for_ms, s.scheduled_ms, s.good_ms, s.tried_ms,
+     s.failure);
+}
+template <class Io>
+void fields(Io& io, BackupCatalog::StoreNotes& n) {
+  io(n.lacks, n.place);
+}
+template <class Io>
+void fields(Io& io, BackupCatalog::Ended& e) {
+  io(e.serial, e.order, e.ended_ms, e.good, e.text, e.bytes);
+}
+template <class Io>
+void fields(Io& io, BackupCatalog& b) {
+  io(b.last_serial, b.stores, b.job, b.ended);
+  io.added_later(b.notes);
+  if (b.job) io.added_later(b.job->restored);
+}
+
+bool BackupSchedule::keeps(uint64_t newer_ones, uint64_t age_ms) const {
+  return (keep_last == 0 && keep_for_ms == 0) || newer_ones < keep_last || age_ms < keep_for_ms;
+}
+
+uint64_t BackupCatalog::Store::next_ms() const {
+  if (schedule.every_ms == 0) return 0;
+  const uint64_t retry_ms = failure.empty() ? 0 : tried_ms + std::min(schedule.every_ms, kRetryMs);
+  return std::max({good_ms == 0 ? 0 : good_ms + schedule.every_ms, scheduled_ms, retry_ms});
+}
+
+bool BackupCatalog::Store::overdue(uint64_t now_ms) const {
+  return schedule.every_ms != 0 && now_ms > std::max(good_ms, scheduled_ms) + 2 * schedule.every_ms;
+}
+
+Result<void> BackupCatalog::begin(BackupOrder order, uint64_t now_ms) {
+  if (job) return Error{ErrorCode::kInUse, fmt::format("the job {} runs: {}", job->id(), job->text())};
+  ++last_serial;
+  if (order.kind == BackupOrder::Kind::kCreate)
+    order.backup = fmt::format("{:%Y%m%d-%H%M%S}-{}", fmt::gmtime(static_cast<time_t>(now_ms / 1000)), last_serial);
+  job = BackupJob{.serial = last_serial, .order = std::move(order), .began_ms = now_ms};
+  return {};
+}
+
+void BackupCatalog::end(const Result<std::string>& outcome, uint64_t now_ms) {
+  if (!job) return;
+  ended.push_back({job->serial, job->order, now_ms, outcome.has_value(), outcome ? *outcome : outcome.error().message,
+                   job->progress().first});
+  if (job->order.kind == BackupOrder::Kind::kCreate) {
+    Store& store = stores[job->order.store];
+    store.tried_ms = now_ms;
+    store.failure = outcome ? "" : outcome.error().message;
+  }
+  if (ended.size() > kEndedKept) ended.erase(ended.begin());
+  job.reset();
+}
+
+void BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {
+  Store& known = stores[store];
+  if (known.schedule.every_ms == 0) known.scheduled_ms = now_ms;
+  known.schedule = schedule;
+}
+
+const std::string* BackupCatalog::due(uint64_t now_ms) const {
+  const std::string* longest = nullptr;
+  for (const auto& [name, store] : stores) {
+    if (store.next_ms() == 0 || store.next_ms() > now_ms) continue;
+    longest = &name;
+    now_ms = store.next_ms();
+  }
+  return longest;
+}
+
+const BackupCatalog::Ended* BackupCatalog::find_ended(uint64_t serial) const {
+  const auto found = std::ranges::find(ended, serial, &Ended::serial);
+  return found == ended.end() ? nullptr : &*found;
+}
+
+uint64_t BackupCatalog::good_ms() const {
+  uint64_t newest = 0;
+  for (const auto& [name, store] : stores) newest = std::max(newest, store.good_ms);
+  return newest;
+}
+
+bool BackupCatalog::has_backups_in(const std::string& store, const std::string& place) const {
+  if (!stores.contains(store) || stores.at(store).good_ms == 0) return false;
+  return !notes.contains(store) || notes.at(store).place == place;
+}
+
+bool BackupCatalog::waits_for(const BackupJob& then, std::optional<size_t> share) const {
+  if (!job || job->serial != then.serial || job->attempt != then.attempt || job->stage != then.stage) return false;
+  return !job->is_shared() || !share || (!job->shares.at(*share).done && !job->shares.at(*share).ranges.empty());
+}
+
+std::string BackupCatalog::encode() const {
+  if (!job || job->restored.fenced.empty()) return cairn::encode_fields(kCatalogFormat, *this);
+  return cairn::encode_fields(RestoreFence::kRowFormat, FencedCatalog{job->fence(), *this});
+}
+
+BackupCatalog BackupCatalog::decode(std::string_view row) {
+  if (auto fenced = cairn::decode_fields<FencedCatalog>(RestoreFence::kRowFormat, row))
+    return std::move(fenced->catalog);
+  return cairn::decode_fields<BackupCatalog>(kCatalogFormat, row).value_or(BackupCatalog());
+}
+
+BackupCatalog BackupCatalog::of(const Directory& directory) {
+  return decode(directory.shared(static_cast<char>(SharedValues::Name::kBackups)).bytes);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,39 @@
+// Tells the tablets which rows the next commands of a pipeline read, so that memory brings them side by side.
+#pragma once
+
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/key_place.h"
+#include "server/commands/command.h"
+
+namespace cairn::storage {
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class Ranges;
+
+// See CommandSink::expect(). A wrong hint costs time, and changes no reply. Thread safety: on the range loop.
+class RowPrefetcher {
+ public:
+  RowPrefetcher(const Ranges& ranges, uint64_t members_min) : ranges_(ranges), members_min_(members_min) {}
+
+  void expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
+  void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
+
+ private:
+  storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // null: the command runs elsewhere
+
+  const Ranges& ranges_;
+  const uint64_t members_min_;  // Smaller collections get no hints for their members.
+  // These are scratch.
+  std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
+  std::string meta_key_;
+  std::vector<std::string> row_keys_;
+};
+
+}  // namespace cairn::server

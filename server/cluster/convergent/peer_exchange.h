@@ -1,0 +1,58 @@
+// Requests to other nodes and their answers. Nothing is sent twice.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "consensus/convergent/versioned.h"
+#include "server/cluster/convergent/host.h"
+#include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/wire/pending_requests.h"
+#include "server/cluster/wire/transport.h"
+
+namespace cairn::server {
+
+class PeerExchange : ShardPart {
+ public:
+  using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
+  explicit PeerExchange(const ShardPart& part) : ShardPart(part) {}
+
+  NodeId self() const;
+  uint32_t level() const;             // of the cluster
+  bool reaches(NodeId node) const;    // true for this one
+  std::vector<NodeId> nodes() const;  // of the cluster
+  // The newest time in a row that some node has purged. Every new stamp lies behind it.
+  consensus::StampClock& purged() { return purged_; }
+  Source source(uint64_t epoch);  // of what is read now
+
+  // `answered` runs once, never inside this call; with a refusal if no answer comes. False: nothing was sent, and it
+  // never runs.
+  bool ask(NodeId to, Note request, Answered answered);
+  void answer(const Source& to, uint64_t id, Note answer);
+  void flush();
+
+  void on_frame(const PeerIdentity& from, std::string_view frame,
+                const std::function<void(const Note& request, const Source& source)>& serve);
+  void peer_lost(NodeId peer) { asked_.peer_lost(peer); }
+  void tick(Instant now) { asked_.tick(now); }
+
+ private:
+  struct Asked {
+    uint64_t epoch = 0;
+    Answered answered;
+  };
+  struct Outgoing {
+    Incarnation life;
+    std::string frame;
+  };
+  void add(NodeId to, Incarnation life, const Note& note);
+  void send(NodeId to, Outgoing& outgoing);
+
+  consensus::StampClock purged_;
+  uint64_t sequence_ = 0;
+  PendingRequests<Asked> asked_{[](NodeId peer, Asked asked) { asked.answered({}, {peer, {}, asked.epoch}); }};
+  std::map<NodeId, Outgoing> outgoing_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,59 @@
+// Has the ranges that this node leads build their indexes and publish their terms
+// (server/commands/index/maintenance_step.h). All progress is in their rows, so the next leader goes on with it.
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "server/cluster/router/range_router.h"
+
+namespace cairn::server {
+
+class SharedRows;
+class TransactionCoordinator;
+
+// Thread safety: on the range loop.
+class IndexMaintenance : ShardPart {
+ public:
+  IndexMaintenance(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SharedRows& shared_rows,
+                   TransactionCoordinator& transactions)
+      : ShardPart(part),
+        ranges_(ranges),
+        range_router_(range_router),
+        shared_rows_(shared_rows),
+        transactions_(transactions) {}
+
+  // The range may have work. `all`: also for a pass. It calls no replica.
+  void wake(RangeId range, bool all);
+
+ private:
+  using Name = std::pair<RangeId, bool>;  // true: its pass
+  // It goes through its range once, and once more if it is woken meanwhile.
+  struct Chore {
+    std::string position = {};
+    bool again = false;
+    std::vector<std::string> published = {};  // by the last step
+    std::string trouble = {};                 // the last error that was logged
+  };
+
+  void add(Name name);
+  void queue(Name name, Duration pause);
+  void run_queued();
+  void step(Name name);
+  bool has_served_others();
+  void stepped(Name name, std::string_view reply);
+  void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
+  void go_on(Name name, std::string next, Duration pause = 0);
+  void end_step(Name name, Duration pause);
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SharedRows& shared_rows_;
+  TransactionCoordinator& transactions_;
+  std::map<Name, Chore> chores_;
+  std::array<std::deque<Name>, 2> queued_;  // drains, and passes
+  std::array<size_t, 2> running_{};
+  uint64_t publications_ = 0, evaluations_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,46 @@
+// Whether a node with --bootstrap and an empty directory begins a cluster. It may as well be a member that has lost its
+// disk, and a second cluster at that address would serve an empty database.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "base/clock.h"
+#include "base/result.h"
+#include "server/cluster/duties/node_part.h"
+#include "server/cluster/wire/peer_frames.h"
+
+namespace cairn::server {
+
+class Joining;
+
+class BootstrapCheck : NodePart {
+ public:
+  BootstrapCheck(const NodePart& part, Joining& joining) : NodePart(part), joining_(joining) {}
+
+  Result<void> load() const;  // kInvalidArgument: another cluster has claimed this directory's node
+  // Without --join it founds at once. Otherwise it asks those nodes first: it joins if one is a member of a cluster,
+  // and founds when all say that they are not.
+  Result<void> begin();
+  void asked_by(const LifeFrame& frame);
+  // A node of another cluster has looked for its member `wanted` here. That stops a node that has just founded its own.
+  void claimed(const std::string& cluster, NodeId caller, NodeId wanted);
+
+ private:
+  struct Round {
+    size_t open = 0;     // questions without an answer
+    std::string member;  // an address at which a member of a cluster has answered
+    std::string silent;  // an address at which nobody has
+  };
+  Result<void> found();
+  void ask();
+  void decide(const Round& round);
+  std::string claim_path() const;
+
+  Joining& joining_;
+  size_t rounds_ = 0;
+  Instant yields_until_ = 0;  // to another node that would found, too
+  Instant new_until_ = 0;     // 0: this process has founded nothing
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,300 @@
+#include "server/cluster/planner/range_director.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/plant.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/range_edits.h"
+#include "server/cluster/planner/recovery.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "sharding/range_orders.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+using sharding::RangeDescriptor;
+using OrderKind = sharding::RangeOrder::Kind;
+using NodeRole = sharding::NodeCondition::Role;
+
+constexpr uint32_t kSplitsAtOnce = 4;
+constexpr Duration kFrozenAtMost = kSecond;
+constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
+constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
+constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
+constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
+constexpr size_t kRangesAPause = 500;  // both are as much longer as there are more ranges
+
+std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) {
+  std::vector<sharding::NodeCondition> nodes;
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    const PlannedNode& node = facts.node(id);
+    NodeRole role = record.membership == Membership::kDrained ? NodeRole::kDrained : NodeRole::kUp;
+    if (record.leaves()) role = NodeRole::kLeaving;
+    if (facts.is_dead(id) || record.membership == Membership::kLost) role = NodeRole::kDead;
+    // It gets nothing before its zone is known.
+    const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.zone == record.zone;
+    nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room});
+  }
+  return nodes;
+}
+
+// A site that is silent as a whole may be cut off and take writes: its replicas stay.
+std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCondition> nodes,
+                                                   const PlannerFacts& facts) {
+  for (sharding::NodeCondition& node : nodes) {
+    const auto speaks_for_it = [&](const auto& other) { return other.zone == node.zone && facts.reaches(other.id); };
+    if (node.role == NodeRole::kDead && !facts.directory->nodes().at(node.id).leaves() &&
+        std::ranges::none_of(nodes, speaks_for_it))
+      node.role = NodeRole::kUp;
+  }
+  return nodes;
+}
+
+// The planner knows slots. A range of an ordered keyspace stands for two, or for one if it cannot split.
+void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
+  range.first_slot = static_cast<uint32_t>(2 * place);
+  range.last_slot = range.first_slot + (splits ? 1 : 0);
+  if (range.hot_split != 0) range.hot_split = range.last_slot;
+}
+
+void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
+  const Directory& directory = *facts.directory;
+  std::set<RangeId> awaited;  // by a neighbour that comes to merge
+  for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
+  const auto spans = directory.range_map().spans(keyspace);
+  for (const sharding::RangeMap::Span& span : spans) {
+    const RangeDescriptor& row = *directory.find_range(span.range);
+    const RangeFacts* led = facts.led(row);
+    const auto known = facts.ranges->find(row.id);
+    const RangeFacts last = known != facts.ranges->end() ? known->second : RangeFacts{};
+    const uint64_t age_ms = facts.wall_ms - std::min(facts.wall_ms, row.decision.time_ms);
+    const bool settled = age_ms >= facts.settings->settle_time / kMillisecond;
+    ranges.push_back(
+        {.id = row.id,
+         .first_slot = row.first_slot,
+         .last_slot = row.last_slot,
+         .replicas = sharding::nodes_of(row.members),
+         .moving_to = sharding::nodes_of(row.order.members),
+         .preferred = row.preferred,
+         .busy = row.order.kind != OrderKind::kNone || awaited.contains(row.id),
+         .led = led != nullptr,
+         .healthy = last.healthy &&
+                    std::ranges::all_of(row.members, [&](const auto& member) { return facts.reaches(member.first); }),
+         .pinned = row.decision.by_operator && !settled,
+         .may_merge = settled,
+         .bytes = last.bytes,
+         .load = last.load,
+         .hot_split = static_cast<uint32_t>(last.hot_split),
+         .was_split = row.generation > 1 && row.made_from.empty()});
+    if (!is_ordered(keyspace)) continue;
+    const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
+    stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
+  }
+}
+
+// Keyspaces of one range that have as many copies are planned as one, so that they spread.
+std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(const PlannerFacts& facts) {
+  std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
+  std::map<uint32_t, KeyspaceId> first_whole;
+  for (const auto& [id, record] : facts.directory->keyspaces()) {
+    const bool whole = is_default(id) ? facts.directory->whole()
+                                      : record.sharding == Sharding::kWhole &&
+                                            record.replication.protocol != consensus::Protocol::kSites;
+    add_conditions(
+        facts, id,
+        plans[whole ? first_whole.try_emplace(facts.directory->replication_factor(id), id).first->second : id]);
+  }
+  return plans;
+}
+
+sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId keyspace) {
+  const ClusterRecord& cluster = *facts.directory->cluster();
+  const uint32_t founders = std::max(cluster.initial_nodes, 1u);
+  const uint32_t ranges = facts.directory->first_ranges(keyspace);
+  return {.policy = facts.directory->rebalancing(keyspace),
+          .copies = facts.directory->replication_factor(keyspace),
+          .balance = facts.settings->balance,
+          .split_bytes = facts.settings->split_bytes,
+          .split_load = facts.settings->split_load,
+          .ranges_min = facts.directory->ranges_min(keyspace),
+          .ranges_per_node = (ranges + founders - 1) / founders,
+          .reshapes_max = kSplitsAtOnce,
+          .ranges_idle = std::min(ranges, kUsualRanges),
+          .splits_up_to_min = facts.directory->keyspace(keyspace).ranges_min != 0};
+}
+
+// An import or a restore is about to make its keyspace large, so its own commands are no reason for a merge.
+std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, KeyspaceId keyspace) {
+  const std::optional<TrafficWatch::Verdict> verdict = facts.traffic_of(keyspace);
+  if (!verdict) return std::nullopt;
+  sharding::Traffic traffic = verdict->traffic;
+  if ((traffic.mostly_crosses || traffic.steady_writes) && facts.directory->import_of(keyspace) != 0)
+    traffic.mostly_crosses = traffic.steady_writes = false;
+  return traffic;
+}
+
+// Group 0 keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all nodes.
+void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
+  std::set<KeyspaceId> crossing;
+  for (const auto& [id, record] : facts.directory->keyspaces()) {
+    if (const auto verdict = facts.traffic_of(id); verdict && verdict->traffic.crosses) crossing.insert(id);
+  }
+  if (crossing != facts.directory->cluster()->crossing)
+    change.cluster.emplace(*facts.directory->cluster()).crossing = std::move(crossing);
+}
+
+bool holds_replicas(const Directory& directory, NodeId node) {
+  return std::ranges::any_of(directory.ranges(),
+                             [&](const auto& range) { return range.second.replica_on(node).value != 0; });
+}
+
+void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
+  for (auto [id, record] : facts.directory->nodes()) {
+    const std::optional<std::string>& zone = facts.node(id).zone;
+    if (record.leaves() && !facts.group0->configuration.is_voter(id) && !holds_replicas(*facts.directory, id)) {
+      record.membership = Membership::kGone;
+      change.events.push_back(fmt::format("node {} has left the cluster", id.value));
+    } else if (zone && *zone != record.zone) {
+      record.zone = *zone;
+    } else {
+      continue;
+    }
+    change.nodes.push_back(std::move(record));
+  }
+}
+
+void give(const sharding::Order& order, const PlannerFacts& facts, RangeEdits& edits) {
+  const RangeDescriptor& row = *facts.directory->find_range(order.range);
+  const bool by_key = is_ordered(row.keyspace_id);
+  switch (order.kind) {
+    case sharding::Order::Kind::kMove: return edits.move(row, order.nodes, order.reason);
+    case sharding::Order::Kind::kSplit:
+      return edits.split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "", order.reason);
+    case sharding::Order::Kind::kMerge: return edits.merge(*facts.directory->find_range(order.left), row, order.reason);
+    case sharding::Order::Kind::kLead: return edits.prefer(row, order.nodes.front(), order.reason);
+  }
+}
+
+// A range of the first version has no mark rows once it has had a collection.
+bool marks_differ(uint64_t counter, uint64_t other) {
+  return counter != 0 && other != 0 && (counter >= kMarkedVersions) != (other >= kMarkedVersions);
+}
+}  // namespace
+
+RangeDirector::Progress& RangeDirector::progress_of(RangeId range, uint64_t serial) {
+  Progress& progress = progress_[range];
+  if (progress.serial < serial) progress = {serial, kNever, {}};
+  return progress;
+}
+
+void RangeDirector::carried_out(const Request& report) {
+  Progress& progress = progress_of(report.range, report.serial);
+  if (progress.serial == report.serial) progress.done[report.node] = report.position;
+}
+
+// Each replica has its own log, and tells when it has fetched what the old ones have.
+bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& row) {
+  const auto& done = progress_of(row.id, row.serial).done;
+  if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();
+  const auto excused = [&](const auto& member) {
+    return done.contains(member.first) || (!facts.reaches(member.first) && std::ranges::count(row.members, member) > 0);
+  };
+  return 2 * done.size() > row.order.members.size() && std::ranges::all_of(row.order.members, excused);
+}
+
+void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeEdits& edits) {
+  const RangeDescriptor* other = facts.directory->find_range(row.order.other);
+  if (row.order.kind == OrderKind::kFreeze) {
+    if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
+    return;
+  }
+  if (!has_moved(facts, row)) return;
+  if (row.order.kind == OrderKind::kSplit) {
+    auto [left, right] = sharding::after_split(row);
+    edits.put(std::move(left));
+    return edits.put(std::move(right));
+  }
+  RangeDescriptor moved = sharding::after_move(row);
+  const bool merges = other != nullptr && other->order.kind == OrderKind::kNone &&
+                      !edits.change.ranges.contains(other->id) && other->end_key == row.start_key &&
+                      sharding::nodes_of(other->members) == sharding::nodes_of(moved.members);
+  merges ? edits.freeze(*other, moved) : edits.put(std::move(moved));
+}
+
+// The log of group 0 alone decides whether two frozen ranges merge or thaw.
+void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& left, const RangeDescriptor& right,
+                                   RangeEdits& edits) {
+  Progress &first = progress_of(left.id, left.serial), &second = progress_of(right.id, right.serial);
+  first.since = std::min(first.since, facts.now);
+  std::string hindrance;
+  storage::AppliedPosition last;
+  for (const auto& [node, replica] : left.members) {
+    if (!first.done.contains(node) || !second.done.contains(node)) {
+      if (facts.now < first.since + kFrozenAtMost) return;
+      hindrance = fmt::format("node {} was not ready for the merge in time", node.value);
+      break;
+    }
+    const storage::AppliedPosition &a = first.done.at(node), &b = second.done.at(node);
+    last.index = std::max({last.index, a.index, CAIRN_PLANTED("merge-begins-too-low") ? a.index : b.index});
+    last.term = std::max({last.term, a.term, b.term});
+    if (marks_differ(a.version_counter, b.version_counter))
+      hindrance = "only one of the two has collections of the first format, so they cannot merge";
+  }
+  if (left.index_version != right.index_version) hindrance = "the two do not have the same indexes yet";
+  if (!hindrance.empty()) {
+    MergePause& pause = merge_pauses_[left.id];
+    pause.length = std::clamp(2 * pause.length, kFirstMergePause, kLongestMergePause);
+    pause.until = facts.now + pause.length;
+    for (const RangeDescriptor* row : {&left, &right}) edits.move(*row, sharding::nodes_of(row->members), hindrance);
+    return;
+  }
+  edits.put(sharding::after_merge(left, right, edits.new_id(), last.index.next(), last.term));
+  edits.change.ranges[left.id] = edits.change.ranges[right.id] = std::nullopt;
+}
+
+bool RangeDirector::plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes) {
+  const Duration pause = (facts.ranges_version != planned_facts_ ? kPlanAfterFacts : kPlanAtLeastEvery) *
+                         std::max<size_t>(1, facts.directory->ranges().size() / kRangesAPause);
+  if (facts.now < planned_at_ + pause && planned_rows_ == facts.directory->ranges_version() && planned_nodes_ == nodes)
+    return false;
+  planned_at_ = facts.now;
+  planned_rows_ = facts.directory->ranges_version();
+  planned_facts_ = facts.ranges_version;
+  planned_nodes_ = nodes;
+  return true;
+}
+
+DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  RangeEdits edits(facts, false);
+  std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
+  for (const RangeId id : directory.with_orders()) conclude(facts, *directory.find_range(id), edits);
+  update_nodes(facts, edits.change);
+  if (!edits.change.empty()) return std::move(edits.change);
+
+  sharding::ClusterFacts cluster{node_conditions(facts), {}};
+  if (!plan_is_due(facts, cluster.nodes)) return {};
+  shed_given_up(directory, edits);
+  if (edits.change.empty()) follow_rules(directory, edits);
+  if (!edits.change.empty()) return std::move(edits.change);
+  record_crossing(facts, edits.change);
+  std::erase_if(merge_pauses_, [&](const auto& pause) { return directory.find_range(pause.first) == nullptr; });
+  for (auto& [keyspace, ranges] : range_conditions(facts)) {
+    for (sharding::RangeCondition& range : ranges) {
+      const auto pause = merge_pauses_.find(range.id);
+      range.merge_failed = pause != merge_pauses_.end() && facts.now < pause->second.until;
+    }
+    cluster.ranges = std::move(ranges);
+    cluster.traffic = planned_traffic(facts, keyspace);
+    const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
+    cluster.nodes = sites ? sparing_sites(planned_nodes_, facts) : planned_nodes_;
+    for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
+      give(order, facts, edits);
+  }
+  return std::move(edits.change);
+}
+
+}  // namespace cairn::server

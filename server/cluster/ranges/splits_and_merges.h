@@ -1,0 +1,31 @@
+// Splits and merges of the tablets of a shard, and the replicas that they make (docs/operating/ranges.md).
+#pragma once
+
+#include <map>
+
+#include "server/cluster/ranges/ranges.h"
+#include "storage/version/position.h"
+
+namespace cairn::server {
+
+class SplitsAndMerges : ShardPart {
+ public:
+  SplitsAndMerges(const ShardPart& part, ShardStorage& storage, Ranges& ranges, ReplicaHost& host)
+      : ShardPart(part), storage_(storage), ranges_(ranges), host_(host) {}
+
+  // `at`: the entry that splits.
+  void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
+  // True: the replica of this row comes from a merge of two that are here, which this call may begin.
+  bool makes(const sharding::RangeDescriptor& row);
+
+ private:
+  void merged(const sharding::RangeDescriptor& row, const Result<void>& result);
+
+  enum class Merge : uint8_t { kUnderWay, kDamaged };
+  ShardStorage& storage_;
+  Ranges& ranges_;
+  ReplicaHost& host_;
+  std::map<RangeId, Merge> merges_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,40 @@
+// One command for all ranges of a keyspace at once.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "server/cluster/router/range_router.h"
+#include "sharding/range_map.h"
+
+namespace cairn::server {
+
+// If a range answers that it has changed, the ranges are asked again as they are then: all of them for a read, and
+// those that have not answered for a write. A command notices a split by the generation of its span, as an argument.
+//
+// A long answer comes in pages: the part of each range begins a chain of parts. These go by their slot or key, so a
+// chain follows its keys through splits and merges, and only the page that meets the change is asked again. One page is
+// sent in each turn of the loop.
+struct RangeBroadcast {
+  struct Part {
+    const CommandSpec* spec = nullptr;  // null: the range is left out, or its chain ends
+    std::vector<std::string> arguments = {};
+    uint16_t slot = 0;
+    // A page has this. It takes the reply, unless that is an error, and makes the next part of the chain.
+    std::function<Part(std::string_view reply)> next = {};
+    std::string error = {};  // A part with an error reply ends the question.
+  };
+  CommandCall call;           // without arguments; its parts run behind the earlier commands of its connection
+  Instant deadline = kNever;  // The first parts look for their leaders no longer, if the command has waited before.
+  std::function<Part(const sharding::RangeMap::Span& span)> part_for;
+  // It runs in a later turn, with the replies but pages as they have come, and with the error of the whole question
+  // (error_of_parts()) if a part has failed.
+  std::function<void(const std::vector<std::string>& replies, std::string_view error)> done;
+  bool repeatable = false;  // The write may run twice, so it is asked again like a read.
+};
+// The rows of the span lie from the first row key on, and below the second.
+std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
+void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question);
+
+}  // namespace cairn::server

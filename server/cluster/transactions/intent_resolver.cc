@@ -1,0 +1,74 @@
+#include "server/cluster/transactions/intent_resolver.h"
+
+#include "base/plant.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/replica/participant.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the decisions of that time
+}  // namespace
+
+void IntentResolver::commit(const StepSender& sender, const std::string& id, const std::string& anchor,
+                            const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
+  if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
+  tell_ranges(
+      std::make_shared<Commit>(sender, id, anchor, resolution(true, writer), others, ranges_at_once, std::move(done)));
+}
+
+void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
+  std::vector<std::string>& untold = commit->untold;
+  const auto end = untold.begin() + static_cast<ptrdiff_t>(std::min(untold.size(), commit->ranges_at_once));
+  const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
+  untold.erase(untold.begin(), end);
+  ++commit->unanswered;
+  commit->sender.resolve(commit->id, keys, commit->resolution, [this, commit](bool all) {
+    commit->all_followed = commit->all_followed && all;
+    if (--commit->unanswered > 0 || !commit->untold.empty()) return;
+    if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);
+    if (commit->done) commit->done();
+  });
+  if (!untold.empty()) run_next_slice(loop_, [this, commit] { tell_ranges(commit); });
+}
+
+void IntentResolver::forget(const StepSender& sender, const std::string& id, const std::string& anchor) {
+  if (followed_.empty()) {
+    loop_.run_after(kForgetAfter, [this] {
+      for (const auto& [range, followed] : std::exchange(followed_, {})) {
+        const std::vector<std::string_view> ids(followed.ids.begin(), followed.ids.end());
+        followed.sender.send(kForgetStep, followed.key, {.id = {}, .token = {}, .body = {}, .keys = ids});
+      }
+    });
+  }
+  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender, anchor).first->second.ids.push_back(id);
+}
+
+void IntentResolver::tick() {
+  std::vector<std::pair<KeyspaceId, Participant::Overdue>> overdue;
+  for (Replica* replica : ranges_.attended()) {
+    Participant* participant = replica->participant();
+    if (participant == nullptr) continue;
+    for (Participant::Overdue& item : participant->take_overdue())
+      overdue.emplace_back(replica->keyspace(), std::move(item));
+  }
+  for (const auto& [keyspace, item] : overdue) {
+    const StepSender sender(router_, keyspace, node_.gate(keyspace));
+    // The anchor asks itself too, for its decision may not be committed yet.
+    const auto told = [this, sender, item = item](std::string_view reply) {
+      if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
+      if (item.decided || (reply != kCommitted && reply != kAborted)) return;
+      counters_.transactions.settled.add_owned();
+      sender.resolve(item.id, {item.key}, resolution(reply == kCommitted), {});
+    };
+    if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
+      told(kCommitted);
+    } else {
+      sender.send(kAskAnchorStep, item.decided ? item.key : item.others.front(), {item.id, {}, {}, {}}, told);
+    }
+  }
+}
+
+}  // namespace cairn::server

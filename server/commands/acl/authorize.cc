@@ -1,0 +1,196 @@
+#include "server/commands/acl/authorize.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+
+#include "server/commands/acl/required_permissions.h"
+#include "server/commands/info/command_info.h"
+#include "server/resp/number.h"
+
+namespace cairn::server::acl {
+namespace {
+using Reason = Denial::Reason;
+constexpr size_t kObjectBytesMax = 1024;
+
+// One command before one selector. Each part says whether it is allowed.
+class Hearing {
+ public:
+  Hearing(const Selector& selector, const Invocation& command, const AccessContext& context)
+      : selector_(selector),
+        command_(command),
+        argv_(command.argv),
+        needs_(permissions_for(command)),
+        context_(context) {}
+
+  bool allows() {
+    if ((command_.spec->flags & kNoAuth) == 0 && !selector_.commands().allows(command_))
+      return deny(Reason::kCommand, {});
+    return (!selector_.databases() || named_databases()) && keys() && channels() && unnamed_keys();
+  }
+
+  bool tells_more_than(const Hearing& other) const {
+    return std::tie(reason_, place_) > std::tie(other.reason_, other.place_);
+  }
+  Denial denial() const {
+    return {reason_, reason_ == Reason::kCommand ? full_name(*command_.spec, command_.subcommand) : object_, place_};
+  }
+
+ private:
+  bool deny(Reason reason, std::string_view object) {
+    reason_ = reason;
+    object_ = object.substr(0, kObjectBytesMax);
+    return false;
+  }
+
+  bool database(uint32_t number) {
+    return selector_.allows_database(number) || deny(Reason::kDatabase, std::to_string(number));
+  }
+  // The command refuses what is no number of a database.
+  bool database(std::string_view word) {
+    int64_t number = 0;
+    return !parse_integer(word, number) || number < 0 || number > INT32_MAX || database(static_cast<uint32_t>(number));
+  }
+  bool database_of(std::string_view key) { return !selector_.databases() || database(context_.database_of(key)); }
+
+  bool named_databases() {
+    switch (needs_.databases) {
+      case RequiredPermissions::Databases::kNone: return true;
+      case RequiredPermissions::Databases::kSelected: return database(context_.selected());
+      case RequiredPermissions::Databases::kAll: return deny(Reason::kDatabase, "*");
+      case RequiredPermissions::Databases::kFirst: return database(argv_[1]);
+      case RequiredPermissions::Databases::kFirstTwo: return database(argv_[1]) && database(argv_[2]);
+      case RequiredPermissions::Databases::kSecond: return database(argv_[2]);
+      case RequiredPermissions::Databases::kBehindDb: break;
+    }
+    for (size_t at = 3; at + 1 < argv_.size(); ++at) {
+      if (equals_ignoring_case(argv_[at], "DB") && !database(argv_[at + 1])) return false;
+    }
+    return true;
+  }
+
+  bool keys() {
+    const uint8_t first = needs_.by_arguments ? need_by_arguments(command_) : needs_.of_first_key;
+    bool allowed = true;
+    for_each_key(needs_.keys, argv_, [&](std::string_view key) {
+      if (!allowed) return;
+      allowed = database_of(key) &&
+                (selector_.allows_key(key, place_ == 0 ? first : needs_.of_other_keys) || deny(Reason::kKey, key));
+      place_ += allowed ? 1 : 0;
+    });
+    return allowed;
+  }
+
+  bool channels() {
+    if (needs_.channels == RequiredPermissions::Channels::kNone) return true;
+    const Argv names =
+        needs_.channels == RequiredPermissions::Channels::kFirst ? argv_.subspan(1, 1) : argv_.subspan(1);
+    for (const std::string_view name : names) {
+      if (!selector_.allows_channel(name, needs_.channels == RequiredPermissions::Channels::kPatterns))
+        return deny(Reason::kChannel, name);
+      ++place_;
+    }
+    return true;
+  }
+
+  bool prefix(std::string_view head, uint8_t need) {
+    return selector_.allows_prefix(head, need) ||
+           deny(Reason::kKey, std::string(head.substr(0, kObjectBytesMax)) + "*");
+  }
+
+  bool unnamed_keys() {
+    switch (needs_.unnamed) {
+      case RequiredPermissions::Unnamed::kNone: return true;
+      case RequiredPermissions::Unnamed::kAllKeys:
+        return prefix({}, command_.spec->session == SessionCommand::kImport ? kReadsAndWrites : kReads) &&
+               (!selector_.databases() ||
+                std::ranges::all_of(context_.databases_of_rules(), [&](uint32_t one) { return database(one); }));
+      case RequiredPermissions::Unnamed::kInterval:
+        return database_of(argv_[1]) && database_of(argv_[2]) && prefix(prefix_of_interval(argv_[1], argv_[2]), kReads);
+      case RequiredPermissions::Unnamed::kSortPatterns: {
+        const std::string_view option = selector_.allows_prefix({}, kReads) ? "" : first_sort_pattern(argv_);
+        return option.empty() || deny(Reason::kSortPattern, option);
+      }
+      case RequiredPermissions::Unnamed::kIndex: break;
+    }
+    // An index can refuse writes, and take its hashes along when it goes.
+    const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
+    if (selector_.allows_prefix({}, need)) return true;
+    // The command must not run: it would ask group 0, and could find an index that was made after this judgement.
+    const std::string_view name = command_.spec->name;
+    if (name != "FT.CREATE" && !context_.knows_index(argv_[1]))
+      return deny(Reason::kUnknownIndex, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
+    return std::ranges::all_of(context_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
+  }
+
+  const Selector& selector_;
+  const Invocation& command_;
+  const Argv argv_;
+  const RequiredPermissions& needs_;
+  const AccessContext& context_;
+  Reason reason_ = Reason::kCommand;
+  std::string object_;
+  size_t place_ = 0;
+};
+
+std::optional<Denial> judge_alone(Selectors selectors, const Invocation& command, const AccessContext& context) {
+  std::optional<Hearing> closest;
+  for (const Selector& selector : selectors) {
+    Hearing hearing(selector, command, context);
+    if (hearing.allows()) return std::nullopt;
+    if (!closest || hearing.tells_more_than(*closest)) closest.emplace(std::move(hearing));
+  }
+  return closest ? closest->denial() : Denial{};
+}
+
+std::string sort_denial(std::string_view option) {
+  return fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.", option);
+}
+}  // namespace
+
+std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
+  for (Invocation next = command; next.known() && next.has_arity(); next = look_up(next.argv.subspan(2))) {
+    if (std::optional<Denial> denial = judge_alone(selectors, next, context)) return denial;
+    if (next.spec->session != SessionCommand::kWith) break;
+  }
+  return std::nullopt;
+}
+
+std::string_view Denial::reason_name() const {
+  switch (reason) {
+    case Reason::kCommand: return "command";
+    case Reason::kDatabase: return "database";
+    case Reason::kChannel: return "channel";
+    case Reason::kLogin: return "auth";
+    default: return "key";
+  }
+}
+
+std::string Denial::reply() const {
+  if (reason == Reason::kUnknownIndex) return object;
+  if (reason == Reason::kSortPattern) return sort_denial(object);
+  if (reason == Reason::kCommand)
+    return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);
+  if (reason == Reason::kDatabase) return "NOPERM this user has no permissions to access one of the databases used";
+  return fmt::format("NOPERM this user has no permissions to access one of the {}s used as arguments", reason_name());
+}
+
+std::string Denial::script_reply() const {
+  if (reason == Reason::kSortPattern) return sort_denial(object);
+  const std::string_view what = reason == Reason::kCommand   ? "run this command or subcommand"
+                                : reason == Reason::kChannel ? "publish to the channel mentioned in the command"
+                                : reason == Reason::kDatabase
+                                    ? "access at least one of the databases used by the command"
+                                    : "access at least one of the keys mentioned in the command arguments";
+  return fmt::format("ERR The user executing the script can't {}", what);
+}
+
+std::string Denial::dry_run_reply() const {
+  if (reason == Reason::kSortPattern)
+    return "This user has no permissions to read all keys, which " + object + " needs";
+  return fmt::format("This user has no permissions to {} the '{}' {}", reason == Reason::kCommand ? "run" : "access",
+                     object, reason_name());
+}
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,56 @@
+// The one function that says whether a user may run a command, on every path. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/acl/user.h"
+
+namespace cairn::server::acl {
+
+struct Denial {
+  // Of the denials of several selectors the one with the latest reason is told.
+  enum class Reason : uint8_t {
+    kCommand,
+    kDatabase,
+    kKey,
+    kChannel,
+    kSortPattern,   // `object` is BY or GET
+    kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
+    kLogin,         // judge() never gives it
+  };
+  Reason reason = Reason::kCommand;
+  std::string object;  // the name of the command, the key, and so on
+  size_t place = 0;    // so many keys or channels before it were allowed
+
+  // In the words of Redis 7.0.
+  std::string reply() const;
+  std::string script_reply() const;
+  std::string dry_run_reply() const;
+  std::string_view reason_name() const;  // for ACL LOG
+};
+
+// What a command means beyond its words.
+class AccessContext {
+ public:
+  explicit AccessContext(uint32_t selected) : selected_(selected) {}
+  virtual ~AccessContext() = default;
+  uint32_t selected() const { return selected_; }
+  virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }  // by the prefix rules
+  // The other ones that prefix rules give keys to. TS.MRANGE and its kin search them too.
+  virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
+  virtual bool knows_index(std::string_view /*name*/) const { return true; }
+  // The keys that an FT command reaches begin with these.
+  virtual Words index_prefixes(const Invocation& /*command*/) const { return {""}; }
+
+ private:
+  uint32_t selected_;
+};
+
+// None: one selector allows it. CAIRN.WITH and CAIRN.ONCE are judged with the command behind them. A command that is
+// unknown, or lacks its arity, is no matter of rights.
+std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context);
+
+}  // namespace cairn::server::acl

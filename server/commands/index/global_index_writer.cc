@@ -1,0 +1,112 @@
+#include "server/commands/index/global_index_writer.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "sharding/range_descriptor.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr size_t kTermsOfPublication = 4096;  // behind them it begins no further index
+constexpr uint64_t kOwnersAtOnce = 16;
+constexpr char kOutboxFormat = 'I';
+
+EvalStatus publish_terms(EvalContext& ctx, Argv argv) {
+  if (ctx.rows.catalog == nullptr || !ctx.rows.across_ranges) return answer_ok(ctx);
+  GlobalIndexWriter publication(ctx.rows);
+  for (const std::string_view key : argv.subspan(1)) publication.publish(prefix_of_key(ctx.keyspace, key));
+  if (!publication.complete()) return EvalStatus::kNeedsRows;
+  const auto& duplicate = publication.duplicate();
+  if (!duplicate) return answer_ok(ctx);
+  ctx.reply.array(2);
+  ctx.reply.integer(duplicate->index->id);
+  ctx.reply.bulk("the keys " + sharding::quoted(duplicate->owner) + " and " + sharding::quoted(duplicate->key) +
+                 " have the same value of " + duplicate->field);
+  return EvalStatus::kRefused;
+}
+}  // namespace
+
+void put_in_outbox(RowView& rows, const Segment& segment, std::string_view position) {
+  std::string row(1, kOutboxFormat);
+  put_varint(row, rows.now_ms());
+  rows.put(segment.rows(Part::kOutbox).append(position), row);
+}
+
+uint64_t waits_since_ms(std::string_view outbox_row) { return Decoder(outbox_row.substr(1)).varint(); }
+
+std::string GlobalIndexWriter::owners_of(const search::Definition& index, std::string_view term) const {
+  return part_of(prefix_of_key(rows_.range->keyspace_id, term_key(index.id, term)), Part::kOwner);
+}
+
+void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
+  StoredDocument document(rows_, key_prefix);
+  KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobalAtOnce);
+  for (const KeyEntries::Entry& entry : entries.entries()) {
+    const TermChange change = entry.terms.empty() ? TermChange() : entries.global_change(entry);
+    if (!change.added.empty()) write(document, *entry.index, change);
+  }
+  complete_ = complete_ && entries.complete();
+}
+
+void GlobalIndexWriter::publish(const std::string& key_prefix) {
+  StoredDocument document(rows_, key_prefix);
+  document.delete_what_is_due();
+  KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
+  for (const KeyEntries::Entry& entry : entries.entries()) {
+    const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.global_change(entry);
+    if (!change.empty()) write(document, *entry.index, change);
+  }
+  complete_ = complete_ && entries.complete();
+}
+
+void GlobalIndexWriter::write(StoredDocument& document, const search::Definition& index, const TermChange& change) {
+  const size_t count = change.added.size() + change.removed.size();
+  written_ += count;
+  complete_ = rows_.work.spend(WorkBudget::kRow * count) && complete_;
+  if (rows_.work.exceeded()) return;
+  for (const std::string& term : change.removed) rows_.remove(owners_of(index, term).append(document.key()));
+  for (const std::string& term : change.added) {
+    if (search::is_unique(index, term) && !CAIRN_PLANTED("unique-unchecked")) claim(document, index, term);
+    rows_.put(owners_of(index, term).append(document.key()), {});
+  }
+  Terms kept, published;
+  std::ranges::set_difference(change.before, change.removed, std::back_inserter(kept));
+  std::ranges::merge(kept, change.added, std::back_inserter(published));
+  write_record(rows_, record_key(document.key_prefix(), Part::kPublished, index.id), published);
+}
+
+// The posting of another key proves nothing: that key may have expired, or have another value by now.
+void GlobalIndexWriter::claim(StoredDocument& document, const search::Definition& index, const std::string& term) {
+  const std::string prefix = owners_of(index, term);
+  std::vector<std::string> owners;
+  const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
+    if (row_key.substr(prefix.size()) != document.key()) owners.emplace_back(row_key.substr(prefix.size()));
+    return true;
+  };
+  RowView::PageEnd end;
+  if (rows_.page({.prefix = prefix, .start_after = {}, .rows_max = kOwnersAtOnce}, take, end) != RowState::kFound)
+    complete_ = false;
+  for (const std::string& name : owners) {
+    StoredDocument owner(rows_, prefix_of_key(rows_.range->keyspace_id, name));
+    owner.delete_what_is_due();
+    KeyEntries entries(rows_, owner, KeyEntries::Indexes::kGlobalAtOnce);
+    const auto entry = std::ranges::find(entries.entries(), &index, &KeyEntries::Entry::index);
+    if (entry == entries.entries().end()) continue;
+    TermChange change = entries.global_change(*entry);
+    complete_ = complete_ && entries.complete();
+    if (!entries.complete()) continue;
+    if (std::ranges::binary_search(entry->terms, term)) {
+      const std::string& field = index.fields.at(static_cast<uint8_t>(term.front())).alias;
+      if (!duplicate_) duplicate_ = Duplicate{&index, field, std::string(document.key()), name};
+      continue;
+    }
+    rows_.remove(prefix + name);
+    std::erase(change.before, term);
+    write_record(rows_, record_key(owner.key_prefix(), Part::kPublished, index.id), change.before);
+  }
+}
+
+const CommandSpec kPublishTermsCommand = internal_command("\x01TERMS", -2, kWrite | kDenyOom, &publish_terms, true);
+
+}  // namespace cairn::server::indexing

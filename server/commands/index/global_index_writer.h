@@ -1,0 +1,40 @@
+// Global postings follow their documents. This runs in a transaction across ranges, which locks every key that it uses.
+#pragma once
+
+#include "server/commands/index/key_entries.h"
+
+namespace cairn::server::indexing {
+
+class GlobalIndexWriter {
+ public:
+  struct Duplicate {
+    const search::Definition* index = nullptr;
+    std::string field, key, owner;
+  };
+
+  explicit GlobalIndexWriter(RowView& rows) : rows_(rows) {}
+
+  void add_new_terms(const std::string& key_prefix);  // to the indexes that are not ASYNC
+  void publish(const std::string& key_prefix);        // to all
+
+  bool complete() const { return complete_; }  // false: rows are missing
+  const std::optional<Duplicate>& duplicate() const { return duplicate_; }
+
+ private:
+  void write(StoredDocument& document, const search::Definition& index, const TermChange& change);
+  void claim(StoredDocument& document, const search::Definition& index, const std::string& term);
+  std::string owners_of(const search::Definition& index, std::string_view term) const;
+
+  RowView& rows_;
+  size_t written_ = 0;  // terms
+  bool complete_ = true;
+  std::optional<Duplicate> duplicate_;
+};
+
+void put_in_outbox(RowView& rows, const Segment& segment, std::string_view position);
+uint64_t waits_since_ms(std::string_view outbox_row);
+
+// Its arguments are keys. Its reply is OK, or an array of an index's id and of why that index fails.
+extern const CommandSpec kPublishTermsCommand;
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,131 @@
+#include "server/commands/index/index_updater.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/commands/databases.h"
+#include "server/commands/index/global_index_writer.h"
+#include "server/commands/index/key_entries.h"
+#include "server/commands/leaving.h"
+#include "sharding/key_encoding.h"
+#include "sharding/token_keys.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr size_t kKeysOfShareAtOnce = 1024;  // a share cannot leave the loop
+}  // namespace
+
+void IndexUpdater::note(std::string_view row_key, bool is_prefix) {
+  const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
+  if (prefix.empty() || rest.empty()) return;
+  const auto kind = static_cast<sharding::RowKind>(rest.front());
+  const bool published = kind == sharding::RowKind::kIndex && rest.substr(1).starts_with(char(Part::kPublished));
+  if ((kind == sharding::RowKind::kIndex && !published) || sharding::is_token_row(row_key)) return;
+  // A sample changes no label. Rows that are copied in bulk are not told one by one.
+  constexpr size_t kSettingsRest = 1 + sizeof(uint64_t) + 1;
+  const bool settings = kind == sharding::RowKind::kCollection && rest.size() == kSettingsRest && rest.back() == 'l';
+  const bool labels = (is_prefix || settings || rows_.writes_bulk()) && rows_.catalog->of_labels() != nullptr;
+  if (keys_.empty() || keys_.back().prefix != prefix) {
+    std::optional<std::string> name;
+    const auto covers = [&](const search::Definition& index) {
+      return !index.of_labels() && index.covers(name ? *name : name.emplace(name_of_key(prefix)));
+    };
+    if (!labels && std::ranges::none_of(rows_.catalog->indexes, covers)) return;
+    keys_.push_back({std::string(prefix)});
+  }
+  keys_.back().written |= !published;
+  keys_.back().labels |= labels;
+  keys_.back().published |= published;
+}
+
+std::vector<IndexUpdater::Key> IndexUpdater::take_keys() {
+  std::vector<Key> noted = std::exchange(keys_, {}), keys;
+  if (noted.size() == 1) return noted;
+  std::ranges::sort(noted, {}, &Key::prefix);
+  for (Key& key : noted) {
+    if (keys.empty() || keys.back().prefix != key.prefix) keys.push_back({std::move(key.prefix)});
+    keys.back().written |= key.written;
+    keys.back().labels |= key.labels;
+    keys.back().published |= key.published;
+  }
+  return keys;
+}
+
+EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start) {
+  if (keys_.empty()) return EvalStatus::kDone;
+  const std::vector<Key> keys = take_keys();
+  EvalContext ctx{rows_, reply, {get_big_u32(keys.front().prefix.data())}};
+  if (const Answered answered = has_databases(ctx) ? enter_database(ctx, 0) : std::nullopt) return *answered;
+  const bool is_share = spec.step_kind != StepKind::kNone;
+  const RowView::Effects start = rows_.written();
+  bool complete = true;
+  for (size_t i = 0; i < keys.size() && !rows_.work.exceeded(); ++i) {
+    if (get_big_u32(keys[i].prefix.data()) != ctx.keyspace.value) continue;  // of another database
+    if (!keys[i].written && !is_share) continue;
+    if (is_share && i >= kKeysOfShareAtOnce) {
+      defer(keys[i].prefix);
+      continue;
+    }
+    const Step step = keep(keys[i], writes_for_client(spec), start);
+    rows_.end_command();
+    complete = complete && step == Step::kDone;
+    if (step != Step::kLeaves) continue;
+    forget();
+    reply.rollback(reply_start);
+    write_leaving(reply.buffer());
+    return EvalStatus::kRefused;
+  }
+  forget();
+  return complete && !rows_.work.exceeded() ? EvalStatus::kDone : EvalStatus::kNeedsRows;
+}
+
+// A global posting that is left over does no harm, so only a new term needs a transaction at once.
+IndexUpdater::Step IndexUpdater::keep(const Key& key, bool may_leave, RowView::Effects start) {
+  (void)rows_.work.spend(2 * WorkBudget::kRow);
+  StoredDocument document(rows_, key.prefix);
+  document.refuse_long_values();
+  KeyEntries entries(rows_, document, key.labels ? KeyEntries::Indexes::kAll : KeyEntries::Indexes::kOfHashes);
+  if (document.state() == StoredDocument::State::kHasLongValue) {
+    const auto at_once = [](const KeyEntries::Entry& entry) { return entry.index->scope == search::Scope::kGlobal; };
+    if (may_leave && std::ranges::any_of(entries.entries(), at_once)) return Step::kLeaves;
+    defer(key.prefix);
+    return Step::kDone;
+  }
+  const KeyEntries::Unpublished unpublished = entries.unpublished();
+  if (may_leave && unpublished.at_once && !CAIRN_PLANTED("global-term-waits")) return Step::kLeaves;
+  const std::string_view position = position_of(key.prefix);
+  const Segment segment({get_big_u32(key.prefix.data())}, *rows_.range, slot_at(position));
+  if (!entries.refresh(segment, start)) defer(key.prefix);
+  if (unpublished.terms > 0) {
+    put_in_outbox(rows_, segment, position);
+    left_work_ = true;
+  } else if (key.published) {
+    rows_.remove(segment.rows(Part::kOutbox).append(position));
+  }
+  return entries.complete() ? Step::kDone : Step::kNeedsRows;
+}
+
+// Until it is refreshed, every query of its segment reads the key.
+void IndexUpdater::defer(std::string_view key_prefix) {
+  const std::string_view position = position_of(key_prefix);
+  const Segment segment({get_big_u32(key_prefix.data())}, *rows_.range, slot_at(position));
+  rows_.put(segment.rows(Part::kStale).append(position), {});
+  left_work_ = true;
+}
+
+EvalStatus IndexUpdater::finish_across_ranges(RespWriter& reply, size_t reply_start) {
+  GlobalIndexWriter publication(rows_);
+  for (const Key& key : take_keys()) {
+    if (!rows_.work.spend(2 * WorkBudget::kRow)) break;
+    if (key.written) publication.add_new_terms(key.prefix);
+  }
+  forget();
+  if (!publication.complete() || rows_.work.exceeded()) return EvalStatus::kNeedsRows;
+  if (!publication.duplicate()) return EvalStatus::kDone;
+  reply.rollback(reply_start);
+  reply.error("ERR unique index " + publication.duplicate()->index->name + ": the value of " +
+              publication.duplicate()->field + " belongs to another key");
+  return EvalStatus::kRefused;
+}
+
+}  // namespace cairn::server::indexing

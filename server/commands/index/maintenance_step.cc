@@ -1,0 +1,246 @@
+#include "server/commands/index/maintenance_step.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/commands/index/global_index_writer.h"
+#include "sharding/range_descriptor.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr uint64_t kRowsOfPassStep = 128, kKeysOfDrainStep = 256;
+constexpr size_t kTermsOfStep = 2048, kRowsWrittenInStep = 1024;
+constexpr uint64_t kMetaBytesOfPass = 64;
+
+// A pass wants the records and the meta row of a key, and no row of a segment.
+std::string next_row_of_pass(std::string_view row_key) {
+  const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
+  constexpr char kIndex = static_cast<char>(sharding::RowKind::kIndex);
+  if (prefix.empty() || rest.empty() || rest.front() > kIndex) return {};
+  if (rest.front() < kIndex) return std::string(prefix) + kIndex;
+  return index_of_row(row_key) ? "" : sharding::meta_row_behind(row_key);
+}
+
+class Tending {
+ public:
+  explicit Tending(EvalContext& ctx) : ctx_(ctx), rows_(ctx.rows), start_(ctx.rows.written()) {}
+
+  template <bool (Tending::*kInSegment)(const Segment&)>
+  static EvalStatus evaluate(EvalContext& ctx, Argv argv) {
+    Tending tending(ctx);
+    const sharding::RangeDescriptor& range = *ctx.rows.range;
+    std::string& next = tending.step_.next;
+    next = std::max(std::string(argv.back()), position_of_slot(range.first_slot));
+    bool through = true;
+    while (through && ctx.rows.catalog != nullptr && slot_at(next) <= range.last_slot) {
+      const Segment segment(ctx.keyspace, range, slot_at(next));
+      through = (tending.*kInSegment)(segment);
+      if (through) next = position_of_slot(segment.end_slot());
+    }
+    if (through) next.clear();
+    return tending.complete_ ? answer(ctx, tending.step_.encode()) : EvalStatus::kNeedsRows;
+  }
+
+  // These return whether the segment is done.
+  bool pass(const Segment& segment) {
+    const RowResult row = rows_.get(segment.rows(Part::kHead));
+    if (row.state == RowState::kNeedsRows) return complete_ = false;
+    Head head = Head::decode(row.value);
+    if (head.version != rows_.catalog->version)
+      head = {head.built, rows_.catalog->version, position_of_slot(segment.first_slot())};
+    if (head.cursor.empty()) return true;
+    if (rows_seen_ >= kRowsOfPassStep) return false;
+    std::vector<std::string> keys;
+    std::string next = list_for_pass(segment, head, keys);
+    for (const std::string& key : keys) {
+      const bool published = refresh(key, segment, head.built);
+      if (!published && step_.keys.size() == 1) next = position_of(key);  // it comes again
+      if (!has_written_enough() || &key == &keys.back()) continue;
+      if (step_.keys.empty()) next = behind(position_of(key));
+      break;
+    }
+    head.cursor = std::move(next);
+    if (head.cursor.empty()) head.built = rows_.catalog->last_id;
+    rows_.put(segment.rows(Part::kHead), head.encode());
+    return complete_ && head.cursor.empty();
+  }
+
+  bool drain(const Segment& segment) {
+    std::vector<std::string> stale, outbox;
+    const bool all_stale = list(segment.rows(Part::kStale), "", stale);
+    for (const std::string& position : stale) {
+      if (has_written_enough()) return false;
+      rows_.remove(segment.rows(Part::kStale) + position);
+      refresh(row_at(ctx_.keyspace, position), segment);
+    }
+    if (!all_stale || !complete_) return false;
+    const bool all = list(segment.rows(Part::kOutbox), step_.next, outbox);
+    for (const std::string& position : outbox) {
+      if (has_written_enough()) return false;
+      look_at_outbox(segment, position);
+      step_.next = behind(position);
+    }
+    return all && complete_;
+  }
+
+ private:
+  bool has_written_enough() const {
+    return terms_ >= kTermsOfStep || rows_.written().since(start_).count >= kRowsWrittenInStep;
+  }
+
+  // It removes the rows of dropped indexes. The result is the cursor behind the keys.
+  std::string list_for_pass(const Segment& segment, const Head& head, std::vector<std::string>& keys) {
+    const storage::RowPage page{.prefix = row_at(ctx_.keyspace, ""),
+                                .start_after = row_at(ctx_.keyspace, head.cursor),
+                                .start_included = true,
+                                .rows_max = std::clamp<uint64_t>(rows_.first_page_rows, 2, kRowsOfPassStep),
+                                .value_bytes_max = kMetaBytesOfPass,
+                                .skip = &next_row_of_pass,
+                                .bound = row_at(ctx_.keyspace, position_of_slot(segment.end_slot())),
+                                .written_from_ms = storage::kNoBlocks};
+    std::vector<std::string> dropped;
+    const auto take = [&](std::string_view row_key, std::string_view value) {
+      ++rows_seen_;
+      const std::string_view key = sharding::key_prefix_of(row_key);
+      const std::optional<uint32_t> index = index_of_row(row_key);
+      if (index && rows_.catalog->has_dropped(*index)) dropped.emplace_back(row_key);
+      const bool is_record = index && row_key[key.size() + 1] != static_cast<char>(Part::kOwner);
+      const bool wanted = is_record ? *index > head.built && rows_.catalog->find(*index) != nullptr
+                                    : !index && sharding::is_meta_row(row_key) && is_unbuilt(key, value, head.built);
+      if (wanted && (keys.empty() || keys.back() != key)) keys.emplace_back(key);
+      return true;
+    };
+    RowView::PageEnd end;
+    complete_ = rows_.page(page, take, end) == RowState::kFound && complete_;
+    if (!complete_) keys.clear();
+    for (const std::string& row_key : dropped) rows_.remove(row_key);
+    if (head.cursor == position_of_slot(segment.first_slot())) drop_postings(segment);
+    return end.complete ? "" : std::string(position_of(end.reached)) + '\0';
+  }
+
+  bool is_unbuilt(std::string_view key_prefix, std::string_view meta_row, uint32_t built) const {
+    MetaRow meta;
+    if (!decode_meta_row(meta_row, meta)) return false;
+    return std::ranges::any_of(rows_.catalog->indexes, [&](const search::Definition& index) {
+      return index.id > built && meta.type() == (index.of_labels() ? ValueType::kSeries : ValueType::kHash) &&
+             index.covers(name_of_key(key_prefix));
+    });
+  }
+
+  // It leaps from one index of the segment to the next.
+  void drop_postings(const Segment& segment) {
+    storage::RowPage page{.prefix = segment.rows(Part::kPosting), .start_after = {}, .rows_max = 1};
+    for (std::optional<uint32_t> index = 0; index && complete_;) {
+      page.start_after = segment.postings(*std::exchange(index, std::nullopt) + 1);
+      const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
+        index = get_big_u32(&row_key[page.prefix.size()]);
+        return false;
+      };
+      RowView::PageEnd end;
+      complete_ = rows_.page(page, take, end) == RowState::kFound;
+      if (!index && !end.reached.empty()) take(end.reached, {});  // a row that is being deleted
+      if (index && rows_.catalog->has_dropped(*index)) rows_.remove_prefix(segment.postings(*index));
+    }
+  }
+
+  // False: there are more.
+  bool list(const std::string& prefix, std::string_view from, std::vector<std::string>& positions) {
+    if (rows_seen_ >= kKeysOfDrainStep) return false;
+    const storage::RowPage page{.prefix = prefix,
+                                .start_after = prefix + std::string(from),
+                                .start_included = true,
+                                .rows_max = kKeysOfDrainStep};
+    const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
+      positions.emplace_back(row_key.substr(prefix.size()));
+      return positions.size() < kKeysOfDrainStep;
+    };
+    RowView::PageEnd end;
+    complete_ = rows_.page(page, take, end) == RowState::kFound && complete_;
+    if (!complete_) positions.clear();
+    rows_seen_ += positions.size();
+    return end.complete && positions.size() < kKeysOfDrainStep;
+  }
+
+  bool hold(const std::string& key_prefix) {
+    const bool free = rows_.use_key(name_of_key(key_prefix));
+    complete_ = complete_ && free;
+    return free;
+  }
+
+  // False: an index above `built` needs its terms first.
+  bool refresh(const std::string& key_prefix, const Segment& segment, uint32_t built = UINT32_MAX) {
+    if (!hold(key_prefix)) return true;
+    StoredDocument document(rows_, key_prefix);
+    KeyEntries entries(rows_, document, KeyEntries::Indexes::kAll);
+    const KeyEntries::Unpublished unpublished = entries.unpublished();
+    const bool waits = unpublished.newest > built && !CAIRN_PLANTED("built-before-published");
+    if (waits) ask_to_publish(document, unpublished);
+    // The keys behind one that waits come again too.
+    if (built == UINT32_MAX || step_.keys.empty()) {
+      if (!entries.refresh(segment, start_, built))
+        rows_.put(segment.rows(Part::kStale).append(position_of(key_prefix)), {});
+      if (unpublished.terms > 0) put_in_outbox(rows_, segment, position_of(key_prefix));
+    }
+    complete_ = complete_ && entries.complete();
+    return !waits;
+  }
+
+  void look_at_outbox(const Segment& segment, const std::string& position) {
+    const std::string key_prefix = row_at(ctx_.keyspace, position);
+    if (!hold(key_prefix)) return;
+    StoredDocument document(rows_, key_prefix);
+    KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
+    const KeyEntries::Unpublished unpublished = entries.unpublished();
+    complete_ = complete_ && entries.complete();
+    unpublished.terms > 0 ? ask_to_publish(document, unpublished)
+                          : rows_.remove(segment.rows(Part::kOutbox) + position);
+  }
+
+  void ask_to_publish(const StoredDocument& document, const KeyEntries::Unpublished& unpublished) {
+    step_.keys.emplace_back(document.key());
+    terms_ += unpublished.terms;
+  }
+
+  EvalContext& ctx_;
+  RowView& rows_;
+  const RowView::Effects start_;
+  MaintenanceStep step_;
+  size_t rows_seen_ = 0, terms_ = 0;
+  bool complete_ = true;
+};
+}  // namespace
+
+std::string MaintenanceStep::encode() const {
+  std::string out;
+  put_bytes(out, next);
+  for (const std::string& key : keys) put_bytes(out, key);
+  return out;
+}
+
+std::optional<MaintenanceStep> MaintenanceStep::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  MaintenanceStep step{std::string(in.bytes())};
+  while (!in.at_end()) step.keys.emplace_back(in.bytes());
+  return in.ok() ? std::optional(std::move(step)) : std::nullopt;
+}
+
+void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered) {
+  using Kind = sharding::RangeOrder::Kind;
+  if (ordered.index_version == 0 || CAIRN_PLANTED("segment-outlives-cut")) return;
+  const auto segment_of = [&](uint32_t slot) { return Segment(ordered.keyspace_id, ordered, slot); };
+  const auto drop_at = [&](uint32_t bound, uint32_t slot) {
+    if (bound % kSegmentSlots != 0) rows.remove_prefix(segment_of(slot).all_rows());
+  };
+  if (ordered.order.kind == Kind::kSplit) drop_at(ordered.order.slot, ordered.order.slot);
+  if (ordered.order.kind != Kind::kFreeze) return;
+  drop_at(ordered.first_slot, ordered.first_slot);
+  drop_at(ordered.last_slot + 1, ordered.last_slot);
+}
+
+const CommandSpec kIndexPassCommand =
+    internal_command("\x01INDEXPASS", 2, kWrite | kDenyOom | kForRange, &Tending::evaluate<&Tending::pass>);
+const CommandSpec kIndexDrainCommand =
+    internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange, &Tending::evaluate<&Tending::drain>);
+
+}  // namespace cairn::server::indexing

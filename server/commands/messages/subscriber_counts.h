@@ -1,0 +1,51 @@
+// How many connections of each node listen to what, as far as this node knows.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/rows/notice.h"
+
+namespace cairn::server {
+
+// Thread safety: the range loop changes it. Long commands call the first three functions from their threads.
+class SubscriberCounts {
+ public:
+  // Subscriptions that get a message of this kind, patterns included.
+  uint64_t receivers(Notice::Kind kind, std::string_view channel) const;
+  bool any(Topic topic) const { return (topics_.load(std::memory_order_relaxed) & bit(topic)) != 0; }
+  // The classes of keyspace notifications (events.h); none while nobody has subscribed to anything.
+  uint32_t events() const {
+    return any(Topic::kChannel) || any(Topic::kPattern) ? events_.load(std::memory_order_relaxed) : 0;
+  }
+
+  void set_events(uint32_t events) { events_ = events; }
+  void set(NodeId node, Topic topic, std::string_view name, uint64_t listeners);
+  void forget(NodeId node);
+
+  using Counts = std::map<NodeId, uint64_t>;
+  using Names = std::map<std::string, Counts, std::less<>>;
+  const Names& names(Topic topic) const { return names_[static_cast<size_t>(topic)]; }
+  uint64_t count(Topic topic, std::string_view name, NodeId node = {}) const;  // node 0: of all nodes
+  // Replaces `nodes` by those that have receivers, in their order.
+  void nodes_of(Notice::Kind kind, std::string_view channel, std::vector<NodeId>& nodes) const;
+
+ private:
+  static constexpr uint32_t bit(Topic topic) { return 1u << static_cast<unsigned>(topic); }
+  template <class Visit>
+  void visit_receivers(Notice::Kind kind, std::string_view channel, Visit visit) const;
+  void note_topics();
+
+  mutable std::mutex mutex_;  // around changes of names_, and around reads of other threads
+  std::array<Names, kTopics> names_;
+  std::atomic<uint32_t> topics_ = 0;  // those that have listeners
+  std::atomic<uint32_t> events_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,65 @@
+#include "server/replica/waiting/key_change_waiters.h"
+
+#include "server/call/transaction_steps.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "sharding/token_keys.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+
+bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  const std::string client(step.id);
+  std::erase_if(reservations_, [&](const auto& one) { return one.second.client == client; });
+  if (step.body.empty()) return false;
+  ring(client);
+  ChangeWaiter& change_waiter = change_waiters_[client] = {OwnedCommand(call), {}, until};
+  for (Decoder in(step.body); !in.at_end(); in.bytes()) {
+    const std::string_view key = in.bytes();
+    std::string prefix;
+    sharding::append_key_prefix(prefix, call.place.keyspace, sharding::key_slot(key), key);
+    by_keys_.emplace(prefix, client);
+    change_waiter.keys.emplace(std::move(prefix), key);
+  }
+  return true;
+}
+
+void KeyChangeWaiters::changed(std::string_view operations, Instant reserved_until) {
+  storage::BatchReader reader(operations);
+  for (storage::Op op{}; !change_waiters_.empty() && reader.next(op);) {
+    if (op.kind == storage::OpKind::kClear) expire(kNever);
+    const std::pair<std::string, std::string> first{sharding::changed_key_of(op.key), ""};
+    for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
+         at = by_keys_.lower_bound(first)) {
+      const std::string client = at->second;
+      if (reserved_until != 0)
+        reservations_.emplace(change_waiters_.at(client).keys.at(first.first), Reservation{client, reserved_until});
+      ring(client, reserved_until != 0);
+    }
+  }
+}
+
+void KeyChangeWaiters::expire(Instant now) {
+  for (auto next = change_waiters_.begin(); next != change_waiters_.end();) {
+    if (const auto at = next++; now >= at->second.until) ring(at->first);
+  }
+  std::erase_if(reservations_, [now](const auto& one) { return now >= one.second.until; });
+}
+
+// The attempts of one node line up there, behind the first. So its reservations end together.
+bool KeyChangeWaiters::redeem(std::string_view key, NodeId node) {
+  const size_t before = reservations_.size();
+  for (auto [at, end] = reservations_.equal_range(key); at != end;)
+    at = Decoder(at->second.client).varint() == node.value ? reservations_.erase(at) : std::next(at);
+  return reservations_.size() != before;
+}
+
+void KeyChangeWaiters::ring(const std::string& client, bool reserved) {
+  auto change_waiter = change_waiters_.extract(client);
+  if (!change_waiter) return;
+  for (const auto& [prefix, key] : change_waiter.mapped().keys) by_keys_.erase({prefix, change_waiter.key()});
+  woken_.push_back({std::move(change_waiter.mapped().command), reserved});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,136 @@
+#include "server/session/users/access_guard.h"
+
+#include <algorithm>
+
+#include "consensus/protocol.h"
+#include "server/commands/acl/secrets.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/search/definition.h"
+
+namespace cairn::server {
+namespace {
+
+class ConnectionContext final : public acl::AccessContext {
+ public:
+  ConnectionContext(const KeyspaceChoices& keyspaces, const Selection& selection)
+      : AccessContext(selection.number), keyspaces_(keyspaces), selection_(selection) {}
+
+  uint32_t database_of(std::string_view key) const override {
+    const KeyspaceId holder = keyspaces_.keyspace_of(selection_, key);
+    if (holder == selection_.keyspace) return selection_.number;
+    const auto found = std::ranges::find(keyspaces_.by_number, holder, [](const auto& one) { return one.second; });
+    return found != keyspaces_.by_number.end() ? found->first : is_default(holder) ? 0 : UINT32_MAX;
+  }
+
+  std::vector<uint32_t> databases_of_rules() const override {
+    std::vector<uint32_t> numbers;
+    for (const KeyspaceChoices::Rule& rule : keyspaces_.rules) {
+      if (!consensus::is_convergent(rule.to)) numbers.push_back(database_of(rule.prefix));
+    }
+    return numbers;
+  }
+
+  bool knows_index(std::string_view name) const override {
+    return keyspaces_.index_prefixes.contains({selection_.keyspace, std::string(name)});
+  }
+
+  acl::Words index_prefixes(const Invocation& command) const override {
+    acl::Words prefixes;
+    if (command.spec->name == "FT.CREATE") {
+      const Result<search::Definition> index = search::parse_definition(command.argv);
+      if (!index) return {};
+      prefixes = index->prefixes;
+    } else if (const auto known = keyspaces_.index_prefixes.find({selection_.keyspace, std::string(command.argv[1])});
+               known != keyspaces_.index_prefixes.end()) {
+      prefixes = known->second;
+    }
+    return prefixes.empty() ? acl::Words{""} : prefixes;
+  }
+
+ private:
+  const KeyspaceChoices& keyspaces_;
+  const Selection& selection_;
+};
+
+}  // namespace
+
+std::optional<acl::Denial> judge_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
+                                       const Invocation& command, const Selection& selected) {
+  return acl::authorize(selectors, command, ConnectionContext(keyspaces, selected));
+}
+
+void AccessGuard::become(std::shared_ptr<const acl::User> user, bool authenticated) {
+  Login& login = client_.login;
+  login.user = std::move(user);
+  login.generation = users_.generation();
+  login.restricted = !login.user->unrestricted();
+  client_.authenticated = authenticated;
+}
+
+void AccessGuard::begin() {
+  Login& login = client_.login;
+  const auto named = login.certificate_name.empty() ? nullptr : users_.table()->find(login.certificate_name);
+  const auto& usual = users_.table()->default_user();
+  named != nullptr && named->enabled ? become(named, true)
+                                     : become(usual, usual->enabled && usual->is_open(passwords_));
+  login.password_hash.clear();
+  login.provisional = users_.store == nullptr || (users_.in_doubt() && !users_.store->has_lease());
+}
+
+bool AccessGuard::log_in(std::string_view name, std::string_view password) {
+  if (!enter(name, acl::hash_of_secret(password))) return false;
+  client_.login.provisional = users_.store == nullptr || users_.starts;
+  return true;
+}
+
+bool AccessGuard::enter(std::string_view name, const std::string& password_hash) {
+  const auto user = users_.table()->find(name);
+  // An unknown user takes as long as `default`, so that the time does not tell which ones exist.
+  if (!(user != nullptr ? user : users_.table()->default_user())->accepts(password_hash, passwords_) || user == nullptr)
+    return false;
+  become(user, true);
+  client_.login.password_hash = password_hash;
+  return true;
+}
+
+bool AccessGuard::follow_table() {
+  const Login& login = client_.login;
+  auto user = client_.of_node ? login.user : users_.table()->find(login.user->name);
+  if (user == nullptr || user->born != login.user->born) return false;
+  become(std::move(user), client_.authenticated);
+  return true;
+}
+
+void AccessGuard::confirm() {
+  Login& login = client_.login;
+  // Without stored users the passwords are the node's own, and were current.
+  if (users_.stored() || login.user->name != acl::kDefaultName) {
+    const std::string name = login.user->name, hash = login.password_hash;
+    if (hash.empty() || !enter(name, hash)) begin();
+  }
+  login.provisional = false;
+}
+
+std::optional<acl::Denial> AccessGuard::judge(const acl::User& user, const Invocation& command,
+                                              const Selection& selected) const {
+  return judge_among(keyspaces_, user.selectors, command, selected);
+}
+
+std::optional<acl::Denial> AccessGuard::judge(const Invocation& command) const {
+  const acl::User& user = *client_.login.user;
+  const Transaction& transaction = client_.transaction;
+  std::optional<acl::Denial> denial = judge(user, command, transaction.selected().value_or(client_.selected));
+  if (denial || !transaction.open()) return denial;
+  Invocation inner = command;
+  while (inner.spec != nullptr && inner.spec->session == SessionCommand::kWith && inner.argv.size() > 2)
+    inner = look_up(inner.argv.subspan(2));
+  if (inner.spec == nullptr || inner.spec->session != SessionCommand::kExec) return std::nullopt;
+  std::vector<std::string_view> words;
+  for (const QueuedCommand& queued : transaction.commands()) {
+    if (!denial && read_words(queued.words, words))
+      denial = judge(user, {queued.spec, queued.subcommand, words}, queued.selected);
+  }
+  return denial;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,238 @@
+#include "server/transfer/import_survey.h"
+
+#include <fmt/format.h>
+
+#include "base/checksum.h"
+#include "server/commands/command.h"
+#include "server/commands/dump/rdb_value.h"
+#include "server/lua/vm/engine.h"
+#include "server/transfer/cluster_sink.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr std::string_view kExistsAdvice =
+    "exists in the cluster. --existing skip keeps what exists, and finishes an interrupted import; --existing replace "
+    "overwrites it";
+
+Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
+
+bool fits(const Piece& piece, const TargetFacts& facts) {
+  size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
+  for (const std::string& item : piece.value.items) {
+    longest = std::max(longest, item.size());
+    if (piece.whole.empty()) all += item.size() + kItemBytes;
+  }
+  if (longest > facts.argument_bytes) return false;
+  const auto is_short = [&](const Request& command) { return command.bytes.size() <= facts.command_bytes; };
+  // The estimate is generous. A piece near the limit goes without a transaction, so its exact size decides.
+  return all <= facts.command_bytes || (piece.whole.empty() && std::ranges::all_of(commands_for(piece), is_short));
+}
+}  // namespace
+
+const uint64_t* Plan::database_of(const Key& key) const {
+  const auto found = databases.find(key.database);
+  return found == databases.end() || left_out.contains(key.offset) ? nullptr : &found->second;
+}
+
+std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::string> words) const {
+  size_t longest = 0, all = 4 * kItemBytes;
+  for (const std::string& word : words) {
+    longest = std::max(longest, word.size());
+    all += word.size() + kItemBytes / 4;
+  }
+  if (longest > argument_bytes || all > command_bytes)
+    return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
+  if (!spec.name.starts_with("RESTORE") || words[3].empty()) return {};
+  rdb::Input in(std::string_view{words[3]});
+  const auto type = static_cast<rdb::Type>(in.u8());
+  if (type == rdb::Type::kModule) return std::string(kModuleData) + rdb::module_name(in.length());
+  return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
+}
+
+bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
+
+Result<std::map<std::string, std::string>> libraries_of(Target& target) {
+  CAIRN_TRY(const std::string reply, target.call(0, {"FUNCTION", "DUMP"}));
+  CAIRN_TRY(const std::vector<std::string> dump, leaves_of(reply));
+  const auto payload = rdb::check_footer(dump.empty() ? std::string_view() : dump[0]);
+  const auto texts = payload ? rdb::read_libraries(payload->body, reply.size()) : std::nullopt;
+  if (!texts) return refusal("the cluster's answer to FUNCTION DUMP is malformed");
+  std::map<std::string, std::string> libraries;
+  for (const std::string& text : *texts) {
+    CAIRN_TRY(const lua::Library library, lua::check_library(text));
+    libraries[library.name] = text;
+  }
+  return libraries;
+}
+
+Result<void> ImportSurvey::take(const Piece& piece) {
+  const Key& key = piece.key;
+  if (plan_.left_out.contains(key.offset)) return {};
+  if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
+  if (!fits(piece, facts_)) {
+    return unsupported(&key, fmt::format("an element above limits.value_max or limits.command_bytes in a {}",
+                                         to_string(piece.value.type)));
+  }
+  if (!piece.last) return {};
+  CAIRN_TRY_VOID(check_rules(key));
+  if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_groups(piece));
+  if (plan_.left_out.contains(key.offset)) return {};
+  const bool due = is_due(key.expire_ms, clock_);
+  ++(due ? plan_.due : plan_.keys);
+  return due || choices_.existing != Existing::kFail || empty_.contains(key.database) ? Result<void>()
+                                                                                      : check_absent(key);
+}
+
+Result<void> ImportSurvey::plan_groups(const Piece& last) {
+  const rdb::Value& stream = last.value;
+  const size_t bytes_max = std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7);
+  const bool suits_xsetid =
+      stream.added >= last.through() && stream.added <= INT64_MAX && stream.highest_deleted <= stream.last_id;
+  if (std::string groups = rdb::groups_payload(stream.groups); suits_xsetid && groups.size() <= bytes_max) {
+    plan_.groups[last.key.offset] = std::move(groups);
+    return {};
+  }
+  const auto is_too_large = [&](const std::string& payload) { return payload.size() > bytes_max; };
+  if (std::ranges::none_of(rdb::stream_end_payloads(stream, plan_.piece_bytes), is_too_large)) return {};
+  return unsupported(&last.key, "a group and a consumer whose names together exceed limits.value_max");
+}
+
+Result<void> ImportSurvey::check(const Command& command, const ReplayAction& replay_action) {
+  if (replay_action.kind == ReplayAction::Kind::kUnknown) {
+    if (!choices_.skip_unsupported)
+      return refusal(command.text() + " is one that Cairn cannot take. --skip-unsupported leaves it out");
+    warn("left out: the command " + shown(command.words[0]));
+    return {};
+  }
+  const bool has_keys = replay_action.kind > ReplayAction::Kind::kSwap;
+  const std::string objection =
+      replay_action.spec != nullptr ? plan_.objection_to(*replay_action.spec, command.words) : "";
+  if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
+    return refusal(fmt::format("{} has {}, which Cairn cannot take{}", command.text(), objection,
+                               has_keys ? ". --skip-unsupported leaves its keys out" : ""));
+  }
+  if (replay_action.kind < ReplayAction::Kind::kFlush) return {};
+  for (const uint64_t database : {replay_action.database, replay_action.other.value_or(replay_action.database)}) {
+    if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(check_database(database));
+  }
+  return {};
+}
+
+Result<void> ImportSurvey::take_command(const Command& command) {
+  const ReplayAction replay_action = replay_action_of(command);
+  ++plan_.commands;
+  for (const std::string& word : command.words) plan_.digest = hash64(word, plan_.digest + command.database);
+  const auto first_number = [&](uint64_t database) -> uint64_t& {
+    return swapped_.try_emplace(database, database).first->second;
+  };
+  if (replay_action.kind == ReplayAction::Kind::kSwap)
+    std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
+  return check(command, replay_action);
+}
+
+// A user who may not ask learns of none.
+Result<void> ImportSurvey::learn_rules() {
+  CAIRN_TRY(const std::string reply, target_.call(0, {"CAIRN.IMPORT", "RULES"}));
+  const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
+  const auto number = [&](size_t at) { return std::strtoull(words[at].c_str(), nullptr, 10); };
+  for (size_t at = 0; at + 2 < words.size(); at += 3) rules_.push_back({words[at], number(at + 1), number(at + 2)});
+  return {};
+}
+
+Result<void> ImportSurvey::check_rules(const Key& key) {
+  const uint64_t named = rules_.empty() ? 0 : plan_.databases.at(key.database);
+  uint64_t holder = named;
+  for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
+  if (holder == named || diverted_.contains(holder)) return {};
+  diverted_[holder] = key.text();
+  const auto keyspace = facts_.keyspaces.find(holder);
+  if (keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
+  return refusal(fmt::format("a rule gives {} to keyspace {}, which is convergent", key.text(), keyspace->second.name));
+}
+
+Result<void> ImportSurvey::check_database(uint64_t database) {
+  if (plan_.databases.empty() && facts_.keyspaces.size() != 1) CAIRN_TRY_VOID(learn_rules());
+  const auto chosen = choices_.databases.find(database);
+  const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
+  const auto wrong = [&](std::string_view why) {
+    return refusal(fmt::format("database {0} would go to keyspace {1}, {2}. Name another one with --db {0}=NAME",
+                               database, number, why));
+  };
+  for (const auto& [other, taken] : plan_.databases) {
+    if (taken == number) return wrong(fmt::format("as database {} does", other));
+  }
+  const auto size = target_.call(number, {"DBSIZE"});
+  if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
+  const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);  // a new one is like 0
+  if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is convergent");
+  const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
+  if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
+  plan_.databases[database] = number;
+  for (const Rule& rule : rules_) {
+    if (rule.from == number || (plan_.ruled.contains(rule.from) && plan_.ruled[rule.from] == number))
+      plan_.ruled[rule.to] = number;
+  }
+  return {};
+}
+
+Result<void> ImportSurvey::check_absent(const Key& key) {
+  Request request;
+  request.add({"PEXPIRETIME", key.name}).done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
+    if (reply.starts_with('-')) return with_context(leaves_of(reply).error(), key.text());
+    if (is_present(reply)) return refusal(fmt::format("{} {}", key.text(), kExistsAdvice));
+    return {};
+  };
+  return target_.send(plan_.databases[key.database], std::move(request));
+}
+
+Result<void> ImportSurvey::take_code(Code kind, std::string_view text) {
+  if (text.size() > facts_.argument_bytes) return unsupported(nullptr, "a script or library above limits.value_max");
+  if (kind == Code::kScript) {
+    plan_.scripts.emplace_back(text);
+    return {};
+  }
+  const auto library = lua::check_library(text);
+  if (!library) return unsupported(nullptr, fmt::format("a library that does not load ({})", library.error().message));
+  plan_.libraries[library->name] = text;
+  return {};
+}
+
+Result<void> ImportSurvey::unsupported(const Key* key, const std::string& what) {
+  if (!choices_.skip_unsupported) {
+    return refusal(fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
+                               key != nullptr ? key->text() : "the file", what));
+  }
+  if (key == nullptr) warn("left out: " + what);
+  if (key == nullptr || !plan_.left_out.insert(key->offset).second) return {};
+  plan_.left_out_keys.add(key->database, key->name, what);
+  // A comparison looks whether the cluster lacks the key. A database that has no other keys need not exist there.
+  if (!plan_.databases.contains(key->database)) (void)check_database(key->database);
+  return {};
+}
+
+Result<Plan> ImportSurvey::finish() {
+  CAIRN_TRY_VOID(target_.wait());
+  for (const auto& [database, number] : plan_.databases) {
+    plan_.ruled.erase(number);
+    if (!diverted_.contains(number)) continue;
+    return refusal(fmt::format(
+        "a rule gives {} to keyspace {}, where database {} would go too. Name another one with --db {}=NAME",
+        diverted_[number], number, database, database));
+  }
+  // Keys go at once to where the last SWAPDB leaves them.
+  for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
+    plan_.databases[first] = at_end.at(last);
+  if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);
+  CAIRN_TRY(const auto present, libraries_of(target_));
+  for (const auto& [name, text] : present) {
+    const auto own = plan_.libraries.find(name);
+    if (own == plan_.libraries.end() || own->second == text) continue;
+    if (choices_.existing == Existing::kFail)
+      return refusal(fmt::format("another library {} {}", shown(name), kExistsAdvice));
+    warn("another library of the same name is kept: " + name);
+    plan_.libraries.erase(own);
+  }
+  return std::move(plan_);
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,162 @@
+#include "server/transfer/replay/import_progress.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <random>
+#include <set>
+
+#include "sharding/slot.h"
+
+namespace cairn::server::transfer {
+namespace {
+std::string new_run(std::string_view name) {
+  std::random_device chance;
+  return fmt::format("{}-{:08x}{:08x}", name, chance(), chance());
+}
+uint64_t number_at(const std::string& text, size_t at = 0) { return std::strtoull(text.c_str() + at, nullptr, 10); }
+}  // namespace
+
+Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::databases_of(Target& target) {
+  CAIRN_TRY(const std::string reply, target.call(0, {"CAIRN.IMPORT", "LIST"}));
+  CAIRN_TRY(const std::vector<std::string> words, leaves_of(reply));
+  std::map<uint64_t, Database> all;
+  for (size_t i = 0; i + 2 < words.size(); i += 3) all[number_at(words[i])] = {number_at(words[i + 1]), words[i + 2]};
+  return all;
+}
+
+Result<size_t> ImportProgress::abort_all(Target& target) {
+  CAIRN_TRY(const auto all, databases_of(target));
+  std::set<std::string> ids;
+  for (const auto& [number, database] : all) {
+    if (!database.import.empty() && ids.insert(database.import).second)
+      CAIRN_TRY_VOID(ImportProgress(target, "").order(0, {"CAIRN.IMPORT", "END", database.import}));
+  }
+  return ids.size();
+}
+
+Result<ImportProgress> ImportProgress::open(Target& target, const std::string& name) {
+  ImportProgress own(target, name);
+  own.id_ = new_run(name) + "@1";
+  CAIRN_TRY(own.databases_, databases_of(target));
+  for (const auto& [number, database] : own.databases_) {
+    if (!database.import.starts_with(name + "-") || !database.import.contains('@')) continue;
+    own.id_ = database.import;
+    own.resumes_ = true;
+  }
+  own.run_ = own.id_.substr(0, own.id_.rfind('@'));
+  own.passed_ = number_at(own.id_, own.run_.size() + 1);
+  return own;
+}
+
+Result<void> ImportProgress::order(uint64_t database, std::initializer_list<std::string_view> words) {
+  CAIRN_TRY(const std::string reply, target_->call(database, words));
+  CAIRN_TRY_VOID(leaves_of(reply));
+  return {};
+}
+
+Result<void> ImportProgress::check(uint64_t database) {
+  CAIRN_TRY(databases_, databases_of(*target_));
+  const auto own = databases_.find(database);
+  if (own == databases_.end() || own->second.import == id_) return {};  // A vacant number gets a new keyspace.
+  if (!own->second.import.empty()) {
+    return Error{
+        ErrorCode::kInUse,
+        fmt::format("database {} of the cluster follows another import. `cairnd import --abort` ends that", database)};
+  }
+  for (const auto& [number, other] : databases_) {
+    if (other.keyspace != own->second.keyspace) continue;
+    CAIRN_TRY(const std::string reply, target_->call(number, {"DBSIZE"}));
+    CAIRN_TRY_VOID(leaves_of(reply));
+    if (reply != ":0\r\n") {
+      return Error{ErrorCode::kAlreadyExists,
+                   fmt::format("database {} of the cluster has keys, and an import of commands needs an empty keyspace",
+                               number)};
+    }
+  }
+  return {};
+}
+
+Result<void> ImportProgress::attach(uint64_t database) {
+  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+  CAIRN_TRY_VOID(check(database));
+  CAIRN_TRY_VOID(order(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
+  CAIRN_TRY(databases_, databases_of(*target_));
+  return {};
+}
+
+void ImportProgress::note_reply(WriteId write, std::string_view reply) {
+  if (reply.contains("cluster.upgrade_delay")) return;  // The cluster will take it once its level has risen.
+  if (reply.starts_with("-ERR ") || reply.starts_with("-WRONGTYPE ") || reply.starts_with("-NOGROUP "))
+    refused_ = write;
+}
+
+void ImportProgress::rewind() {
+  target_->abandon();
+  previous_.clear();
+  refused_.reset();
+}
+
+Result<void> ImportProgress::apply(uint64_t database, WriteId write, std::span<const std::string> words,
+                                   std::function<std::string()> what) {
+  const auto [position, slot] = write;
+  if (has_passed(position)) return {};
+  CAIRN_TRY_VOID(attach(database));
+  const uint64_t previous = std::exchange(previous_[database * sharding::kSlots + slot], position);
+  Request request;
+  request.add(
+      {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), std::to_string(previous), std::to_string(position)},
+      words);
+  request.done = [this, write, what = std::move(what)](std::string_view reply, bool /*repeated*/) -> Result<void> {
+    note_reply(write, reply);
+    return reply.starts_with('-') ? with_context(leaves_of(reply).error(), what()) : Result<void>();
+  };
+  return target_->send(0, std::move(request));
+}
+
+Result<std::string> ImportProgress::look(uint64_t database, std::string_view command, std::string_view key) {
+  CAIRN_TRY_VOID(attach(database));
+  CAIRN_TRY(const std::string reply,
+            target_->call(0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
+  CAIRN_TRY(std::vector<std::string> words, leaves_of(reply));
+  return words.empty() ? std::string() : std::move(words[0]);
+}
+
+// Under another id the rows of the slots count as empty, and commands that are still on their way are refused.
+Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
+  std::string id = fmt::format("{}@{}", run, passed);
+  CAIRN_TRY_VOID(order(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
+  for (auto& [number, database] : databases_) database.import = database.import == id_ ? id : database.import;
+  std::tie(run_, id_, passed_) = std::tuple(std::move(run), std::move(id), passed);
+  previous_.clear();
+  return {};
+}
+
+// A flush takes the rows of the slots along. So the id says how far the import is.
+Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t position) {
+  if (has_passed(position)) return {};
+  CAIRN_TRY_VOID(rename(run_, position - 1));
+  for (const auto& [number, one] : databases_) {
+    if (one.import == id_ && database.value_or(number) == number)
+      CAIRN_TRY_VOID(order(number, {"CAIRN.IMPORT", "FLUSH", id_}));
+  }
+  return rename(run_, position);
+}
+
+Result<void> ImportProgress::begin_again() {
+  CAIRN_TRY_VOID(rename(new_run(name_), 0));
+  return flush({}, 1);
+}
+
+Result<void> ImportProgress::check_still_followed() {
+  CAIRN_TRY(auto present, databases_of(*target_));
+  for (const auto& [number, database] : databases_) {
+    if (database.import == id_ && present[number].import != id_)
+      return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster has stopped following", number)};
+  }
+  return {};
+}
+
+Result<void> ImportProgress::end() { return order(0, {"CAIRN.IMPORT", "END", id_}); }
+
+}  // namespace cairn::server::transfer

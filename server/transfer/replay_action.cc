@@ -1,0 +1,42 @@
+#include "server/transfer/replay_action.h"
+
+#include "server/commands/command.h"
+#include "server/resp/number.h"
+
+namespace cairn::server::transfer {
+namespace {
+std::optional<uint64_t> database_named(std::string_view word) {
+  int64_t number = -1;
+  return parse_integer(word, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
+}
+}  // namespace
+
+ReplayAction replay_action_of(const Command& command) {
+  using enum ReplayAction::Kind;
+  const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
+  if (equals_ignoring_case(argv[0], "REPLCONF")) return {kNothing};
+  const Invocation found = look_up(argv);
+  if (!found.known() || !found.has_arity()) return {};
+  const CommandSpec& spec = *found.spec;
+  const auto between = [&](ReplayAction::Kind kind, std::optional<uint64_t> from, std::string_view to) {
+    return from && database_named(to) ? ReplayAction{kind, &spec, *from, database_named(to)} : ReplayAction();
+  };
+  const auto has = [&](CommandFlag flag) { return (found.flags() & flag) != 0; };
+  if (spec.session == SessionCommand::kPing || spec.place == CommandPlace::kHome) return {kNothing};
+  if (has(kChangesCode)) return {kCode, &spec};
+  if (found.subcommand != nullptr && (found.subcommand->categories & kAclScripting) != 0) return {kNothing, &spec};
+  if (spec.form == CommandForm::kAllKeyspaces) return {kFlushAll};
+  if (flushes_selected(spec)) return {kFlush, &spec, command.database};
+  if (spec.session == SessionCommand::kSwapdb) return between(kSwap, database_named(argv[1]), argv[2]);
+  if (has(kMovesToDatabase)) return between(kMove, command.database, argv[2]);
+  for (size_t at = 3; has(kCopiesToDatabase) && at + 1 < argv.size(); ++at) {
+    if (equals_ignoring_case(argv[at], "DB")) return between(kCopy, command.database, argv[at + 1]);
+  }
+  if (has(kActsPerKey) && (argv.size() - 1) % static_cast<size_t>(spec.step) == 0)
+    return {kSplit, &spec, command.database};
+  const bool has_keys =
+      spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter || spec.place == CommandPlace::kScript;
+  return {has_keys ? kApply : kUnknown, &spec, command.database};
+}
+
+}  // namespace cairn::server::transfer
