@@ -1,10 +1,9 @@
 """Plays the same scene on Cairn and on a redis-server, and compares the bytes of what every connection receives."""
 import contextlib
 import shlex
-import shutil
 
 from cluster import expect
-from differential import start_redis
+from redis_server import redis_port
 from resp import Client
 
 
@@ -25,17 +24,6 @@ class Wire(Client):
                 wanted += count * (2 if kind == b"%" else 1)
             wanted -= 1
         return b"".join(parts)
-
-
-@contextlib.contextmanager
-def redis_port():
-    process, port, directory = start_redis("redis-server")
-    try:
-        yield port
-    finally:
-        process.kill()
-        process.wait()
-        shutil.rmtree(directory)
 
 
 def play(ports, scene, proto):

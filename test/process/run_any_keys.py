@@ -18,15 +18,16 @@ import json
 import random
 import signal
 import socket
-import subprocess
 import threading
 import time
 
 import beside_redis
 from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGrammar
 from any_keys_load import Load
-from cluster import BINARY, Cluster, Runner, expect, info, metrics, wait_for
+from cluster import Cluster, Runner, expect, info, metrics, wait_for
+from command_line import run_cairnd
 from operations import call, contend, create_keyspace, get, order, post, reshape_at_random
+from redis_server import redis_port
 from resp import Client, Error, encode
 from run_admin import ask, check_against
 
@@ -62,7 +63,7 @@ def ordered_database(cluster):
 def equal(workspace, sharding, wanted, sizes):
     cluster = start(workspace, sharding)
     database, compared = ordered_database(cluster) if sharding == "range" else 0, 0
-    with beside_redis.redis_port() as reference:
+    with redis_port() as reference:
         for port in (cluster.ports()[0], reference):
             with Client(port) as client:
                 expect(client("FUNCTION", "LOAD", LIBRARY) == b"any_keys", "the functions were not loaded")
@@ -94,7 +95,7 @@ def woken(workspace, sharding):
     scenes = [["b 1 " + command for command in BEFORE_WAITS] + ["a 0 " + wait, "b 1 BLPOP nothing 0.01", "b 1 " + end, "a 1", "c 1 " + look]
               for wait, end, look in WAITS]
     ports = start(workspace, sharding).ports()
-    with beside_redis.redis_port() as reference:
+    with redis_port() as reference:
         with Client(reference) as client:
             client("CONFIG", "SET", "hz", 500)
         for number, scene in enumerate(scenes):
@@ -251,8 +252,7 @@ def stops(workspace, rounds):
 
 
 def transactions_text(node, *options):
-    command = [BINARY, "transactions", "--address", "127.0.0.1:%d" % node.admin, *options]
-    return subprocess.run(command, capture_output=True, text=True, timeout=30, check=True).stdout
+    return run_cairnd("transactions", "--address", "127.0.0.1:%d" % node.admin, *options, timeout=30).stdout
 
 
 def shown(workspace):

@@ -16,12 +16,12 @@ import json
 import os
 import random
 import re
-import shutil
 import time
 
 from cluster import ROOT, Cluster, Runner, expect, wait_for
-from differential import Client, Error, start_redis
+from differential import Client, Error
 from operations import get, id_of, order, post, rest
+from redis_server import redis_port
 from run_collections import CONTENT, ask
 from run_libraries import HEAVY_PACKAGES, LIBRARIES, MODULES, Application, Library, freeze, install_modules, missing_packages, settle
 
@@ -90,8 +90,7 @@ def compare(workspace, name, settings):
     with open("%s/test/process/applications/%s.jsonl" % (ROOT, name)) as lines:
         commands = [json.loads(line) for line in lines]
     cluster = Cluster(workspace.path, 3, settings).start()
-    redis, port, directory = start_redis("redis-server")
-    try:
+    with redis_port() as port:
         for our_port in cluster.ports():  # the leader and both followers
             began, popped = time.monotonic(), 0
             replays = [replay(Client("127.0.0.1", p), [["FLUSHALL"], *commands]) for p in (our_port, port)]
@@ -101,10 +100,6 @@ def compare(workspace, name, settings):
                        "%.300r\n  cairn %.700r\n  redis %.700r" % (argv, ours, theirs))
                 popped += bool("POP" in argv[0] and argv[1] in QUEUES[name] and ours)
             expect(popped == RUNS, "%d jobs popped, not %d" % (popped, RUNS))
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
 
 
 def split_and_kill(cluster, victim, chance):

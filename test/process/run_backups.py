@@ -18,10 +18,11 @@ from pathlib import Path
 
 import s3_mock
 from cluster import ROOT, Cluster, Runner, expect, free_base, http_request, metrics, need_root, wait_for, write_config
+from command_line import cairnd
 from resp import Error
 from run_admin import TOKEN, ask, check_against
 from run_export import large_values
-from run_import import LATER, LIBRARY, cairnd, every_type, pairs, run_all, value_of
+from run_import import LATER, LIBRARY, every_type, pairs, run_all, value_of
 from run_operator import RECIPES
 from tls import Certs
 

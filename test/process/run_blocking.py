@@ -4,13 +4,12 @@ neither lose an element nor get one twice while leaders are killed."""
 import collections
 import itertools
 import random
-import shutil
 import socket
 import threading
 import time
 
 from cluster import Cluster, Runner, expect, info, wait_for
-from differential import start_redis
+from redis_server import redis_port
 from resp import Client, Error
 
 GROUP = "XGROUP CREATE s g $ MKSTREAM"
@@ -70,16 +69,11 @@ def play(ports, scene, proto):
 
 def scenes(workspace):
     ports = start(workspace).ports()
-    redis, port, directory = start_redis("redis-server")
-    try:
+    with redis_port() as port:
         for scene, first in itertools.product(SCENES, range(3)):
             proto = 2 + first % 2
             ours, theirs = play(ports[first:] + ports[:first], scene, proto), play([port], scene, proto)
             expect(ours == theirs, "%.300r\n  cairn %r\n  redis %r" % (scene, ours, theirs))
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
 
 
 def endings(workspace):

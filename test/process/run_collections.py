@@ -5,11 +5,11 @@ The expiry of fields needs a later Redis: REDIS_8 names its redis-server."""
 import os
 import random
 import re
-import shutil
 
 from cluster import Cluster, Runner, expect
 from collection_grammar import TEMPLATES, Grammar
-from differential import Client, Error, Map, Set, shape, start_redis
+from differential import Client, Error, Map, Set, shape
+from redis_server import redis_port
 
 LATER_REDIS = os.environ.get("REDIS_8")
 SIZES = (4, 40, 600, 7000)
@@ -148,10 +148,9 @@ class Comparison:
 
 def compare(workspace, family, rounds):
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
-    redis, port, directory = start_redis(LATER_REDIS if family == "fields" else "redis-server")
-    Client("127.0.0.1", port)("CONFIG", "SET", "hz", 500, "sanitize-dump-payload", "yes")  # timeouts are met to 2 ms
-    commands = 0
-    try:
+    with redis_port(LATER_REDIS if family == "fields" else "redis-server") as port:
+        Client("127.0.0.1", port)("CONFIG", "SET", "hz", 500, "sanitize-dump-payload", "yes")  # timeouts are met to 2 ms
+        commands = 0
         for seed in range(rounds * len(SIZES)):
             size = SIZES[seed % len(SIZES)]
             grammar = Grammar(random.Random(seed), family, size)
@@ -163,10 +162,6 @@ def compare(workspace, family, rounds):
             comparison = Comparison(cluster.ports()[seed % 3], port, proto)
             comparison.episode(grammar, min(300, 30 + 60000 // size))
             commands += comparison.commands
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
     print("  %s: %d random commands equal" % (family, commands), flush=True)
 
 

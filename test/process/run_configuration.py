@@ -5,6 +5,7 @@ import signal
 import subprocess
 
 from cluster import BINARY, Node, Runner, expect, free_base, wait_for
+from command_line import run_cairnd
 from network import Namespace
 
 TEXT = "data_dir: /d\nclient:\n  max: 7\nlog:\n  level: INFO\n"
@@ -12,7 +13,7 @@ TEXT = "data_dir: /d\nclient:\n  max: 7\nlog:\n  level: INFO\n"
 
 def run(*arguments, **variables):
     environment = {k: v for k, v in os.environ.items() if not k.startswith("CAIRN_")}
-    return subprocess.run([BINARY, *arguments], capture_output=True, text=True, timeout=10, env={**environment, **variables})
+    return run_cairnd(*arguments, code=None, timeout=10, env={**environment, **variables})
 
 
 def write(workspace, content):

@@ -3,17 +3,14 @@
 import json
 import os
 import socket
-import subprocess
 
-from cluster import BINARY, Demo, Runner, expect, free_base, http_get
+from cluster import Demo, Runner, expect, free_base, http_get
+from command_line import cairnd
 
 
 def failed(directory, port, code, *words, **variables):
-    done = subprocess.run([BINARY, "demo", "--dir", directory, "--port", str(port)], capture_output=True, text=True, timeout=20,
-                          stdin=subprocess.DEVNULL, env={**os.environ, **variables})
-    text = done.stdout + done.stderr
-    expect(done.returncode == code and "READY" not in text, "it ended with %d: %s" % (done.returncode, text))
-    expect(all(word in text for word in words), "it does not say %s: %s" % (words, text))
+    text = cairnd("demo", "--dir", directory, "--port", port, code=code, timeout=20, env={**os.environ, **variables})
+    expect("READY" not in text and all(word in text for word in words), "it is ready, or does not say %s: %s" % (words, text))
 
 
 def taken_ports(workspace):

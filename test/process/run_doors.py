@@ -9,8 +9,9 @@ import subprocess
 from pathlib import Path
 
 from cluster import Runner, expect, need_root, wait_for, write_config
+from command_line import cairnd_at
 from run_admin import TOKEN, single
-from run_roles import ROOT_LOGIN, SECRET, basic, cairnd, call, read, set_user, write
+from run_roles import ROOT_LOGIN, SECRET, basic, call, read, set_user, write
 from run_tls import is_refused, logged, messages
 from tls import Certs, TlsCluster, context_for
 from tls import cairnd as run_cairnd
@@ -75,12 +76,12 @@ def root_makes_files_for_the_service(workspace):
 def admins(workspace):
     certs = Certs(workspace.path)
     node = single(workspace, {**QUIET, "tls.dir": certs.dir})
-    expect("neither an admin" in cairnd(node, "user", "set", "ada", "--role", "admin", code=1), "an admin without a login")
+    expect("neither an admin" in cairnd_at(node, "user", "set", "ada", "--role", "admin", code=1), "an admin without a login")
     set_user(node, "ada", {}, role="admin", password=SECRET, rules="~* +@all")
     for rule in ("off", "resetpass", "reset", "<" + SECRET):
         expect("neither an admin" in says(node, ("AUTH", "ada", SECRET), ("ACL", "SETUSER", "ada", rule)), "ACL SETUSER ada " + rule)
     ada = ("--user", "ada", "--password-file", write(node, "ada.txt", SECRET.encode()))
-    expect("neither an admin" in cairnd(node, "acl", "import", write(node, "users.acl", b"user ada on"), *ada, code=1), "an import")
+    expect("neither an admin" in cairnd_at(node, "acl", "import", write(node, "users.acl", b"user ada on"), *ada, code=1), "an import")
 
     def by_certificate():
         connection = http.client.HTTPSConnection("127.0.0.1", node.admin, context=context_for(certs.ca, certs.client("ada")))
@@ -97,7 +98,7 @@ def admins(workspace):
         for key in ("admin.tls", "admin.tls_user"):
             expect("neither an admin" in str(client("CONFIG", "SET", key, "off")), key + " takes the last login")
         client("ACL", "SETUSER", "ada", ">" + SECRET)
-    expect("API is now open" in cairnd(node, "user", "delete", "ada", "--yes", *ada), "the last role")
+    expect("API is now open" in cairnd_at(node, "user", "delete", "ada", "--yes", *ada), "the last role")
     wait_for(lambda: b"API is now open" in read(node, "log"), "the line of the log")
 
 
@@ -108,20 +109,20 @@ def restore_and_files(workspace):
     finally:
         os.umask(umask)
     rules = b"user default on nopass ~* &* +@all\nuser shop on >pw ~shop:* +@all -debug -cluster|reset -@json\n"
-    cairnd(node, "acl", "import", write(node, "users.acl", rules), CAIRN_ADMIN__TOKEN=TOKEN)
+    cairnd_at(node, "acl", "import", write(node, "users.acl", rules), CAIRN_ADMIN__TOKEN=TOKEN)
     for name in ("FT.INFO", "FT.DROPINDEX"):
         expect(says(node, ("AUTH", "shop", "pw"), (name, "absent")) == says(node, (name, "absent")), name + " of an absent index")
-    cairnd(node, "export", "all.rdb", "--from", "127.0.0.1:%d" % node.client, "--for", "redis-8")
+    cairnd_at(node, "export", "all.rdb", "--from", "127.0.0.1:%d" % node.client, "--for", "redis-8")
     with node.client_connection() as client:
         client.pipeline([("REPLCONF", "capa", "eof", "rdb-only", 1)])
         client.send("SYNC")
         wait_for(lambda: read(node, "audit").count(b'"object":"SYNC","result":"ok"') == 2, "the result of both exports")
-    cairnd(node, "backup", "create", CAIRN_ADMIN__TOKEN=TOKEN)
+    cairnd_at(node, "backup", "create", CAIRN_ADMIN__TOKEN=TOKEN)
     made = [path for folder in (Path(store), Path(node.directory, "data")) for path in folder.rglob("*")] + [Path(node.directory, "log")]
     expect(not [path for path in made if path.exists() and path.stat().st_mode & 0o007], "others have rights to new files")
 
     says(node, ("ACL", "SETUSER", "default", ">closed"))
-    told = cairnd(node, "backup", "restore", "--keyspace", "default", "--as", "copy", "--users", code=1, CAIRN_ADMIN__TOKEN=TOKEN)
+    told = cairnd_at(node, "backup", "restore", "--keyspace", "default", "--as", "copy", "--users", code=1, CAIRN_ADMIN__TOKEN=TOKEN)
     expect("without a password" in told and says(node, ("GET", "k")).startswith("NOAUTH"), "a restore opens the cluster: " + told)
 
 

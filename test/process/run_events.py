@@ -7,12 +7,12 @@ import glob
 import itertools
 import os
 import random
-import shutil
 import time
 
 from cluster import Cluster, Runner, expect, http_request, info, metrics, wait_for
 from collection_grammar import TEMPLATES, Grammar
-from differential import Client, Error, Generator, start_redis
+from differential import Client, Error, Generator
+from redis_server import redis_port
 from run_collections import SMALL_CACHES, ask, waits_long
 
 ALL_CLASSES = "KEAmn"
@@ -121,15 +121,10 @@ class Pair:
 @contextlib.contextmanager
 def pair_of_servers(workspace):
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
-    redis, port, directory = start_redis("redis-server")
-    try:
+    with redis_port() as port:
         theirs = Server(port, port)
         theirs.writer("CONFIG", "SET", "hz", 500)  # timeouts are met to 2 ms
         yield cluster, Pair(listen(cluster), theirs)
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
 
 
 def listen(cluster, classes=ALL_CLASSES):

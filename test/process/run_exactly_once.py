@@ -6,6 +6,7 @@
 import itertools
 import threading
 
+from busy_client import BusyClient, advance_all, stop_all
 from cluster import Cluster, Runner, expect, metrics, wait_for
 from operations import create_keyspace, get, order
 from resp import Client, Error
@@ -14,55 +15,31 @@ CLIENTS = 50
 COUNT_BOTH = "redis.call('INCR', ARGV[1]) return redis.call('INCR', KEYS[1])"  # it does not name its second key
 
 
-class Counter(threading.Thread):
-    """Counts one key up, and knows every reply in advance."""
-
-    def __init__(self, port, key, value, depth):
-        super().__init__(daemon=True)
-        self.port, self.key, self.value, self.depth = port, key, value, depth
-        self.ending = False
-        self.wrong = None
-
-    def run(self):
-        try:
-            with Client(self.port, 30) as client:
-                while not self.ending:
-                    replies = client.pipeline([("INCR", self.key)] * self.depth)
-                    if replies != list(range(self.value + 1, self.value + self.depth + 1)):
-                        self.wrong = "%s after %d: %r" % (self.key, self.value, replies)
-                        return
-                    self.value += self.depth
-        except OSError as error:
-            self.wrong = "%s: %r" % (self.key, error)
-
-
-def all_advance(counters):
-    marks = [counter.value + counter.depth for counter in counters]
-    wait_for(lambda: all(c.wrong or c.value > mark for c, mark in zip(counters, marks)), "all clients go on", 30)
+def counting(key, start, depth):
+    """Returns the step of a client that counts one key up with pipelines of that depth, and knows every reply in advance."""
+    def step(client, number):
+        value = start + number * depth
+        replies = client.pipeline([("INCR", key)] * depth)
+        expect(replies == list(range(value + 1, value + depth + 1)), "%s after %d: %r" % (key, value, replies))
+    return step
 
 
 def kills(workspace, count):
     cluster = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start()
-    values, asked = [0] * CLIENTS, 0
+    values, depths, asked = [0] * CLIENTS, [1 + i % 3 * 7 for i in range(CLIENTS)], 0
     for _ in range(count):
         cluster.wait_caught_up()
         victim = cluster.leader_of("{once}")
         others = [node for node in cluster.nodes if node is not victim]
         asked -= sum(metrics(node.admin)["cairn_resp_inquiries_total"] for node in others)
-        counters = [Counter(others[i % 2].client, "{once}%d" % i, values[i], 1 + i % 3 * 7) for i in range(CLIENTS)]
-        for counter in counters:
-            counter.start()
-        all_advance(counters)
+        counters = [BusyClient(others[i % 2].client, counting("{once}%d" % i, values[i], depths[i])) for i in range(CLIENTS)]
+        advance_all(counters, 1, "all clients count")
         victim.kill()
-        all_advance(counters)
-        for counter in counters:
-            counter.ending = True
-        for counter in counters:
-            counter.join()
-        wrong = [counter.wrong for counter in counters if counter.wrong]
-        expect(not wrong, "%d clients got a wrong reply: %s" % (len(wrong), wrong[:2]))
+        advance_all(counters, 1, "all clients go on")
+        wrong = stop_all(counters)
+        expect(not wrong, "%d wrong replies: %s" % (len(wrong), wrong[:2]))
         asked += sum(metrics(node.admin)["cairn_resp_inquiries_total"] for node in others)
-        values = [counter.value for counter in counters]
+        values = [value + counter.done * depth for value, counter, depth in zip(values, counters, depths)]
         victim.start()
         cluster.wait_ready()
     with cluster.nodes[0].client_connection() as client:
@@ -85,7 +62,7 @@ class Repeater(threading.Thread):
     def __init__(self, ports, keys, form):
         super().__init__(daemon=True)
         self.ports, self.keys, self.form = ports, keys[:2 if form else 1], form
-        self.value, self.depth = 0, 1
+        self.value = 0
         self.wrong = None
 
     def count(self, client, value):
@@ -126,7 +103,7 @@ def tokens(workspace, count):
         apart += sum(len({cluster.range_of(key)["id"] for key in client.keys}) > 1 for client in clients)
         for client in clients:
             client.start()
-        all_advance(clients)
+        wait_for(lambda: all(client.wrong or client.value > 1 for client in clients), "all clients count", 30)
         cluster.nodes[turn % 3].kill()
         for client in clients:
             client.join()

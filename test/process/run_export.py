@@ -14,9 +14,11 @@ import subprocess
 import threading
 from pathlib import Path
 
-from cluster import BINARY, ROOT, Cluster, Runner, expect, free_base, wait_for
+from cluster import BINARY, ROOT, Cluster, Runner, expect, wait_for
+from command_line import cairnd
+from redis_server import RedisServer
 from resp import Client, Error, encode
-from run_import import FEW_RANGES, LATER, LIBRARY, cairnd, content, every_type, expect_equal, run_all, to
+from run_import import FEW_RANGES, LATER, LIBRARY, content, every_type, expect_equal, run_all, to
 from tls import Certs, TlsCluster
 
 # With its head it has 16,383 bytes in a listpack, whose length the servers write in two ways.
@@ -33,20 +35,9 @@ def admin(node):
 
 @contextlib.contextmanager
 def loaded(path, program="redis-server"):
-    port = free_base()
-    words = [program, "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", str(path.parent), "--dbfilename", path.name,
-             "--sanitize-dump-payload", "yes", "--databases", "32", "--logfile", path.name + ".log"]
-    with subprocess.Popen(words) as server:
-        def serves():
-            expect(server.poll() is None, "%s does not load the file: %s" % (program, server.poll() and Path("%s.log" % path).read_text()[-400:]))
-            with Client(port) as client:
-                return client("PING") == b"PONG"
-        try:
-            wait_for(serves, "the file is loaded")
-            with Client(port, 120) as client:
-                yield client
-        finally:
-            server.kill()
+    options = ("--dbfilename", path.name, "--sanitize-dump-payload", "yes", "--databases", 32)
+    with RedisServer(path.parent, *options, program=program) as server, Client(server.port, 120) as client:
+        yield client
 
 
 def redis_cli(port, path, *words):

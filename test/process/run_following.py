@@ -15,8 +15,10 @@ import time
 from pathlib import Path
 
 from cluster import BINARY, ROOT, Cluster, Runner, expect, free_base, slot_of, wait_for
+from command_line import cairnd
+from redis_server import client_if_loaded
 from resp import Client, Error, encode
-from run_import import FEW_RANGES, LATER, LIBRARY, SMALL_PIECES, cairnd, content, every_type, expect_equal, run_all, to
+from run_import import FEW_RANGES, LATER, LIBRARY, SMALL_PIECES, content, every_type, expect_equal, run_all, to
 from tls import Certs
 
 OTHERS = [program for program in (os.environ.get("REDIS_8"), os.environ.get("VALKEY_9")) if program]
@@ -31,15 +33,10 @@ def running(words, **more):
             process.kill()
 
 
-@contextlib.contextmanager
 def redis(workspace, *options, program="redis-server", directory=None):
-    """A client of a new server, or None if that does not load its files."""
-    port = free_base()
-    with running([program, "--port", port, "--bind", "127.0.0.1", "--dir", directory or workspace.sub(str(port)), "--save", "",
-                  "--repl-diskless-sync-delay", 0, "--repl-backlog-size", "64mb", *options], stdout=subprocess.DEVNULL) as server:
-        wait_for(lambda: server.poll() is not None or not str(Client(port)("PING")).count("LOADING"), program)
-        with Client(port, 120) if server.poll() is None else contextlib.nullcontext() as client:
-            yield client
+    """Starts a server that sends its data to a replica at once."""
+    return client_if_loaded(directory or workspace.sub(str(time.monotonic_ns())), "--repl-diskless-sync-delay", 0, "--repl-backlog-size", "64mb",
+                            *options, program=program)
 
 
 def expect_same(node, old):

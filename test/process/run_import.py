@@ -17,8 +17,9 @@ import threading
 import time
 from pathlib import Path
 
-from beside_redis import redis_port
 from cluster import BINARY, ROOT, Cluster, Runner, expect, free_base, wait_for
+from command_line import cairnd
+from redis_server import client_if_loaded, redis_port
 from resp import Client, Error
 from tls import Certs, TlsCluster
 
@@ -27,13 +28,6 @@ UNFINISHED = 253402300799958
 LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
 FEW_RANGES = {"cluster.ranges": 3}
 SMALL_PIECES = {**FEW_RANGES, "limits.value_max": "64KiB"}
-
-
-def cairnd(*words, code=0, says="", **more):
-    done = subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=600, stdin=subprocess.DEVNULL, **more)
-    text = done.stdout + done.stderr
-    expect(code in (None, done.returncode) and says in text, "cairnd %s ends with %d: %s" % (words, done.returncode, text[-600:]))
-    return text
 
 
 def to(*nodes):
@@ -308,18 +302,12 @@ def largest(workspace):
 def loaded(workspace, path):
     """A client of the first server that loads the file, or None."""
     for program in filter(None, ("redis-server", os.environ.get("REDIS_8"), os.environ.get("VALKEY_9"))):
-        port, directory = free_base(), workspace.sub(str(time.monotonic_ns()))
+        directory = workspace.sub(str(time.monotonic_ns()))
         shutil.copy(path, os.path.join(directory, "dump.rdb"))
-        server = subprocess.Popen([program, "--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", ""], stdout=subprocess.DEVNULL)
-        try:
-            wait_for(lambda: server.poll() is not None or Client(port)("PING") == b"PONG", program)
-            if server.poll() is None:
-                with Client(port) as old:
-                    yield old
+        with client_if_loaded(directory, program=program) as old:
+            if old:
+                yield old
                 return
-        finally:
-            server.kill()
-            server.wait()
     yield None
 
 

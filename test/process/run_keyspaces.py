@@ -10,9 +10,9 @@ import random
 import threading
 import urllib.parse
 
-from beside_redis import redis_port
 from cluster import Cluster, Runner, expect, info, slot_of, wait_for
 from operations import call, create_keyspace, get, join, order, post, reads_of_ranges, rest, wait_whole
+from redis_server import redis_port
 from resp import Client
 
 

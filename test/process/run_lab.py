@@ -7,21 +7,20 @@ import json
 import os
 import signal
 import socket
-import subprocess
 import time
 
 from browser import Browser
-from cluster import BINARY, Demo, Node, Runner, expect, free_base, gone, process_state, wait_for
+from cluster import Demo, Node, Runner, expect, free_base, gone, process_state, wait_for
+from command_line import run_cairnd
 from resp import Client, Error
 from run_admin import TOKEN, ask
 from run_console import clean, is_grey
 from run_inside import MARKUP, look_at, shows
 
 
-def cairnd(*words, code=0, **variables):
-    done = subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=20,
-                          stdin=subprocess.DEVNULL, env={**os.environ, **variables})
-    expect(done.returncode == code, "%s ended with %d: %s" % (words, done.returncode, done.stdout + done.stderr))
+def output_of(*words, code=0, **variables):
+    """A command that succeeds must speak on its standard output, and one that fails on its standard error."""
+    done = run_cairnd(*words, code=code, timeout=20, env={**os.environ, **variables})
     return done.stderr if code else done.stdout
 
 
@@ -32,7 +31,7 @@ class Lab(Demo):
         self.wait_ready()
 
     def __call__(self, *words, **choices):
-        return cairnd("lab", *words, "--port", self.port, **choices)
+        return output_of("lab", *words, "--port", self.port, **choices)
 
     def run(self, node, *command, keyspace=0):
         with Client(self.port + node - 1) as client:
@@ -138,7 +137,7 @@ def slips(lab):
                         (("part", 1, 2), "no site '1'"), (("delay", "50ms"), "whole number"), (("delay", 1001), "at most 1000")):
         text = lab(*words, code=2, CAIRN_ADMIN__TOKEN=TOKEN)
         expect(said in text, "%s: %s" % (words, text))
-    expect("--port" in cairnd("lab", "status", "--port", 65000, code=2), "a port without room")
+    expect("--port" in output_of("lab", "status", "--port", 65000, code=2), "a port without room")
 
 
 def guards(workspace):
@@ -168,10 +167,10 @@ def refused_labs(workspace):
     base, directory = free_base(4, lab=True), os.path.join(workspace.path, "demo")
     demo = ("demo", "--lab", "--dir", directory, "--port", base)
     for sites in ("", "east,", "1,2", "a b", MARKUP):
-        expect("--sites takes" in cairnd(*demo, "--sites", sites, code=2), "the sites %r" % sites)
-    expect("at most 9" in cairnd(*demo, "--nodes", 10, code=2), "too many nodes")
+        expect("--sites takes" in output_of(*demo, "--sites", sites, code=2), "the sites %r" % sites)
+    expect("at most 9" in output_of(*demo, "--nodes", 10, code=2), "too many nodes")
     with socket.create_server(("127.0.0.1", base + 4000)):
-        expect(str(base + 4000) in cairnd(*demo, code=3), "a taken port")
+        expect(str(base + 4000) in output_of(*demo, code=3), "a taken port")
     expect(not os.path.exists(directory), "a refused lab leaves files")
 
 

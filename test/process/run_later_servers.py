@@ -3,12 +3,12 @@
 version 8.8, and VALKEY_9 a valkey-server. `scripts/endure later_servers` runs this."""
 import os
 import random
-import shutil
 import sys
 
 from cluster import Cluster, Runner, expect
 from collection_grammar import Grammar, templates
-from differential import Client, Error, start_redis
+from differential import Client, Error
+from redis_server import redis_port
 from run_collections import SMALL_CACHES, Comparison, ask, whole_scan
 
 EXPIRY = "[(EXAT <second>|PXAT <ms>|KEEPTTL)]"
@@ -69,13 +69,8 @@ class LaterComparison(Comparison):
 
 def beside(workspace, variable, scene):
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
-    server, port, directory = start_redis(os.environ[variable])
-    try:
+    with redis_port(os.environ[variable]) as port:
         scene(cluster.ports(), port)
-    finally:
-        server.terminate()
-        server.wait()
-        shutil.rmtree(directory)
 
 
 def random_calls(ports, their_port, family, text, seeds):

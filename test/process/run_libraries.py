@@ -21,8 +21,8 @@ import signal
 import subprocess
 import time
 
-from cluster import ROOT, Cluster, Failure, Runner, Workspace, expect, free_base, locked, wait_for
-from resp import Client
+from cluster import ROOT, Cluster, Failure, Runner, Workspace, expect, locked, wait_for
+from redis_server import RedisServer
 
 PROGRAMS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libraries")
 MODULES = os.path.join(ROOT, "build", "test-libraries")
@@ -170,30 +170,12 @@ def settle(applications):
     return faults
 
 
-class RedisServer:
+class DurableRedis(RedisServer):
     """It syncs every write, so that a kill loses nothing."""
 
     def __init__(self, directory):
-        self.directory, self.ports = directory, [free_base()]
-        self.start()
-
-    def start(self):
-        self.process = subprocess.Popen(["redis-server", "--port", str(self.ports[0]), "--bind", "127.0.0.1", "--dir", self.directory,
-                                         "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--logfile", "log"],
-                                        stdout=subprocess.DEVNULL)
-
-        def answers():
-            with Client(self.ports[0]) as client:
-                return client("PING") == b"PONG"
-        try:
-            wait_for(answers, "redis-server answers", PATIENCE)
-        except Failure:
-            self.stop()
-            raise
-
-    def stop(self):
-        self.process.kill()
-        self.process.wait()
+        super().__init__(directory, "--appendonly", "yes", "--appendfsync", "always", "--logfile", "log")
+        self.ports = [self.port]
 
     def kill_leader(self):
         freeze(self.process)
@@ -247,7 +229,7 @@ def run_layout(runner, layout, libraries):
     """All libraries share the servers and their kills. A library that has failed takes no further part."""
     workspace = Workspace("libraries_" + layout)
     with contextlib.ExitStack() as stack:
-        servers = RedisServer(workspace.path) if layout == "redis" else Nodes(workspace.path, "whole" if layout == "whole" else "hash")
+        servers = DurableRedis(workspace.path) if layout == "redis" else Nodes(workspace.path, "whole" if layout == "whole" else "hash")
         stack.callback(servers.stop)
         environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORTS": ",".join(map(str, servers.ports)),
                        "CLIENT": "cluster" if layout == "cluster" else "plain", "TAG": TAG if layout in ("hash", "cluster") else ""}

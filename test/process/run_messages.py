@@ -7,8 +7,9 @@ import socket
 import threading
 import time
 
-from beside_redis import compare, redis_port
+from beside_redis import compare
 from cluster import Cluster, Runner, client_fields, expect, wait_for
+from redis_server import redis_port
 from resp import Client, Error
 
 SCENES = [

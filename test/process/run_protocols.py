@@ -7,11 +7,11 @@ import signal
 import threading
 import time
 
-from beside_redis import redis_port
 from cluster import Cluster, Runner, expect, info, metrics, wait_for
 from load import Load
 from network import Network
 from operations import answering, call, create_keyspace, get, id_of, in_zones, join, order, post, wait_whole
+from redis_server import redis_port
 from resp import Client, Error
 from run_failover import check_history
 from run_keyspaces import answers, refused, scan_all

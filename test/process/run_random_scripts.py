@@ -11,8 +11,9 @@ What the scripts leave out, because the servers differ there:
 """
 import random
 
-from beside_redis import Wire, redis_port
+from beside_redis import Wire
 from cluster import Cluster, Runner, expect
+from redis_server import redis_port
 from resp import encode
 from script_grammar import KEYS, TEMPLATES, Grammar
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Cairn knows every command, subcommand and parameter of redis-server: it works, or its error says why not."""
 import contextlib
-import shutil
 
 from cluster import Cluster, Runner, expect, info
-from differential import Client, Error, start_redis
+from differential import Client, Error
+from redis_server import redis_port
 
 EQUAL = """MOVE a 0; MOVE a 99; MOVE a x; MOVE a 99999999999; ACL GETUSER default; ACL GETUSER nobody; ACL DRYRUN default GET a;
     ACL DRYRUN default GET; ACL DRYRUN default nosuch; ACL DRYRUN default CLIENT KILL; ACL DRYRUN nobody GET a; CONFIG SET hz x;
@@ -59,13 +59,8 @@ def parameters(node, theirs):
 
 def with_servers(workspace, check):
     node = Cluster(workspace.path, 1).start().nodes[0]
-    redis, port, directory = start_redis("redis-server")
-    try:
+    with redis_port() as port:
         check(node, Client("127.0.0.1", port))
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
 
 
 def main():

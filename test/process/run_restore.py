@@ -4,17 +4,16 @@ import json
 import os
 import re
 import shutil
-import subprocess
 import threading
 import time
 
-from cluster import BINARY, Cluster, Node, Runner, expect, free_base, http_get, http_request, wait_for
+from cluster import Cluster, Node, Runner, expect, free_base, http_get, http_request, wait_for
+from command_line import run_cairnd
 from resp import Client
 
 
 def restore(directory, name):
-    return subprocess.run([BINARY, "restore", "--data-dir", os.path.join(directory, "data"), "--name", name],
-                          capture_output=True, text=True, timeout=30)
+    return run_cairnd("restore", "--data-dir", os.path.join(directory, "data"), "--name", name, code=None, timeout=30)
 
 
 def stop(nodes):

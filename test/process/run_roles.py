@@ -8,10 +8,10 @@ import http.client
 import json
 import os
 import signal
-import subprocess
 import urllib.parse
 
-from cluster import BINARY, Cluster, Runner, expect, wait_for
+from cluster import Cluster, Runner, expect, wait_for
+from command_line import cairnd_at
 from remote_storage import read_request, write_request
 from resp import Client
 from run_admin import TOKEN, Answer, ask, check_against, request_body, single
@@ -40,13 +40,6 @@ def set_user(node, name, login=ROOT_LOGIN, **change):
     answer = call(node, login, "PUT", "/v1/users/" + urllib.parse.quote(name, safe=""), change)
     expect(answer.status in (200, 201), "PUT of %s: %s" % (name, answer.body))
     return answer
-
-
-def cairnd(node, *words, code=0, **variables):
-    done = subprocess.run([BINARY, *words], capture_output=True, text=True, timeout=60, stdin=subprocess.DEVNULL, cwd=node.directory,
-                          env={"CAIRN_ADDRESS": "127.0.0.1:%d" % node.admin, **variables})
-    expect(done.returncode == code, "cairnd %s ends with %d: %s" % (" ".join(words), done.returncode, done.stdout + done.stderr))
-    return done.stdout + done.stderr
 
 
 def write(node, name, data):
@@ -161,13 +154,13 @@ def logins_in_a_cluster(workspace):
     first, second, third = nodes = Cluster(workspace.path, 3, {**QUIET, "tls.dir": certs.dir, "admin.tls": "accept"}).start().nodes
     ada = ("--user", "ada", "--password-file", write(first, "ada.txt", b"\xef\xbb\xbf" + SECRET.encode() + b"\r\n"))
     wait_for(lambda: call(first, {}, "PUT", "/v1/users/early", {"role": "viewer"}).json()["detail"].startswith("there would be roles"), "no lockout")
-    cairnd(first, "user", "set", "ada", "--role", "admin", "--new-password-file", "ada.txt")
+    cairnd_at(first, "user", "set", "ada", "--role", "admin", "--new-password-file", "ada.txt")
     expect([call(node, {}, "GET", "/v1/cluster").status for node in nodes] == [401] * 3, "the first role closes every node")
-    cairnd(first, "user", "set", "prometheus", "--role", "viewer", *ada)
-    token = cairnd(first, "token", "create", "scraper", "--for", "prometheus", *ada).strip()
-    expect("prometheus" in cairnd(first, "user", "list", *ada) and "scraper" in cairnd(second, "token", "list", CAIRN_ADMIN__TOKEN=token), "the lists")
-    expect("CAIRN_PASSWORD" in cairnd(first, "user", "list", "--user", "ada", code=2), "a missing password")
-    expect("neither an admin" in cairnd(first, "user", "delete", "ada", "--yes", *ada, code=1), "the last admin stays")
+    cairnd_at(first, "user", "set", "prometheus", "--role", "viewer", *ada)
+    token = cairnd_at(first, "token", "create", "scraper", "--for", "prometheus", *ada).strip()
+    expect("prometheus" in cairnd_at(first, "user", "list", *ada) and "scraper" in cairnd_at(second, "token", "list", CAIRN_ADMIN__TOKEN=token), "the lists")
+    expect("CAIRN_PASSWORD" in cairnd_at(first, "user", "list", "--user", "ada", code=2), "a missing password")
+    expect("neither an admin" in cairnd_at(first, "user", "delete", "ada", "--yes", *ada, code=1), "the last admin stays")
     bearer = {"Authorization": "Bearer " + token}
     expect(call(third, bearer, "GET", "/v1/whoami").json() == {"user": "prometheus", "role": "viewer", "login": "token"}, "a token")
     for method, path, body in (("POST", "/v1/tokens", {"name": "more"}), ("DELETE", "/v1/tokens/any?user=ada", None), ("GET", "/v1/users", None)):
@@ -177,7 +170,7 @@ def logins_in_a_cluster(workspace):
         connection.request("GET", "/v1/whoami")
         expect(Answer(connection.getresponse()).status == status, "the certificate of " + user)
         connection.close()
-    log = json.loads(cairnd(first, "acl", "log", "--json", "--user", "ada", CAIRN_PASSWORD=SECRET))
+    log = json.loads(cairnd_at(first, "acl", "log", "--json", "--user", "ada", CAIRN_PASSWORD=SECRET))
     expect(len({entry["node"] for entry in log["entries"]}) == 2 and not log["unreachable"], "the denials of other nodes: %s" % log)
     brief = call(first, basic("ada"), "POST", "/v1/tokens", {"name": "brief", "lifetime_s": 1}).json()["token"]
     third.process.send_signal(signal.SIGSTOP)
@@ -257,7 +250,7 @@ def imports(workspace):
     set_user(node, "ada", role="viewer", password="old", rules="~old +get")
 
     def run(data, *words, code=0):
-        return cairnd(node, "acl", "import", write(node, "users.acl", data), *words, code=code, CAIRN_ADMIN__TOKEN=TOKEN)
+        return cairnd_at(node, "acl", "import", write(node, "users.acl", data), *words, code=code, CAIRN_ADMIN__TOKEN=TOKEN)
 
     def logs_in(user, password):
         with node.client_connection() as client:
@@ -288,7 +281,7 @@ def imports(workspace):
     listed = state_of(node)[2]
     run(b"\n".join(listed))
     expect([line.replace(b" sanitize-payload", b"") for line in state_of(node)[2]] == [line.replace(b" sanitize-payload", b"") for line in listed], "ACL LIST")
-    expect("none" in cairnd(node, "token", "list", CAIRN_ADMIN__TOKEN=TOKEN) and "ada" in cairnd(node, "acl", "log", CAIRN_ADMIN__TOKEN=TOKEN), "the log")
+    expect("none" in cairnd_at(node, "token", "list", CAIRN_ADMIN__TOKEN=TOKEN) and "ada" in cairnd_at(node, "acl", "log", CAIRN_ADMIN__TOKEN=TOKEN), "the log")
 
 
 def stored_default_is_on(file):

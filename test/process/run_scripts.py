@@ -4,8 +4,9 @@ import hashlib
 import random
 import threading
 
-from beside_redis import compare, redis_port
+from beside_redis import compare
 from cluster import Cluster, Runner, expect, metrics, wait_for
+from redis_server import redis_port
 from resp import Client, Error
 
 LIBRARY = ("#!lua name=lib\n"

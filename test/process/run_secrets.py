@@ -7,8 +7,8 @@ import os
 import signal
 import socket
 import subprocess
-import threading
 
+from busy_client import BusyClient, advance_all, stop_all
 from cluster import BINARY, Cluster, Node, Runner, expect, free_base, http_get, wait_for, write_config
 from resp import Client
 
@@ -17,25 +17,17 @@ WORDS = ["first-peer-word", "second-peer-word", "first-client-word", "second-cli
 OLD_PEER, NEW_PEER, OLD_CLIENT, NEW_CLIENT = WORDS
 
 
-class Visitor(threading.Thread):
-    """Connects, logs in, writes, reads and goes, until told to stop."""
+class Visitor(BusyClient):
+    """Connects, logs in with its password, writes, reads and goes."""
 
     def __init__(self, port, word):
-        super().__init__(daemon=True)
-        self.port, self.word, self.visits, self.errors, self.ended = port, word, 0, [], threading.Event()
-        self.start()
+        self.word = word
+        super().__init__(port, self.visit, reconnects=True)
 
-    def run(self):
-        while not self.ended.is_set() and len(self.errors) < 10:
-            try:
-                with Client(self.port, 30) as client:
-                    key, value = "%d:%d" % (self.port, self.visits % 500), str(self.visits).encode()
-                    replies = client.pipeline([("AUTH", self.word), ("SET", key, value), ("GET", key)])
-                if replies != [b"OK", b"OK", value]:
-                    self.errors.append("with %s: %s" % (self.word, replies))
-            except OSError as error:
-                self.errors.append("connection: %s" % error)
-            self.visits += 1
+    def visit(self, client, number):
+        key, value = "%d:%d" % (self.port, number % 500), str(number).encode()
+        replies = client.pipeline([("AUTH", self.word), ("SET", key, value), ("GET", key)])
+        expect(replies == [b"OK", b"OK", value], "with %s: %s" % (self.word, replies))
 
 
 def log_of(node):
@@ -58,8 +50,7 @@ def rotation(workspace):
     visitors = [Visitor(node.client, OLD_CLIENT) for node in steady * 2]
 
     def visited():
-        marks = [v.visits for v in visitors]
-        wait_for(lambda: all(v.visits > m + 20 or v.errors for v, m in zip(visitors, marks)), "visits", 30)
+        advance_all(visitors, 20, "visits")
 
     def rewrite(node, settings):
         write_config(node.file, {"data_dir": "data", "log.file": "log", "client.listen": "127.0.0.1:%d" % node.client,
@@ -91,14 +82,10 @@ def rotation(workspace):
     reload(NEW_PEER, NEW_CLIENT, OLD_PEER, OLD_CLIENT)  # the new one is offered
     reload(NEW_PEER, NEW_CLIENT)                        # the old one goes
     restart()
-    for visitor in visitors:
-        visitor.ended.set()
-    for visitor in visitors:
-        visitor.join(30)
-    errors = [e for v in visitors for e in v.errors]
+    errors = stop_all(visitors)
     if OLDER:  # released nodes may lead again while they stop, and take the answers of some writes along
         errors = [e for e in errors if "INDETERMINATE" not in e]
-    print("  %d visits" % sum(v.visits for v in visitors))
+    print("  %d visits" % sum(v.done for v in visitors))
     expect(not errors, "%d errors: %s" % (len(errors), errors[:3]))
     for node in steady:
         with Client(node.client) as client:

@@ -15,12 +15,13 @@ import subprocess
 import time
 
 from cluster import ROOT, Demo, Node, Runner, expect, free_base, http_get, http_request, metrics, slot_of, wait_for
+from command_line import cairnd
 from load import Load
 from resp import Client, Error, encode
 from run_client_libraries import CLIENTS, node_modules
 from run_clients import cli, run
 from run_failover import check_history
-from tls import Certs, Proxy, TlsClient, TlsCluster, cairnd, context_for
+from tls import Certs, Proxy, TlsClient, TlsCluster, context_for
 
 QUIET = {"cluster.ranges": 6, "cluster.balance": False}
 MARK = b"marked-value"

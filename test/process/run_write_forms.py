@@ -10,9 +10,10 @@ from pathlib import Path
 
 import write_forms
 from cluster import Cluster, Runner, expect, free_base, slot_of, wait_for
+from command_line import cairnd
 from resp import Client, Error
 from run_following import caught_up, following, of, redis, said
-from run_import import FEW_RANGES, LIBRARY, SMALL_PIECES, cairnd, content, run_all, to
+from run_import import FEW_RANGES, LIBRARY, SMALL_PIECES, content, run_all, to
 
 LARGE = b"x" * 70_000  # SMALL_PIECES refuses it.
 

@@ -4,19 +4,13 @@ import os
 import selectors
 import socket
 import ssl
-import subprocess
 import threading
 
-from cluster import BINARY, Cluster, Node, expect, free_base, write_config
+from cluster import Cluster, Node, free_base, write_config
+from command_line import cairnd
 from resp import Client
 
 TLS_PORTS = 4000  # above the plain port
-
-
-def cairnd(*words, code=0):
-    done = subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=60, stdin=subprocess.DEVNULL)
-    expect(done.returncode == code, "cairnd %s ends with %d: %s" % (" ".join(map(str, words)), done.returncode, done.stdout + done.stderr))
-    return done.stdout + done.stderr
 
 
 class Certs:

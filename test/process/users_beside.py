@@ -2,10 +2,9 @@
 import contextlib
 import random
 import re
-import shutil
 
 from cluster import Cluster, expect
-from differential import start_redis
+from redis_server import redis_port
 from resp import Client, Error
 from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
 
@@ -17,16 +16,11 @@ IN_SCRIPT = "local r = redis.pcall(unpack(ARGV)); return {type(r) == 'table' and
 def both(workspace, program):
     """For Cairn and the other server: a connection of `default`, and one of the user `u`."""
     node = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start().nodes[0]
-    server, port, directory = start_redis(program)
-    try:
+    with redis_port(program) as port:
         sides = [(Client(one), Client(one)) for one in (node.client, port)]
         for admin, user in sides:
             expect([admin("ACL", "SETUSER", "u", "on", "nopass"), user("AUTH", "u", "x")] == [b"OK"] * 2, "the login")
         yield sides
-    finally:
-        server.kill()
-        server.wait()
-        shutil.rmtree(directory)
 
 
 def grammars(rng, ours, theirs, databases=False):

@@ -4,15 +4,16 @@ import ast
 import json
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
-from differential import Client, start_redis  # noqa: E402
+from differential import Client  # noqa: E402
+from redis_server import RedisServer  # noqa: E402
 
 INTERPRETERS = {".py": sys.executable, ".rb": "ruby", ".php": "php", ".js": "node"}
 DROPPED = r"EVAL.*|SCRIPT|PUBLISH|.*SUBSCRIBE|INFO|CLIENT|TIME|PING|HELLO|SELECT|QUIT|MULTI|EXEC"
@@ -61,8 +62,8 @@ def in_served_order(found, redis):
 
 
 for name in sys.argv[1:]:
-    server, port, directory = start_redis("redis-server")
-    try:
+    with tempfile.TemporaryDirectory() as directory, RedisServer(directory) as server:
+        port = server.port
         monitor, redis, jobs = Client("127.0.0.1", port), Client("127.0.0.1", port), next(HERE.glob(name + "_jobs.*"))
         monitor("MONITOR")
         subprocess.run([INTERPRETERS[jobs.suffix], jobs], cwd=directory, check=True, timeout=90,
@@ -70,7 +71,3 @@ for name in sys.argv[1:]:
         redis("ECHO", "end")
         lines = [json.dumps(argv, separators=(",", ":")) + "\n" for argv in in_served_order(batches(monitor), redis)]
         (HERE / (name + ".jsonl")).write_text("".join(lines))
-    finally:
-        server.terminate()
-        server.wait()
-        shutil.rmtree(directory)
