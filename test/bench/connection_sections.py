@@ -41,20 +41,6 @@ class LoadTool:
         return json.loads(out.splitlines()[-1])
 
 
-class LoadTarget:
-    """A server loaded by cairn-client-load instead of redis-benchmark; `server` is a RedisTarget."""
-
-    def __init__(self, server):
-        self.name, self.port, self.pids, self.rate = server.name, server.port, server.pids, 20000.0
-
-    def run(self, test, requests, clients, pipeline, limit):
-        """It runs for a time: as long as so many requests take at the speed of the call before."""
-        got = LoadTool(self.port, test.command, clients, min(10, max(0.3, requests / self.rate)), pipeline).result(limit)
-        expect(got["errors"] == 0, "%s: %s" % (test.name, got["error"]))
-        self.rate = max(got["rps"], 1)
-        return {k: got[k] for k in ("rps", "p50_ms", "p99_ms")}
-
-
 class PeakRss:
     """The largest resident memory of a process while it is watched, in bytes."""
 

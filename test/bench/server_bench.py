@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What connections, TLS, users, indexes and keys of several ranges cost. scripts/bench compares with other servers.
+"""What connections cost, and one node beside an older build. scripts/bench measures everything else.
 
     server_bench.py SECTION [--rounds 3] [--seconds 2] [--csv FILE] [--limit 600]
 
@@ -8,11 +8,8 @@ SECTION is one of
     load          10,000 idle and 1,000 active connections beside 100 active ones: memory, p99
     slow-reader   others' p99 and the memory beside a client that asks for 1 GiB and reads nothing
     before        SET, GET and HSET, 50 clients, pipeline 1 and 16, beside an older cairnd (--before BINARY), in pairs of runs
-    forwarded     SET, GET and INCR on three nodes, at the leader and through another node, beside an older cairnd (--before BINARY)
-    any-keys      MSET, EXEC, a script and MGET on keys of several ranges, beside keys that lie together
-    indexes       queries and writes with local and global indexes, and GET during a backfill
-    tls           what TLS leaves of GET, beside Redis; SET on three nodes with TLS between them, beside without
-    users         GET and SET of a user with ten key patterns, beside `default`; five rounds at least
+    forwarded, any-keys, indexes, tls, users
+                  run these sections of scripts/bench, which keeps their rounds as JSON in build/bench and writes no CSV
     all
 
 The servers of a section run side by side and take turns, round by round; a figure is the median of its rounds, and only
@@ -23,20 +20,16 @@ import argparse
 import csv
 import os
 import re
-import resource
 import statistics
+import subprocess
 import sys
 import time
 
-import any_keys_sections
 import connection_sections
-import index_sections
-import tls_sections
-import user_sections
-from servers import CustomTest, Servers
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
-from cluster import Demo, Workspace, wait_for  # noqa: E402
+from cluster import ROOT, Demo, Workspace, wait_for  # noqa: E402
+from suite.servers import Servers  # noqa: E402
 
 TICK = os.sysconf("SC_CLK_TCK")
 
@@ -50,24 +43,12 @@ def cpu_seconds(pids):
     return total
 
 
-def machine_busy_seconds():
-    with open("/proc/stat") as f:
-        fields = f.readline().split()
-    return sum(int(fields[i]) for i in (1, 2, 3, 6, 7, 8)) / TICK
-
-
-def children_seconds():
-    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-
-
 def rss_mib(pid):
     with open("/proc/%d/status" % pid) as f:
         return int(re.search(r"VmRSS:\s+(\d+)", f.read()).group(1)) / 1024
 
 
 class Bench(Servers):
-    custom_test = staticmethod(CustomTest)
-
     def __init__(self, arguments):
         super().__init__({"runtime.spin": arguments.spin} if arguments.spin else {})
         self.a = arguments
@@ -87,40 +68,6 @@ class Bench(Servers):
         return left
 
     # Measuring
-
-    def measure(self, section, targets, test, clients, pipeline, rounds=0):
-        """{target name: [figures of each round]}: a probe sizes each target's call, then they take turns."""
-        sizes, found = {}, {t.name: [] for t in targets}
-        for t in targets:
-            n = max(1000, clients * pipeline * 8)
-            for _ in range(2):
-                got = t.run(test, n, clients, pipeline, min(60, self.time_left()))
-                n = int(min(max(got["rps"] * self.a.seconds * 0.5, n), 2_000_000))
-            sizes[t.name] = int(min(max(got["rps"] * self.a.seconds, 200), 3_000_000))
-        for number in range(rounds or self.a.rounds):
-            for t in targets if number % 2 == 0 else reversed(targets):
-                cpu, own, busy, began = cpu_seconds(t.pids), children_seconds(), machine_busy_seconds(), time.monotonic()
-                got = t.run(test, sizes[t.name], clients, pipeline, min(60, self.time_left()))
-                took, cpu = time.monotonic() - began, cpu_seconds(t.pids) - cpu
-                got["cpu_pct"] = 100 * cpu / took
-                # What neither the server nor the load program used: where it is large, mistrust the row.
-                got["other_pct"] = max(0.0, 100 * (machine_busy_seconds() - busy - (children_seconds() - own) - cpu) / took)
-                found[t.name].append(got)
-                if self.writer:
-                    self.writer.writerow([section, t.name, test, clients, pipeline, number, sizes[t.name]] +
-                                         ["%.3f" % got[k] for k in ("rps", "p50_ms", "p99_ms", "cpu_pct", "other_pct")])
-                    self.out.flush()
-        return found
-
-    def cell(self, section, targets, test, clients, pipeline, rounds=0):
-        """{target name: {figure: median}}"""
-        found, medians = self.measure(section, targets, test, clients, pipeline, rounds), {}
-        for name, rows in found.items():
-            medians[name] = {k: statistics.median(r[k] for r in rows) for k in rows[0]}
-            m = medians[name]
-            print("  %-16s %s c=%d P=%d: %9.0f /s, p50 %.3f ms, p99 %.3f ms, cpu %.0f %%, others %.0f %%" %
-                  (name, test, clients, pipeline, m["rps"], m["p50_ms"], m["p99_ms"], m["cpu_pct"], m["other_pct"]), flush=True)
-        return medians
 
     def at_least(self, what, value, bar):
         self.bars.append((what, "%.2f" % value, "at least %g" % bar, value >= bar))
@@ -183,12 +130,19 @@ class Bench(Servers):
         self.at_most("demo: MiB of an idle node, the largest", statistics.median(rss), 100)
         self.at_most("demo: % of a core of an idle node, the busiest", statistics.median(cpu), 2)
 
+    def of_suite(self, name):
+        words = [name, "--no-build", "--rounds=%d" % self.a.rounds, "--seconds=%g" % self.a.seconds, "--limit=%g" % self.time_left()]
+        words += ["--before", self.a.before] if name == "forwarded" and self.a.before else []
+        spin = {"CAIRN_RUNTIME__SPIN": self.a.spin} if self.a.spin else {}
+        subprocess.run([os.path.join(ROOT, "scripts", "bench"), *words], env={**os.environ, **spin}, check=True)
+
     def section(self, name):
         print("%s:" % name, flush=True)
         try:
-            for module in (connection_sections, any_keys_sections, index_sections, tls_sections, user_sections):
-                if name in module.SECTIONS:
-                    return module.SECTIONS[name](self)
+            if name in connection_sections.SECTIONS:
+                return connection_sections.SECTIONS[name](self)
+            if name not in ("idle", "before"):
+                return self.of_suite(name)
             {"idle": self.idle, "before": self.before}[name]()
         finally:
             self.end_servers()

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""scripts/bench: what it makes of given figures, how it judges counts, and how sides take turns. No check depends on speed."""
+"""scripts/bench: what it makes of its options and of given figures, how it judges counts, and how sides take turns. No check depends on speed."""
+import contextlib
+import io
 import os
 import pathlib
+import re
 import shutil
 import sys
 from xml.etree import ElementTree
@@ -9,9 +12,11 @@ from xml.etree import ElementTree
 from cluster import ROOT, Failure, Runner, expect
 
 sys.path.insert(0, os.path.join(ROOT, "test", "bench"))
-from suite import bars, counts, loads, pages, turns  # noqa: E402
-from suite.results import CAIRN, ETCD, GENERATORS, REDIS_7, REDIS_8, VALKEY_9, Result, cell_name, knowing_leaders  # noqa: E402
-from suite.three_nodes import MANY  # noqa: E402
+from suite import loads, options, pages, tables, turns  # noqa: E402
+from suite.results import BEFORE, CAIRN, ETCD, GENERATORS, REDIS_7, REDIS_8, VALKEY_9, Result, cell_name, knowing_leaders  # noqa: E402
+from suite.sections import SECTIONS, STANDARD  # noqa: E402
+from suite.standard import counts  # noqa: E402
+from suite.standard.three_nodes import MANY  # noqa: E402
 
 
 def cell(rates):
@@ -23,7 +28,7 @@ def results():
     rates = {CAIRN: [400, 250, 300], REDIS_7: [900] * 3, REDIS_8: [100, 100, 800], VALKEY_9: [200, 200, 300]}
     one_node = Result("one-node", {"machine": "a test"}, {cell_name(command, 16, generator): cell(rates)
                                                           for command in ("SET", "GET", "INCR") for generator in GENERATORS})
-    return [one_node, Result("etcd", cells={cell_name(MANY, 1): cell({ETCD: [8], CAIRN: [32], knowing_leaders(CAIRN): [56]})})]
+    return [one_node, Result("etcd", cells={cell_name(MANY, 1): cell({ETCD: [8], CAIRN: [32], BEFORE: [16], knowing_leaders(CAIRN): [56]})})]
 
 
 def copy_of_pages(workspace):
@@ -50,7 +55,8 @@ def writing(workspace):
     kept = [Result.load(tree / "kept", name) for name in ("one-node", "etcd", "engine")]
     pages.write(tree, kept)
     page, readme = ((tree / name).read_text() for name in (pages.PERFORMANCE, pages.README))
-    expect(page.count("| SET | 16 | 1.25 | 300 | 3.33 | 100 | 10.00 | 200 | 5.00 | 900 | 1.11 |\n") == 2, "the rows of SET")
+    expect(page.count("| SET | 1.25 | 300 | 100 | 200 |\n") == 1, "the row of SET")
+    expect("| before, all" in tables.table_of(kept[1]) and "| before, all" not in page, "an older build is printed, but not written")
     expect("| Cairn, clients that know the leaders | 7.00 | 56.0 | 17.86 |\n" in page, "the row of cluster clients")
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
     expect("| 1.25 (SET) | 1.25 (SET) | 0 of 3 |" in readme and "| etcd | 4.00 (all on one node) | 7.00 (cluster clients) | 0 of 2 |" in readme,
@@ -62,8 +68,7 @@ def writing(workspace):
     del kept[0].cells[cell_name("GET", 16)]
     kept[0].missing[cell_name("GET", 16)] = "an error reply"
     said = pages.write(tree, kept)
-    expect("an error reply" in said[0] and page.count("| GET | 16 | 1.25") == (tree / pages.PERFORMANCE).read_text().count("| GET | 16 | 1.25"),
-           "a section with a failed row was written: %s" % said)
+    expect("an error reply" in said[0] and "| GET | 1.25" in (tree / pages.PERFORMANCE).read_text(), "a section with a failed row was written: %s" % said)
     (tree / pages.PERFORMANCE).write_text(page.replace("<!-- end -->", "", 1))
     expect("bench setting" in refusal(lambda: pages.write(tree, results())), "a place without its end")
 
@@ -80,7 +85,7 @@ def headline_has_the_range(workspace):
     pages.write(tree, [measured("more", VALKEY_9)])
     readme = (tree / pages.README).read_text()
     spread = " | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2 of 5 |\n"
-    expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 2 and "further commands | Valkey 9" + spread in readme, "the ranges")
+    expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in readme, "the ranges")
     expect("the median of the rounds' ratios" in readme, "what a ratio is")
     said = pages.write(tree, [measured("one-node", REDIS_7)])
     expect("README.md is not written" in said[0] and (tree / pages.README).read_text() == readme, "a headline without a rival: %s" % said)
@@ -93,12 +98,34 @@ def readme_follows_the_tables(_):
         expect(files.get(name) == (root / name).read_text(), "%s does not have the figures of %s" % (name, pages.PERFORMANCE))
 
 
-def judging(_):
-    lines = bars.summary(results()).splitlines()
-    for line in ("| SET, pipeline 16 | 1.25 | 1.60 | MISSED | 2.20 | MISSED | 1.25 |", "| GET, pipeline 16 | 1.25 | 1.10 | met | 1.60 | MISSED | 1.25 |",
-                 "| three nodes, 64 cluster clients / etcd | 7.00 |  | not measured | 6.00 | met |  |"):
-        expect(line in lines, "%s is not in %s" % (line, lines))
-    expect(all("not measured" in line for line in lines if line.startswith("| INCR")), "the lowest of commands that are not all there")
+def table_of_a_feature(_):
+    """The medians of the sides would give 1.5."""
+    sides = {"ours": [{"ms": ms} for ms in (400, 250, 300)], "theirs": [{"ms": ms} for ms in (200, 200, 300)]}
+    lines = tables.table_of(Result("tls", cells={"pair": sides, "alone": {CAIRN: sides["ours"]}})).splitlines()
+    expect(lines[2:] == ["| pair: ours / theirs | ratio of ms | 1.25 | 1 | 2 | 300 / 200 |", "| alone | ms | 300 | 250 | 400 |  |"], lines)
+
+
+def choosing(_):
+    def complaint(line):
+        with contextlib.redirect_stderr(io.StringIO()) as said, contextlib.suppress(SystemExit):
+            options.parse(line.split())
+        return said.getvalue()
+    for line in ("", "all --keys 5 --before /bin/true"):
+        plain = options.parse(line.split())
+        expect(plain.chosen == list(STANDARD) and plain.limit == 1200, "%r runs %s for %d s" % (line, plain.chosen, plain.limit))
+    named = options.parse("backup-times --rounds 1".split())
+    own = options.options_of(SECTIONS["backup-times"], named)
+    expect((named.chosen, own.rounds, own.keys) == (["backup-times"], 1, 500_000) and own.limit > 1200, "the options of a section: %s" % own)
+    for line, words in (("steady --rounds 3", "no option of steady"), ("tls --seconds 0", "above 0"), ("nothing", "no section")):
+        expect(words in complaint(line), "%s: %s" % (line, complaint(line)))
+
+
+def commands_of_the_manual(_):
+    """Each can be pasted."""
+    for page in pathlib.Path(ROOT, "docs").rglob("*.md"):
+        for line in re.findall(r"`scripts/bench ([^`]+)`", page.read_text()):
+            if line != "--help":
+                options.parse(line.replace("BINARY", "/bin/true").split())
 
 
 def comparing(_):
@@ -118,13 +145,16 @@ def taking_turns(_):
         return turns.Side(name, [os.getpid()], lambda requests, number: calls.append((name, requests, number)) or {"rps": rate})
     turns.Turns(2, 1, lambda: None).take([side("slow", 1000), side("fast", 3000)], 100)
     expect(calls[-4:] == [("slow", 1500, 0), ("fast", 1500, 0), ("fast", 1500, 1), ("slow", 1500, 1)], "the turns: %s" % calls)
+    order = iter(range(6))
+    cell = turns.Turns(3, 0, lambda: None).alternate({name: lambda: next(order) for name in "ab"})
+    expect(cell == {"a": [0, 3, 4], "b": [1, 2, 5]}, "the order of the sides: %s" % cell)
     dry = loads.Stock(lambda port: 0, "LPUSH list x")
     expect("run dry" in refusal(lambda: turns.turn(turns.Side("dry", [os.getpid()], lambda *_: {}, check=lambda: dry.check(0)), 1, 0)), "an empty list")
 
 
 def main():
     runner = Runner(__doc__)
-    for check in (writing, headline_has_the_range, readme_follows_the_tables, judging, comparing, taking_turns):
+    for check in (writing, headline_has_the_range, readme_follows_the_tables, table_of_a_feature, choosing, commands_of_the_manual, comparing, taking_turns):
         runner.check("bench_suite_" + check.__name__, check)
     runner.finish()
 

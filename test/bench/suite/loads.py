@@ -1,10 +1,12 @@
 """The commands that are measured, and the data that they need."""
 import dataclasses
+import random
 from typing import Callable
 
 from cluster import expect
 from connection_sections import KEYS, VALUE, LoadTool
-from data_types import MILLION, R, ask, fill, pipe
+
+from .clients import MILLION, R, ask, pipe
 
 BILLION = 1000 * MILLION
 SOME = 100_000  # items of a collection that is not the large sorted set
@@ -16,6 +18,17 @@ def repeat(port: int, command: str, count: int, keys: int = BILLION) -> None:
     """Outside of the measured time."""
     got = LoadTool(port, command.split(), 4, 0, 100, keys=keys, requests=count).result(120)
     expect(got["errors"] == 0, f"{command.split()[0]}: {got['error']}")
+
+
+def fill(port: int, command: str, key: str, count: int, first: int = 0) -> None:
+    """Adds members whose names are the numbers from `first` on, with the 12 digits that the load programs use."""
+    rng, end = random.Random(1), first + count
+
+    def score() -> list[float]:
+        if command == "GEOADD":
+            return [rng.uniform(5, 15), rng.uniform(45, 55)]
+        return [rng.randrange(BILLION)] if command == "ZADD" else []
+    pipe(port, ([command, key, *(word for i in range(at, min(at + 500, end)) for word in (*score(), f"{i:012}"))] for at in range(first, end, 500)))
 
 
 def strings(port: int, prefix: str = "") -> None:
@@ -69,13 +82,14 @@ class Stock:
 @dataclasses.dataclass(frozen=True)
 class Load:
     name: str
-    command: str  # INDEX becomes one number below `keys` for a whole round: a rank may not have leading zeros
+    command: str  # Quotes are the shell's. INDEX becomes one number below `keys` for a whole round: a rank may not have leading zeros
     data: Callable[[int], None] = nothing  # Neighbours with the same data and `writes` share their servers.
     writes: bool = True
     keys: int = KEYS
     pipelines: tuple[int, ...] = (16,)
     stock: Stock | None = None
     most: int = 3 * MILLION  # requests of a turn
+    may_miss: bool = False  # Otherwise a turn fails if more than a tenth of its replies are null.
 
 
 SET = Load("SET", f"SET key:{R} {VALUE}", pipelines=(1, 16))

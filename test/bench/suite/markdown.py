@@ -9,6 +9,11 @@ def number(value: float | None, digits: int = 2) -> str | None:
     return None if value is None else f"{value:,.{digits}f}"
 
 
+def significant(value: float) -> str:
+    """Three digits, or all those before the point."""
+    return f"{value:,.0f}" if abs(value) >= 100 or value == int(value) else f"{value:#.3g}"
+
+
 def table(head: Sequence[str], rows: Sequence[Row]) -> str:
     """A column in which all cells are None is left out."""
     kept = [i for i in range(len(head)) if any(row[i] is not None for row in rows)]

@@ -1,10 +1,11 @@
 """Writes results into the page on performance, the README and its chart."""
+import dataclasses
 import pathlib
 
 from . import tables
 from .chart import Panel, chart
 from .markdown import number, rows_of, table, with_block
-from .results import CAIRN, CLIENT_LOAD, ETCD, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
+from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
 PERFORMANCE, README, CHART = "docs/operating/performance.md", "README.md", "docs/pictures/speed.svg"
 TITLE = "Cairn's speed beside Redis, Valkey and etcd"
@@ -16,7 +17,7 @@ def commands(page: str, place: str, title: str) -> Panel:
     rows = [row for row in rows_of(page, place) if row.get("ratio")]
     rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(side) for row in rows)]
     return Panel(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals),
-                 {row["command"] + (", no pipeline" if row["pipeline"] == "1" else ""): float(row["ratio"]) for row in rows})
+                 {row["command"]: float(row["ratio"]) for row in rows})
 
 
 def writes(page: str, title: str) -> Panel:
@@ -32,8 +33,7 @@ def spread(panel: Panel) -> list[str]:
 
 def headline(page: str) -> str:
     """The range of every table in which the page on performance compares Cairn with another server."""
-    panels = [commands(page, REDIS_BENCHMARK, f"one node, common commands under `{REDIS_BENCHMARK}`"),
-              commands(page, CLIENT_LOAD, f"the same under `{CLIENT_LOAD}`"),
+    panels = [commands(page, "one-node", f"one node, common commands under `{REDIS_BENCHMARK}`"),
               commands(page, "more", "one node, further commands"), writes(page, "three nodes, 64 clients that write")]
     figures = table(["what", "beside", "lowest ratio", "highest ratio", "Cairn is slower in"], [spread(panel) for panel in panels if panel.ratios])
     return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
@@ -41,11 +41,18 @@ def headline(page: str) -> str:
 
 def summaries(page: str, readme: str) -> dict[str, str]:
     """The README and its chart, with the figures of the page on performance. There are none if a panel of the chart lacks figures."""
-    drawn = [commands(page, REDIS_BENCHMARK, "One node, 50 clients, pipeline 16; every write is synced"),
+    drawn = [commands(page, "one-node", "One node, 50 clients, pipeline 16; every write is synced"),
              writes(page, "Three nodes, 64 clients that write")]
     if not all(panel.ratios for panel in drawn):
         return {}
     return {README: with_block(readme, "headline", headline(page)), CHART: chart(TITLE, drawn)}
+
+
+def published(result: Result) -> Result:
+    """A table of the manual has one load program, and neither an older build nor the older Redis."""
+    both = any(name.endswith(REDIS_BENCHMARK) for name in result.cells)
+    return dataclasses.replace(result, cells={name: {side: rounds for side, rounds in cell.items() if not side.startswith((BEFORE, REDIS_7))}
+                                              for name, cell in result.cells.items() if not (both and name.endswith(CLIENT_LOAD))})
 
 
 def write(tree: pathlib.Path, results: list[Result]) -> list[str]:
@@ -57,7 +64,7 @@ def write(tree: pathlib.Path, results: list[Result]) -> list[str]:
     if not whole:
         return said
     page = (tree / PERFORMANCE).read_text()
-    blocks = {name: text for section, result in whole.items() for name, text in tables.BLOCKS[section](result).items()}
+    blocks = {section: tables.table_of(published(result)) for section, result in whole.items()}
     if timed := [result for section, result in whole.items() if section != "counts"]:
         blocks["setting"] = tables.setting(timed)
     for name, text in blocks.items():

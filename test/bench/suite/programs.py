@@ -13,7 +13,6 @@ from .results import BEFORE, CAIRN, ETCD, PACKAGE, REDIS_7, REDIS_8, VALKEY_9
 
 TREE = pathlib.Path(ROOT)
 TOOLS = TREE / "build/release"
-BEFORE_COMMIT = "4511fcb"
 VARIABLES = {REDIS_8: "REDIS_8", VALKEY_9: "VALKEY_9"}
 
 
@@ -41,17 +40,9 @@ def succeeds(*command: str | pathlib.Path) -> bool:
 
 
 def build_ours() -> None:
-    targets = ["cairn-bench", "cairn-client-load", "cairn-counts", *([] if "CAIRND" in os.environ else ["cairnd"])]
     if not (succeeds("bash", "-c", 'source scripts/lib.sh; install_packages "${BENCH_PACKAGES[@]}"', "bench")
-            and succeeds("scripts/build", "release", *targets)):
+            and succeeds("scripts/build", "release", "cairnd", "cairn-bench", "cairn-client-load", "cairn-counts")):
         raise SystemExit(1)
-
-
-def build_before(clone: pathlib.Path) -> None:
-    print(f"building {BEFORE_COMMIT} in {clone}", flush=True)
-    if ((clone.exists() or succeeds("git", "clone", "--quiet", "--shared", "--no-checkout", TREE, clone))
-            and succeeds("git", "-C", clone, "checkout", "--quiet", "--detach", BEFORE_COMMIT)):
-        succeeds(clone / "scripts/build", "release", "cairnd")
 
 
 def machine() -> str:
@@ -63,19 +54,12 @@ def find(options: argparse.Namespace, sides: set[str]) -> Programs:
     if options.build:
         build_ours()
     programs = Programs({CAIRN: os.path.abspath(BINARY)}, {"machine": machine()})
-    if options.package:
-        programs.paths[PACKAGE] = options.package
+    programs.paths.update({side: path for side, path in ((PACKAGE, options.package), (BEFORE, options.before)) if path})
     if REDIS_7 in sides:
         programs.add(REDIS_7, "redis-server", "redis-server is not installed", "redis-server")
     for side, variable in VARIABLES.items():
         if side in sides:
             programs.add(side, os.environ.get(variable), f"the variable {variable} names no program", os.environ.get(variable))
-    if BEFORE in sides:
-        clone = TREE / "build" / BEFORE_COMMIT
-        older = pathlib.Path(options.before or clone / "build/release/cairnd")
-        if options.build and not older.exists():
-            build_before(clone)
-        programs.add(BEFORE, older, f"{BEFORE_COMMIT} is not built; name its cairnd with --before")
     if ETCD in sides:
         if options.build and not os.path.exists(options.etcd_tool):
             print("building etcd's load program", flush=True)

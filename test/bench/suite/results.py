@@ -31,11 +31,15 @@ def middle(cell: Cell, side: str, figure: str = "rps") -> float | None:
     return median(turn[figure] for turn in cell[side]) if side in cell else None
 
 
+def ratios(cell: Cell, ours: str, theirs: str, figure: str) -> list[float]:
+    return [a[figure] / b[figure] for a, b in zip(cell[ours], cell[theirs])]
+
+
 def ratio(cell: Cell, ours: str, theirs: str | None, figure: str = "rps") -> float | None:
     """The median of the rounds' ratios."""
     if ours not in cell or theirs is None or theirs not in cell:
         return None
-    return median(a[figure] / b[figure] for a, b in zip(cell[ours], cell[theirs]))
+    return median(ratios(cell, ours, theirs, figure))
 
 
 def fastest(cell: Cell, sides: tuple[str, ...] = (REDIS_8, VALKEY_9)) -> str | None:

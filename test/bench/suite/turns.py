@@ -1,22 +1,26 @@
-"""Sides take turns under one load, round by round."""
+"""The sides of a comparison take turns, round by round."""
 import contextlib
 import dataclasses
 import functools
 import random
 import resource
-from typing import Callable
+import shlex
+from typing import Callable, Iterator, Mapping, Sequence, TypeVar
 
 from cluster import Failure, expect
 from connection_sections import LoadTool
-from data_types import processor_seconds, wait_quiet
-from servers import CustomTest, RedisTarget
 
+from .clients import CLIENTS
 from .loads import Load
+from .processes import processor_seconds, wait_quiet
 from .results import REDIS_BENCHMARK, Cell, Figures
+from .servers import CustomTest, RedisTarget
 
-CLIENTS = 50
 PATIENCE = 60  # seconds for one call of a load program
 WARM_UPS_MAX = 4
+
+Entrants = Sequence[tuple[RedisTarget, Load]]  # The name of a load is that of its side.
+T = TypeVar("T")
 
 
 @dataclasses.dataclass
@@ -29,15 +33,15 @@ class Side:
     length: float = 1  # of its turns, beside the usual
 
 
-def loaded(name: str, server: RedisTarget, load: Load, pipeline: int, generator: str) -> Side:
+def loaded(name: str, server: RedisTarget, load: Load, pipeline: int, generator: str, clients: int = CLIENTS) -> Side:
     def run(requests: int, number: int) -> Figures:
         index = str(random.Random(number).randrange(load.keys))
-        words = [index if word == "INDEX" else word for word in load.command.split()]
+        words = [index if word == "INDEX" else word for word in shlex.split(load.command)]
         if generator == REDIS_BENCHMARK:
-            return server.run(CustomTest(load.name, words, load.keys), requests, CLIENTS, pipeline, PATIENCE)
-        got = LoadTool(server.port, words, CLIENTS, 0, pipeline, keys=load.keys, requests=requests).result(PATIENCE)
+            return server.run(CustomTest(load.name, words, load.keys), requests, clients, pipeline, PATIENCE)
+        got = LoadTool(server.port, words, clients, 0, pipeline, keys=load.keys, requests=requests).result(PATIENCE)
         expect(got["errors"] == 0, f"{name}: {got['error']}")
-        expect(got["nulls"] <= requests // 10, f"{name}: {got['nulls']} of {requests} replies were empty")
+        expect(load.may_miss or got["nulls"] <= requests // 10, f"{name}: {got['nulls']} of {requests} replies were empty")
         return {figure: got[figure] for figure in ("rps", "p50_ms", "p99_ms")}
     if load.stock is None:
         return Side(name, server.pids, run)
@@ -74,8 +78,26 @@ class Turns:
     seconds: float  # of a turn
     look_at_clock: Callable[[], object]  # raises when the time is over
 
+    def in_order(self, sides: Sequence[T], number: int) -> Iterator[T]:
+        """Every second round has the reverse order, so that a drift of the machine's speed favours no side."""
+        for side in reversed(sides) if number % 2 else sides:
+            self.look_at_clock()
+            yield side
+
+    def alternate(self, sides: Mapping[str, Callable[[], Figures]]) -> Cell:
+        cell: Cell = {name: [] for name in sides}
+        for number in range(self.rounds):
+            for name in self.in_order(list(sides), number):
+                cell[name].append(sides[name]())
+        return cell
+
+    def race(self, entrants: Entrants, clients: int, pipeline: int, figure: str, generator: str) -> Cell:
+        """Gives each server its own load for turns of equal length, and keeps one figure."""
+        cell = self.take([loaded(load.name, server, load, pipeline, generator, clients) for server, load in entrants], clients * pipeline, alike=False)
+        return {side: [{figure: one[figure]} for one in rounds] for side, rounds in cell.items()}
+
     def take(self, sides: list[Side], unit: int, most: int = Load.most, alike: bool = True) -> Cell:
-        """Requests are multiples of `unit`. With `alike` all sides get the same number, so that they hold the same data."""
+        """Sizes the turns by warming up. Requests are multiples of `unit`. With `alike` all sides get the same number, so that they hold the same data."""
         cell: Cell = {side.name: [] for side in sides}
         rates: dict[str, float] = {}
 
@@ -84,20 +106,19 @@ class Turns:
             wanted = {side.name: share * self.seconds * side.length * (common if alike else rates[side.name]) for side in sides}
             return {name: max(1, round(min(count, most) / unit)) * unit for name, count in wanted.items()}
 
-        def play(order: list[Side], requests: dict[str, int], number: int) -> dict[str, Figures]:
+        def play(requests: dict[str, int], number: int) -> dict[str, Figures]:
             found = {}
-            for side in order:
-                self.look_at_clock()
+            for side in self.in_order(sides, number):
                 found[side.name] = turn(side, requests[side.name], number)
                 rates[side.name] = found[side.name]["rps"]
             return found
         requests = dict.fromkeys(cell, unit * max(1, min(20, 20_000 // unit)))
         for _ in range(WARM_UPS_MAX):  # until the rates are those of turns that are not too short
-            play(sides, requests, -1)
+            play(requests, -1)
             if all(4 * requests[name] >= count for name, count in sizes(1).items()):
                 break
             requests = sizes(0.35)
         for number in range(self.rounds):
-            for name, figures in play(sides[::-1] if number % 2 else sides, sizes(1), number).items():
+            for name, figures in play(sizes(1), number).items():
                 cell[name].append(figures)
         return cell

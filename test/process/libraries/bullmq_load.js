@@ -1,4 +1,4 @@
-// bullmq_load.js QUEUE SECONDS: ten workers and a producer keep a queue busy. It prints what test/bench/job_queues.py reads.
+// bullmq_load.js QUEUE SECONDS: ten workers and a producer keep a queue busy. It prints the counts that scripts/bench reads.
 const { Queue, Worker } = require("bullmq");
 
 const [name, seconds] = [process.argv[2], Number(process.argv[3])];

@@ -1,4 +1,4 @@
-"""rq_load.py QUEUE SECONDS: a producer and workers that do not fork keep a queue busy. It prints what test/bench/job_queues.py reads."""
+"""rq_load.py QUEUE SECONDS: a producer and workers that do not fork keep a queue busy. It prints the counts that scripts/bench reads."""
 import json
 import multiprocessing
 import os

@@ -1,25 +1,21 @@
-#!/usr/bin/env python3
-"""Compares the ways to shard: how evenly keys spread over 16 ranges, and how many ranges a scan of neighbouring keys asks.
+"""Compares the ways to shard, on one node with 16 ranges. The figures do not depend on the machine's speed.
 
   range     split where the first half of the keys lies evenly, as it would be before the second half comes
   hash      16 equal runs of slots
   ring      the same, with the rebalancing proportional: a ring places the ranges on the nodes
-  compound  the same, with the keys of a tag in order
-
-Prints a table in Markdown. One node runs on this machine; the figures do not depend on its speed."""
-import argparse
+  compound  the same, with the keys of a tag in order"""
 import bisect
 import collections
-import os
 import random
-import sys
 import urllib.parse
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "process"))
-from cluster import Cluster, Workspace, expect, slot_of, wait_for  # noqa: E402
-from operations import call, create_keyspace, get, order, reads_of_ranges  # noqa: E402
-from resp import Client  # noqa: E402
+from cluster import Cluster, expect, slot_of, wait_for
+from operations import call, create_keyspace, get, order, reads_of_ranges
+from resp import Client
+
+from ..results import Figures
+from ..run import Run
 
 RANGES, TAGS, SCANS = 16, 1000, 200
 WAYS: dict[str, dict[str, Any]] = {
@@ -64,7 +60,7 @@ def ranges_asked(cluster: Cluster, client: Client, in_order: bool, keys: list[st
     return (reads_of_ranges(cluster) - before) / SCANS
 
 
-def measure(cluster: Cluster, way: str, name: str, keys: list[str]) -> list[str]:
+def measure(cluster: Cluster, way: str, name: str, keys: list[str]) -> Figures:
     number = create_keyspace(cluster, name="measured", number=20, **WAYS[way])["number"]
     if way == "range":
         split_evenly(cluster, keys[:len(keys) // 2])
@@ -72,29 +68,15 @@ def measure(cluster: Cluster, way: str, name: str, keys: list[str]) -> list[str]
         wait_for(lambda: client("SELECT", number) == b"OK", "the keyspace")
         for at in range(0, len(keys), 1000):
             expect(set(client.pipeline([("SET", key, "v") for key in keys[at:at + 1000]])) == {b"OK"}, "the writes")
-        cells = ["%.2f" % balance(cluster, client)]
+        figures = {f"{name}: largest range / mean": balance(cluster, client)}
         if name == "tagged":
-            cells.append("%.1f" % ranges_asked(cluster, client, way in ("range", "compound"), keys))
+            figures["ranges asked for one tag"] = ranges_asked(cluster, client, way in ("range", "compound"), keys)
     expect(call(cluster.nodes[0], "DELETE", "/v1/keyspaces/measured")[0] == 200, "DELETE")
-    return cells
+    return figures
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--keys", type=int, default=10_000, help="a range is asked once for each 1,000 keys that a scan reads in it")
-    sets = key_sets(parser.parse_args().keys)
-    workspace = Workspace("sharding")
-    cluster = Cluster(workspace.path, 1)
-    try:
-        cluster.start()
-        print("| | sequential | tagged | skewed | ranges asked for one tag |\n| --- | --- | --- | --- | --- |")
-        for way in WAYS:
-            sequential, tagged, skewed = (measure(cluster, way, name, keys) for name, keys in sets.items())
-            print("| %s |" % " | ".join([way, sequential[0], tagged[0], skewed[0], tagged[1]]), flush=True)
-    finally:
-        cluster.kill()
-        workspace.remove()
-
-
-if __name__ == "__main__":
-    main()
+def sharding(run: Run) -> None:
+    """how evenly each way to shard spreads keys, and how many ranges it asks for the keys of one tag"""
+    cluster, sets = run.servers.cluster(1), key_sets(run.options.keys)
+    for way in WAYS:
+        run.repeat(way, lambda: {figure: value for name, keys in sets.items() for figure, value in measure(cluster, way, name, keys).items()})

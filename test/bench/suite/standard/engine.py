@@ -7,9 +7,9 @@ import time
 
 from cluster import expect
 
-from .programs import TOOLS
-from .results import CAIRN, Cell, fastest, ratio
-from .run import Run
+from ..programs import TOOLS
+from ..results import CAIRN, Cell, fastest, ratio
+from ..run import Run
 
 ROCKSDB, LEVELDB = "RocksDB", "LevelDB"
 ENGINES = {"cairn": CAIRN, "rocksdb": ROCKSDB, "leveldb": LEVELDB}

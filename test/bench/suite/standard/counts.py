@@ -8,9 +8,9 @@ from typing import Iterator
 
 from cluster import expect
 
-from .programs import TOOLS, TREE
-from .results import Cell, Figures
-from .run import Run
+from ..programs import TOOLS, TREE
+from ..results import Cell, Figures
+from ..run import Run
 
 TABLE = TREE / "test/bench/counts/table.txt"
 WAYS = ("local", "forwarded")

@@ -3,26 +3,24 @@ import functools
 import itertools
 from typing import Callable, Sequence
 
-from servers import RedisTarget, Servers
-
-from . import loads
-from .loads import Load
-from .results import CAIRN, CLIENT_LOAD, GENERATORS, PACKAGE, REDIS_7, REDIS_8, VALKEY_9, Cell, cell_name
-from .run import Run
-from .turns import CLIENTS, loaded
+from .. import loads
+from ..clients import CLIENTS
+from ..loads import Load
+from ..results import CAIRN, CLIENT_LOAD, GENERATORS, PACKAGE, REDIS_7, REDIS_8, VALKEY_9, Cell, cell_name
+from ..run import Run
+from ..servers import DURABLE, RedisTarget
+from ..turns import loaded
 
 # Cairn's turn lies between those of the two that it is judged by.
 SIDES = (REDIS_7, REDIS_8, CAIRN, VALKEY_9, PACKAGE)
-# A rewrite of the file would slow down Redis in some turns, and its child the other sides in the next ones.
-DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
 
 Targets = dict[str, RedisTarget]
 
 
-def start(run: Run, servers: Servers, load: Load) -> Targets:
-    servers.end_servers()
-    targets = {side: servers.cairn(1, binary=program)[0] if side in (CAIRN, PACKAGE) else
-               servers.redis_server(side, *(DURABLE if load.writes else ("--appendonly", "no")), program=program)
+def start(run: Run, load: Load) -> Targets:
+    run.servers.end_servers()
+    targets = {side: run.servers.cairn(1, binary=program)[0] if side in (CAIRN, PACKAGE) else
+               run.servers.redis(*(DURABLE if load.writes else ("--appendonly", "no")), program=program)
                for side, program in run.programs.of(*SIDES).items()}
     for target in targets.values():
         run.seconds_left()
@@ -42,10 +40,9 @@ def compare(run: Run, targets: Callable[[], Targets], load: Load, generators: Se
 def compare_all(run: Run, chosen: Sequence[Load], generators: Sequence[str]) -> None:
     for _, neighbours in itertools.groupby(chosen, lambda load: (load.data, load.writes)):
         group = list(neighbours)
-        with Servers() as servers:
-            targets = functools.cache(functools.partial(start, run, servers, group[0]))
-            for load in group:
-                compare(run, targets, load, generators)
+        targets = functools.cache(functools.partial(start, run, group[0]))
+        for load in group:
+            compare(run, targets, load, generators)
 
 
 def one_node(run: Run) -> None:
@@ -54,6 +51,6 @@ def one_node(run: Run) -> None:
 
 
 def more(run: Run) -> None:
-    """further commands beside them, under cairn-client-load"""
+    """further commands beside Redis and Valkey, under cairn-client-load"""
     run.turns.seconds *= 0.6
     compare_all(run, loads.MORE, (CLIENT_LOAD,))

@@ -1,0 +1,1 @@
+"""The sections that measure one feature each. They run only when they are named."""

@@ -1,0 +1,87 @@
+"""What secondary indexes cost, on three nodes."""
+import time
+
+from cluster import expect, wait_for
+from connection_sections import LoadTool
+
+from ..clients import R, ask, pipe
+from ..loads import BILLION, Load
+from ..results import Cell, Figures
+from ..run import Run
+
+SCHEMA = ("SCHEMA", "mail", "TAG", "team", "TAG", "age", "NUMERIC")
+SCOPES = {"local": (), "global": ("SCOPE", "GLOBAL"), "async": ("SCOPE", "GLOBAL", "ASYNC")}
+GET = Load("GET", f"GET plain:{R}", may_miss=True)
+NOTE = "x" * 40
+HITS = 10
+
+
+def fill(port: int, prefix: str, count: int) -> None:
+    pipe(port, (["HSET", f"{prefix}:{n:012}", "mail", f"{n:012}", "team", f"{n // HITS:012}", "age", n % 90, "name", "Ada", "note", NOTE]
+                for n in range(count)))
+
+
+def create(port: int, name: str, *scope: str) -> None:
+    """The index covers the keys that begin with its name."""
+    ask(port, "FT.CREATE", name, "PREFIX", 1, name + ":", *scope, *SCHEMA)
+
+
+def is_built(port: int, name: str) -> bool:
+    info = ask(port, "FT.INFO", name)
+    return all(int(info[info.index(figure) + 1]) == 0 for figure in (b"indexing", b"lag_ms"))
+
+
+def await_index(port: int, name: str) -> None:
+    wait_for(lambda: is_built(port, name), "the index " + name, 300, 0.2)
+
+
+def backfill(run: Run, port: int, name: str) -> None:
+    def gets() -> list[Figures]:
+        got = LoadTool(port, GET.command.split(), 10, 3 * run.options.seconds, rate=5000).result(600)
+        expect(got["errors"] == 0, got["error"])
+        return [{"p99_ms": got["p99_ms"]}]
+
+    def beside_before() -> Cell:
+        during = gets()
+        expect(not is_built(port, name), "the backfill has ended before the measurement; give more --keys or fewer --seconds")
+        return {"during a backfill": during, "before": before}
+    before, began = gets(), time.monotonic()
+    create(port, name)
+    run.cell("GET", beside_before)
+    await_index(port, name)
+    run.record("backfill", {"seconds": time.monotonic() - began})
+
+
+def local_indexes(run: Run) -> None:
+    target = run.servers.cairn(3, {"cluster.balance": False})[0]
+    sizes = {"large": run.options.keys, "small": run.options.keys // 10}
+    for name, count in sizes.items():
+        fill(target.port, name, count)
+    create(target.port, "small")
+    await_index(target.port, "small")
+    backfill(run, target.port, "large")
+    large, small = ((target, Load(f"{count:,} documents", f"FT.SEARCH {name} @team:{{{R}}}", keys=count // HITS)) for name, count in sizes.items())
+    run.race(f"query with {HITS} hits beside GET", [large, (target, GET)], clients=1, figure="p50_ms")
+    run.race(f"query with {HITS} hits by size", [large, small], clients=1, figure="p50_ms")
+    create(target.port, "indexed")
+    await_index(target.port, "indexed")
+    run.race("HSET of three indexed fields", [(target, Load(prefix, f"HSET {prefix}:{R} mail {R} team {R} age {R} name Ada note {NOTE}", keys=BILLION))
+                                              for prefix in ("indexed", "unindexed")])
+
+
+def scopes(run: Run) -> None:
+    target, count = run.servers.cairn(3, {"cluster.balance": False, "cluster.ranges": 64})[0], run.options.keys // 10
+    for name, scope in SCOPES.items():
+        fill(target.port, name, count)
+        create(target.port, name, *scope)
+        await_index(target.port, name)
+    run.race("query with one hit", [(target, Load(name, f"FT.SEARCH {name} @mail:{{{R}}}", keys=count)) for name in ("global", "local")])
+    for scope_name in ("global", "async"):
+        run.race(f"write of a term, {scope_name}", [(target, Load(name, f"HSET {name}:{R} mail m{R}", keys=count)) for name in (scope_name, "local")])
+
+
+def indexes(run: Run) -> None:
+    """queries and writes with local and global indexes of documents, and GET during a backfill"""
+    local_indexes(run)
+    run.servers.end_servers()
+    scopes(run)

@@ -1,0 +1,79 @@
+"""All sections of scripts/bench, with the options that each one takes."""
+from typing import Callable
+
+from .features import (any_keys, backups, collections, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts, security,
+                       series, sharding, transfer)
+from .results import ETCD
+from .run import Run
+from .standard import counts, engine, one_node, three_nodes, uring
+
+
+class Section:
+    """The docstring of `measure` is the section's line in --help. `rivals` are the other servers that it compares with if they are there."""
+
+    def __init__(self, measure: Callable[[Run], None], *rivals: str, **defaults: float | str | None) -> None:
+        self.measure, self.rivals, self.defaults = measure, rivals, defaults
+
+
+def standard(measure: Callable[[Run], None], *rivals: str) -> Section:
+    return Section(measure, *rivals, rounds=5, seconds=0.4, keys=300_000, before=None, package=None)
+
+
+# Those of the README come first, in case that the time runs out.
+STANDARD = {
+    "one-node": standard(one_node.one_node, *one_node.SIDES),
+    "cluster": standard(three_nodes.cluster),
+    "etcd": standard(three_nodes.etcd, ETCD),
+    "forwarding": standard(three_nodes.forwarding),
+    "uring": standard(uring.uring),
+    "counts": standard(counts.counts),
+    "more": standard(one_node.more, *one_node.SIDES),
+    "engine": standard(engine.engine),
+}
+FEATURES = {
+    "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
+    "across-ranges": Section(any_keys.across_ranges, rounds=7),
+    "forwarded": Section(any_keys.forwarded, rounds=3, seconds=1, before=None),
+    "pipeline-pairs": Section(any_keys.pipeline_pairs, rounds=9, keys=2000),
+    "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
+    "users": Section(security.users, rounds=5, seconds=1),
+    "tls": Section(security.tls, rounds=3, seconds=3),
+    "import": Section(transfer.import_strings, rounds=3, keys=2_000_000),
+    "import-list": Section(transfer.import_list, mib=500),
+    "import-follow": Section(transfer.import_following, rounds=3, keys=2_000_000),
+    "export": Section(transfer.export_strings, rounds=3, keys=2_000_000, bytes=500),
+    "export-wait": Section(transfer.export_wait, rounds=3),
+    "backup": Section(backups.backup, keys=1 << 20, bytes=1024),
+    "backup-times": Section(backups.backup_times, rounds=3, keys=500_000, bytes=1024, before=None),
+    "rank": Section(collections.rank, rounds=7, keys=1_000_000),
+    "trim": Section(collections.trim, rounds=3, keys=1_000_000),
+    "drain": Section(collections.drain, rounds=5, keys=1_000_000),
+    "wake": Section(collections.wake, rounds=3),
+    "long-commands": Section(large_commands.long_commands, rounds=3, keys=1_000_000),
+    "others-wait": Section(large_commands.others_wait, rounds=3, keys=500_000),
+    "collections-memory": Section(memory.collections_memory, mib=10_240),
+    "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
+    "series-codecs": Section(series.codecs, data=".", sets=None),
+    "series-files": Section(series.files, data=".", sets=None),
+    "series-add": Section(series.add, rounds=5, seconds=1),
+    "series-average": Section(series.average, rounds=15, keys=1_000_000),
+    "remote-write": Section(series.remote_write, rounds=5, keys=10_000),
+    "scripts": Section(scripts.scripts, rounds=3),
+    "endless-script": Section(scripts.endless_script, rounds=3),
+    "fanout": Section(messages.fanout, rounds=3),
+    "kill": Section(failover.kill, rounds=50),
+    "pause": Section(failover.pause, rounds=30),
+    "cut": Section(failover.cut, rounds=30),
+    "client-waits": Section(failover.client_waits, rounds=3, seconds=20),
+    "first-paint": Section(failover.first_paint, rounds=5, ranges=1500),
+    "reshape": Section(placement.reshape, rounds=50),
+    "steady": Section(placement.steady, seconds=600),
+    "join": Section(placement.join_fourth, mib=4096),
+    "idle-ranges": Section(placement.idle_ranges, seconds=20, ranges=10_000),
+    "crossing": Section(placement.crossing, rounds=3),
+    "writes": Section(placement.writes, rounds=3, seconds=60),
+    "sharding": Section(sharding.sharding, keys=10_000),
+    "queue-rates": Section(job_queues.rates, rounds=3, seconds=4),
+    "queue-faults": Section(job_queues.faults, seconds=45),
+}
+SECTIONS = STANDARD | FEATURES
