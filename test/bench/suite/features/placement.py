@@ -96,8 +96,8 @@ def join_fourth(run: Run) -> None:
     held = [node["bytes_held"] for node in get(cluster, "/v1/nodes")]
     moved = metrics(fourth.admin)['cairn_consensus_snapshot_bytes_total{direction="in"}']
     run.record("a fourth node", {"seconds": time.monotonic() - began, "share of all replicas that moves": moved / sum(held),
-                        "fullest node / mean": 4 * max(held) / sum(held), "emptiest node / mean": 4 * min(held) / sum(held),
-                        "p99 meanwhile / before": median(window["p99_ms"] for window in during) / quiet["p99_ms"]})
+                                 "fullest node / mean": 4 * max(held) / sum(held), "emptiest node / mean": 4 * min(held) / sum(held),
+                                 "p99 meanwhile / before": median(window["p99_ms"] for window in during) / quiet["p99_ms"]})
     run.record("load in windows of 3 s", *during)
 
 
