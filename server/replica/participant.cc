@@ -347,10 +347,11 @@ KeyNames Participant::redeem_reservations(const CommandCall& call) {
   if (!bells_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
   const auto origin = Decoder(step.id).number<NodeIdTag>();
   for (const std::string_view key : step.keys) {
-    if (bells_.redeem(key, origin) && !queues_.is_in_use(key)) redeemed.emplace(key);
+    if (!bells_.redeem(key, origin)) continue;
+    if (!queues_.is_in_use(key)) redeemed.emplace(key);
+    released_ = true;
+    replica_.touch();
   }
-  released_ = true;
-  replica_.touch();
   return redeemed;
 }
 
