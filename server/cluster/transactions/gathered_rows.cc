@@ -64,6 +64,19 @@ void scan(const PageRows& rows, const storage::RowPage& page, See see) {
   }
 }
 
+// A walk whose pages at least double needs few trips by itself. Reading ahead would fetch its rows a second time.
+bool only_continues_growing_walk(const Key& key) {
+  if (!key.wanted_rows.empty() || key.wanted_pages.size() != 1) return false;
+  const storage::RowPage& next = key.wanted_pages.begin()->second.whole;
+  return std::ranges::any_of(key.pages, [&](const auto& known) {
+    const RowAnswer::Page& last = known.second;
+    if (last.end.complete || last.end.reached != next.start_after) return false;
+    uint64_t bytes = 0;
+    for (const auto& [row_key, value] : last.rows) bytes += row_key.size() + value.size();
+    return next.rows_max >= 2 * last.rows.size() && next.bytes_max >= 2 * bytes;
+  });
+}
+
 }  // namespace
 
 std::string stand_in_key(KeyspaceId keyspace, std::string_view position) {
@@ -188,7 +201,7 @@ std::vector<Key*> GatheredRows::take_missed() {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
-    if (came_back && key->seen_bytes >= read_ahead_from_)
+    if (came_back && key->seen_bytes >= read_ahead_from_ && !only_continues_growing_walk(*key))
       key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
   }
   if (missed_.size() == keys_.size()) {

@@ -49,6 +49,7 @@ EvalStatus for_each_key(EvalContext& ctx, Argv argv, bool count_corrupt, OnFound
 // ---- RENAME and COPY ----
 
 constexpr uint64_t kCopiedPageBytes = 1u << 20;
+constexpr uint64_t kCopiedPageBytesAcrossMax = uint64_t{64} << 20;
 constexpr std::string_view kSameObject = "ERR source and destination objects are the same";
 
 struct Pair {
@@ -85,6 +86,8 @@ void copy_rows(Call& call, const std::string& from, const std::string& to) {
   storage::RowPage page{.prefix = from, .start_after = {}, .bytes_max = kCopiedPageBytes};
   for (RowView::PageEnd end; !end.complete && call.ok(); page.start_after = end.reached) {
     if (rows.page(page, copy, end) == RowState::kNeedsRows) call.rows_missing();
+    // Across ranges the command runs again for each page, so pages grow.
+    if (rows.across_ranges) page.bytes_max = std::min(4 * page.bytes_max, kCopiedPageBytesAcrossMax);
   }
 }
 

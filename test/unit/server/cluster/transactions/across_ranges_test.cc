@@ -276,9 +276,10 @@ TEST_CASE_METHOD(SeveralRanges, "a page of a stream, and the hashes of a SORT or
     fill.push_back({"HSET", "h" + std::to_string(i), "rank", std::to_string(-i), "text", std::string(2000, 'x')});
   pipeline(session, fill);
   CHECK(requests({"SORT", "ids", "BY", "h*->rank", "GET", "#", "GET", "h*->text"}, "*400\r\n" + bulk("199")) < 40);
-  CHECK(requests(
-            {"EVAL", "local n = 0 for i = 0, 199 do n = n + #redis.call('HGET', 'h' .. i, 'text') end return n", "0"},
-            ":400000\r\n") < 40);
+  Words script{"EVAL", "local n = 0 for _, k in ipairs(KEYS) do n = n + #redis.call('HGET', k, 'text') end return n",
+               "200"};
+  for (int i = 0; i < 200; ++i) script.push_back("h" + std::to_string(i));
+  CHECK(requests(script, ":400000\r\n") < 40);
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a long MSET across ranges is evaluated in the background") {
