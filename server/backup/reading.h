@@ -3,7 +3,7 @@
 
 #include "server/backup/manifest.h"
 #include "server/cluster/state/directory.h"
-#include "server/transfer/out/row_source.h"
+#include "server/transfer/row_source.h"
 
 namespace cairn::server::backup {
 

@@ -4,7 +4,7 @@
 #include <cctype>
 
 #include "base/ascii.h"
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 #include "server/net/tls/tls_socket.h"
 #include "server/tls/node_tls.h"
 

@@ -9,7 +9,7 @@
 
 #include "server/http/http_request.h"
 #include "server/http/http_server.h"
-#include "server/net/sockets/refusals.h"
+#include "server/net/refusals.h"
 #include "server/net/tls/tls_layer.h"
 #include "server/runtime/event_loop.h"
 

@@ -9,8 +9,8 @@
 
 #include "server/cluster/clients/command_router.h"
 #include "server/net/client_socket.h"
+#include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
-#include "server/net/sockets/endpoints.h"
 
 namespace cairn::server {
 

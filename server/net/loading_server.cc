@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "server/net/client_socket.h"
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 
 namespace cairn::server {
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "server/net/readiness.h"
-#include "server/net/tls/tls_acceptor.h"
+#include "server/net/tls_acceptor.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/answers/loading_session.h"
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 
 namespace cairn::server {
 

@@ -7,7 +7,7 @@
 #include <boost/asio/write.hpp>
 
 #include "base/codec.h"
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 #include "server/net/tls/worker_loop.h"
 #include "server/tls/node_tls.h"
 

@@ -11,7 +11,7 @@
 #include "server/net/peer_secrets.h"
 #include "server/net/peer_socket.h"
 #include "server/net/peer_wire.h"
-#include "server/net/sockets/refusals.h"
+#include "server/net/refusals.h"
 #include "server/runtime/event_loop.h"
 
 namespace cairn::server {

@@ -8,8 +8,8 @@
 #include <boost/asio/write.hpp>
 
 #include "base/codec.h"
+#include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
-#include "server/net/sockets/endpoints.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {

@@ -21,7 +21,7 @@
 #include "server/commands/command.h"
 #include "server/resp/long_command.h"
 #include "server/session/cluster_clients.h"
-#include "server/session/input/input_buffer.h"
+#include "server/session/input_buffer.h"
 #include "server/session/listeners.h"
 #include "server/session/parts/command_stats.h"
 #include "server/session/parts/cross_slot_scripts.h"

@@ -9,13 +9,13 @@
 #include <string_view>
 #include <vector>
 
-#include "server/session/input/large_commands.h"
-#include "server/session/input/pipeline_prefetcher.h"
+#include "server/session/large_commands.h"
+#include "server/session/lazy_keyspaces.h"
 #include "server/session/login_check.h"
 #include "server/session/parts/output_buffer.h"
+#include "server/session/pipeline_prefetcher.h"
 #include "server/session/scatter_gather.h"
 #include "server/session/session_transaction.h"
-#include "server/session/vacancies/lazy_keyspaces.h"
 
 namespace cairn::server {
 

@@ -11,7 +11,7 @@
 #include "server/cluster/indexes/index_clients.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
-#include "server/session/input/large_commands.h"
+#include "server/session/large_commands.h"
 
 namespace cairn::server {
 

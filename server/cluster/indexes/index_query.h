@@ -4,7 +4,7 @@
 #include <map>
 
 #include "server/cluster/indexes/index_status.h"
-#include "server/commands/search/search_request.h"
+#include "server/commands/search/query/search_request.h"
 
 namespace cairn::server {
 

@@ -1,7 +1,7 @@
 #include <climits>
 #include <new>
 
-#include "server/lua/library/json.h"
+#include "server/lua/json/json.h"
 #include "server/lua/library/libraries.h"
 
 namespace cairn::server::lua {

@@ -3,9 +3,9 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
+#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
-#include "server/net/sockets/endpoints.h"
 
 using namespace cairn;
 using namespace cairn::server;

@@ -6,7 +6,7 @@
 #include <boost/asio/write.hpp>
 #include <deque>
 
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server {

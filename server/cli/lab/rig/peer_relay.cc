@@ -8,7 +8,7 @@
 
 #include "server/cli/lab/rules/delay_queue.h"
 #include "server/cli/lab/rules/dialler.h"
-#include "server/net/sockets/endpoints.h"
+#include "server/net/endpoints.h"
 
 namespace cairn::server {
 namespace {

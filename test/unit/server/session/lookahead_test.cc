@@ -1,5 +1,5 @@
 // Which keys of a pipeline are named ahead of their commands.
-#include "server/session/input/pipeline_prefetcher.h"
+#include "server/session/pipeline_prefetcher.h"
 
 #include <catch2/catch.hpp>
 

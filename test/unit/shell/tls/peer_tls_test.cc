@@ -1,8 +1,8 @@
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
+#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
-#include "server/net/sockets/endpoints.h"
 #include "test/support/tls_files.h"
 
 namespace cairn::server {

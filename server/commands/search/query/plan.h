@@ -1,0 +1,74 @@
+// What a question does with the documents that match. FT.SEARCH and FT.TAGVALS are short pipelines of FT.AGGREGATE.
+#pragma once
+
+#include "server/commands/search/query/expression.h"
+#include "server/commands/search/query/reduction.h"
+
+namespace cairn::server::search {
+
+inline constexpr size_t kRowsMax = 1'000'000;  // up to the end of a LIMIT
+inline constexpr size_t kStepsMax = 64, kSlotsMax = 1024, kStepArgumentsMax = 64;
+
+// Fills a slot of a row from the document.
+struct Source {
+  enum class Kind : uint8_t {
+    kKey,
+    kText,
+    kFolded,
+    kNumber,
+    kTags,
+    kAllFields
+  };  // the last: names and values, as a list
+  Kind kind = Kind::kKey;
+  size_t slot = 0;
+  std::optional<size_t> field = {};  // of the index. Without it, `name` is one of the hash.
+  std::string name = {};
+  bool early = false;  // The first stage needs it. The others are read only for the rows that it keeps.
+};
+
+struct Step {
+  Expression expression;
+  std::optional<size_t> slot;  // that APPLY fills. None: FILTER.
+};
+
+// Its steps change or drop each row. Then it sorts and cuts the rows, or it groups them.
+struct Stage {
+  static constexpr size_t kAll = SIZE_MAX;
+
+  size_t width = 0;  // the slots of the rows that come in
+  std::vector<Step> steps = {};
+  std::vector<SortKey> by = {};  // Rows that are equal in these keep their order, at first that of their keys.
+  size_t from = 0, to = kAll;    // the rows that go on
+  bool groups = false;           // The row of a group has the values of `by`, then the results of `reducers`.
+  std::vector<Reducer> reducers = {};
+
+  bool filters() const;
+};
+
+struct Column {
+  std::string name;
+  size_t slot = 0;
+};
+
+struct Plan {
+  enum class Form : uint8_t { kSearch, kAggregate, kTagValues };
+  static constexpr size_t kKeySlot = 0, kSortSlot = 1;  // of FT.SEARCH
+
+  Form form = Form::kSearch;
+  Clause query;
+  std::optional<std::vector<std::string>> keys;  // sorted
+  bool by_scan = false;
+  uint64_t timeout_ms = 0;
+
+  std::vector<Source> sources;
+  std::vector<Stage> stages;  // The first runs in the ranges.
+
+  size_t width = 0;  // of the rows of the reply
+  std::vector<Column> columns;
+  std::optional<size_t> all_fields;  // the slot
+  bool grouped = false, with_content = true, with_sort_keys = false;
+};
+
+Result<Plan> parse_plan(const Definition& index, Words argv);
+
+}  // namespace cairn::server::search

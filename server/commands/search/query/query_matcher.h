@@ -1,0 +1,40 @@
+// Decides on a document itself whether it matches a query. An index only names candidates.
+#pragma once
+
+#include "server/commands/search/query/query.h"
+#include "server/commands/search/query/work.h"
+
+namespace cairn::server::search {
+
+// It reads a field only when a clause needs it, and keeps its buffers from one document to the next.
+class QueryMatcher {
+ public:
+  QueryMatcher(const Definition& index, const Clause& query)
+      : index_(index), query_(query), values_(index.fields.size()), split_(index.fields.size()) {}
+
+  // False for a document that the index leaves out. True also if `work` has run out on another.
+  bool accepts(Document& document, Work& work);
+  // Of the last document.
+  std::optional<std::string_view> value(size_t field);
+
+ private:
+  struct Split {
+    size_t asked = 0;  // by the clauses so far
+    std::string buffer, sorted_buffer;
+    std::vector<std::string_view> pieces, sorted;  // Only a long value that is asked often has the second.
+  };
+
+  bool matches(const Clause& clause);
+  bool has_piece(const Clause& clause, std::string_view text);
+  bool has_phrase(const Clause& phrase, std::span<const std::string_view> words);
+
+  const Definition& index_;
+  const Clause& query_;
+  Document* document_ = nullptr;
+  Work* work_ = nullptr;
+  std::vector<std::optional<std::string_view>> values_;
+  std::vector<Split> split_;
+  uint64_t is_read_ = 0;  // a bit for each field
+};
+
+}  // namespace cairn::server::search

@@ -1,0 +1,11 @@
+// The replies of FT.SEARCH, FT.AGGREGATE and FT.TAGVALS.
+#pragma once
+
+#include "server/commands/search/query/gathering.h"
+
+namespace cairn::server::search {
+
+std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto);
+std::string error_reply(std::string_view message);
+
+}  // namespace cairn::server::search

@@ -1,0 +1,204 @@
+#include "server/net/tls_acceptor.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <map>
+#include <mutex>
+
+#include "server/net/endpoints.h"
+#include "server/net/refusals.h"
+#include "server/net/tls/tls_layer.h"
+#include "server/net/tls/worker_loop.h"
+
+namespace cairn::server {
+
+using boost::asio::ip::tcp;
+
+class TlsAcceptor::Inside {
+ public:
+  Inside(TlsAcceptor& door, const NodeTls& tls, NodeTls::Log log) : door_(door), tls_(tls), log_(std::move(log)) {}
+  ~Inside() {
+    worker_.stop();
+    for (const AcceptedConnection& accepted : ready_) ::close(accepted.fd);
+  }
+  Inside(const Inside&) = delete;
+  Inside& operator=(const Inside&) = delete;
+
+  Result<void> listen(const std::string& address) { return listen_on(acceptor_, address); }
+
+  void stop_accepting() {
+    worker_.loop().post([this] {
+      Error ignored;
+      acceptor_.close(ignored);
+    });
+  }
+
+  void add(int fd, bool may_be_plain) {
+    worker_.loop().post([this, fd, may_be_plain] {
+      if (auto socket = socket_of(worker_.loop().context(), fd)) begin(std::move(*socket), true, may_be_plain);
+    });
+  }
+
+  // Until somebody takes them, clients wait in the kernel's queue.
+  void on_accepted(std::function<void()> wake) {
+    const std::lock_guard lock(mutex_);
+    wake_ = std::move(wake);
+    if (wake_ && !ready_.empty()) wake_();
+    if (wake_ && !std::exchange(opened_, true)) worker_.loop().post([this] { accept_next(); });
+  }
+
+  void shrink() {
+    worker_.loop().post([this] {
+      while (!shaking_.empty() && door_.waiting() > door_.room_.load(std::memory_order_relaxed))
+        refuse(ShakePointer(shaking_.begin()->second), kFull);
+    });
+  }
+
+  std::vector<AcceptedConnection> take() {
+    const std::lock_guard lock(mutex_);
+    door_.waiting_ -= ready_.size();
+    return std::exchange(ready_, {});
+  }
+
+ private:
+  using Error = boost::system::error_code;
+  static constexpr std::string_view kFull = "the node has as many clients as client.max allows";
+  struct Shake {
+    explicit Shake(tcp::socket accepted) : socket(std::move(accepted)) {}
+    TlsLayer<tcp::socket> socket;
+    uint64_t number = 0;
+    std::string host;
+    bool cluster_port = false, may_be_plain = false;
+    char first = 0;
+    TimerId limit = 0;
+  };
+  using ShakePointer = std::shared_ptr<Shake>;
+
+  void accept_next() {
+    acceptor_.async_accept([this](const Error& error, tcp::socket socket) {
+      if (!acceptor_.is_open()) return;
+      if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });  // no descriptors
+      begin(std::move(socket), false, false);
+      accept_next();
+    });
+  }
+
+  // A connection that says nothing costs only its descriptor.
+  void begin(tcp::socket socket, bool cluster_port, bool may_be_plain) {
+    const auto shake = std::make_shared<Shake>(std::move(socket));
+    shake->host = remote_host(shake->socket.next());
+    if (door_.waiting() >= door_.room_.load(std::memory_order_relaxed)) {
+      if (shaking_.empty()) return note(*shake, kFull);
+      refuse(ShakePointer(shaking_.begin()->second), kFull);
+    }
+    Error ignored;
+    shake->socket.next().set_option(tcp::no_delay(true), ignored);
+    shake->cluster_port = cluster_port;
+    shake->may_be_plain = may_be_plain;
+    shaking_.emplace(shake->number = ++begun_, shake);
+    ++door_.waiting_;
+    shake->limit = worker_.loop().run_after(kLimit, [this, shake] {
+      if (shake->may_be_plain && shake->first == 0) return let_in(shake);
+      refuse(shake, "its handshake took longer than 5 s");
+    });
+    shake->socket.next().async_receive(boost::asio::buffer(&shake->first, 1), tcp::socket::message_peek,
+                                       [this, shake](const Error& error, size_t) {
+                                         if (!shaking_.contains(shake->number)) return;
+                                         if (error) return drop(shake);  // most likely a check that the port is open
+                                         sort(shake);
+                                       });
+  }
+
+  void sort(const ShakePointer& shake) {
+    if (shake->first != kTlsFirstByte) {
+      if (shake->may_be_plain) return let_in(shake);
+      tell_plain_client(shake->socket.next());
+      return refuse(shake, "it does not speak TLS");
+    }
+    shake->socket.start_tls(TlsStream::accept(tls_.context(TlsUse::kClient)), nullptr,
+                            [this, shake](const Error& error) {
+                              if (!shaking_.contains(shake->number)) return;
+                              if (!error) return let_in(shake);
+                              const std::string failure = shake->socket.failure();
+                              refuse(shake, failure.empty() ? "it hung up in the handshake" : failure);
+                            });
+  }
+
+  static void tell_plain_client(tcp::socket& socket) {
+    Error ignored;
+    std::array<char, 4096> command{};
+    socket.non_blocking(true, ignored);
+    socket.read_some(boost::asio::buffer(command), ignored);  // Unread bytes would make the end a reset.
+    socket.write_some(boost::asio::buffer(std::string_view("-ERR this port takes only connections with TLS\r\n")),
+                      ignored);
+  }
+
+  void leave(const ShakePointer& shake) {
+    shaking_.erase(shake->number);
+    worker_.loop().cancel(shake->limit);
+  }
+
+  void drop(const ShakePointer& shake) {
+    leave(shake);
+    --door_.waiting_;
+    Error ignored;
+    shake->socket.next().close(ignored);
+  }
+
+  void note(const Shake& shake, std::string_view reason) {
+    tls_.metrics().count(TlsUse::kClient, false);
+    if (const auto line =
+            refusals_.line("a client's TLS connection", shake.host, std::string(reason), RealClock().now()))
+      log_(LogLevel::kWarn, *line);
+  }
+
+  void refuse(const ShakePointer& shake, std::string_view reason) {
+    note(*shake, reason);
+    drop(shake);
+  }
+
+  void let_in(const ShakePointer& shake) {
+    Error error;
+    AcceptedConnection accepted{shake->socket.next().release(error), shake->socket.take_tls(), {}, shake->cluster_port};
+    if (error) return drop(shake);
+    leave(shake);
+    if (accepted.tls) {
+      tls_.metrics().count(TlsUse::kClient, true);
+      if (tls_.settings().client_user_is_cn) accepted.certificate_name = accepted.tls->common_name();
+      accepted.tls->trim();
+    }
+    const std::lock_guard lock(mutex_);
+    ready_.push_back(std::move(accepted));
+    if (wake_ && ready_.size() == 1) wake_();
+  }
+
+  TlsAcceptor& door_;
+  const NodeTls& tls_;
+  const NodeTls::Log log_;
+  WorkerLoop worker_{"cairn-tls"};
+  tcp::acceptor acceptor_{worker_.loop().context()};
+  std::map<uint64_t, ShakePointer> shaking_;  // the oldest first
+  uint64_t begun_ = 0;
+  Refusals refusals_;
+  std::mutex mutex_;
+  std::function<void()> wake_;  // these three are guarded by mutex_
+  std::vector<AcceptedConnection> ready_;
+  bool opened_ = false;
+};
+
+TlsAcceptor::TlsAcceptor(const NodeTls& tls, NodeTls::Log log)
+    : inside_(std::make_unique<Inside>(*this, tls, std::move(log))) {}
+TlsAcceptor::~TlsAcceptor() = default;
+
+Result<void> TlsAcceptor::listen(const std::string& address) { return inside_->listen(address); }
+void TlsAcceptor::stop_accepting() { inside_->stop_accepting(); }
+void TlsAcceptor::add_from_cluster_port(int fd, bool may_be_plain) { inside_->add(fd, may_be_plain); }
+void TlsAcceptor::set_room(size_t room) {
+  room_.store(room, std::memory_order_relaxed);
+  if (room < waiting()) inside_->shrink();
+}
+void TlsAcceptor::on_accepted(std::function<void()> wake) { inside_->on_accepted(std::move(wake)); }
+std::vector<AcceptedConnection> TlsAcceptor::take() { return inside_->take(); }
+
+}  // namespace cairn::server

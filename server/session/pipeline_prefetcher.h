@@ -1,0 +1,31 @@
+// Looks at the commands of a pipeline before they run, so that memory brings their rows side by side.
+#pragma once
+
+#include "server/session/input_buffer.h"
+#include "server/session/parts/key_places.h"
+
+namespace cairn::server {
+
+// It gives only hints: what it misreads costs time, and changes no reply. Thread safety: none; part of its session.
+class PipelinePrefetcher {
+ public:
+  static constexpr size_t kCommandsMax = 16;
+
+  PipelinePrefetcher(const InputBuffer& input, const KeyPlaces& places, CommandSink& sink)
+      : input_(input), places_(places), sink_(sink) {}
+
+  // The command at the front of the input is about to run, and has so many bytes.
+  void before_command(size_t bytes, bool on_followers) {
+    if (input_.consumed() >= seen_ && bytes < input_.size()) look(on_followers);
+  }
+
+ private:
+  void look(bool on_followers);
+
+  const InputBuffer& input_;
+  const KeyPlaces& places_;
+  CommandSink& sink_;
+  uint64_t seen_ = 0;  // of all bytes of the connection
+};
+
+}  // namespace cairn::server

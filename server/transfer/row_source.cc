@@ -1,0 +1,137 @@
+// The one encoder turns the rows into RDB, and the one reader turns that into pieces. Only series go by themselves.
+#include "server/transfer/row_source.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/cut/key_pages.h"
+#include "server/cluster/cut/pinned_view.h"
+#include "server/commands/databases.h"
+#include "server/commands/dump/dump.h"
+#include "server/commands/dump/rdb_value.h"
+#include "server/commands/series/series.h"
+#include "server/transfer/rdb_source.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr std::string_view kEndWithoutChecksum{"\xff\0\0\0\0\0\0\0\0", 9};
+
+class RowReader final : Sink {
+ public:
+  RowReader(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
+            const RowReading& reading, Sink& sink)
+      : range_(range), copies_(copies), reading_(reading), sink_(sink) {
+    page_request_.skips_unreadable = reading.skips_unreadable;
+    page_request_.only_counts = false;
+    page_request_.retention_ms = reading.retention_ms;
+  }
+
+  Result<Census> read() {
+    do {
+      CAIRN_TRY_VOID(read_whole_keys());
+      for (const KeyPage::Odd& key : std::exchange(odd_, {})) {
+        if (key.kind == KeyPage::Odd::Kind::kSiblings) sink_.warn("a string with siblings keeps only the newest one");
+        if (key.kind == KeyPage::Odd::Kind::kSeries) CAIRN_TRY_VOID(read_series(key));
+      }
+    } while (!page_request_.place.empty());
+    if (offset_ == census_.keys()) return std::move(census_);
+    return Error{ErrorCode::kCorruption,
+                 fmt::format("range {} has {} keys, but {} were read", range_.id.value, census_.keys(), offset_)};
+  }
+
+ private:
+  Result<void> take(const Piece& piece) override {
+    if (piece.key.database != range_.number && !has_databases(range_))
+      return Error{ErrorCode::kCorruption, fmt::format("range {} has yielded {}", range_.id.value, piece.key.text())};
+    if (piece.first()) key_ = {piece.key.database, piece.key.name, piece.key.expire_ms, offset_++};
+    return sink_.take({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
+  }
+
+  Result<void> unsupported(const Key* key, const std::string& what) override {
+    return Error{ErrorCode::kUnsupported, fmt::format("{} holds {}", key != nullptr ? key->text() : "a range", what)};
+  }
+
+  // The pages up to one that ends between two keys are read as one file.
+  Result<void> read_whole_keys() {
+    Result<void> outcome;
+    std::string bytes = rdb::find_dialect(page_request_.dialect)->head(true);
+    bool begun = false, ended = false;
+    const auto more = [&]() -> std::string_view {
+      if (!std::exchange(begun, true)) return bytes;
+      for (bytes.clear(); bytes.empty() && !ended;) {
+        Result<KeyPage> page = read_local_page(copies_, range_, page_request_);
+        ended = !page || !page->inside_key;
+        if (!page) return (outcome = page.error(), "");
+        std::ranges::move(page->odd, std::back_inserter(odd_));
+        census_.add(page->census);
+        page_request_.place = std::move(page->place);
+        bytes = std::move(page->bytes);
+        if (ended) bytes += kEndWithoutChecksum;
+      }
+      return bytes;
+    };
+    const Result<void> read = read_rdb(more, reading_.piece_bytes, *this, FilePlace::kAlone, SIZE_MAX);
+    return outcome ? read : outcome;
+  }
+
+  Result<void> read_series(const KeyPage::Odd& found) {
+    storage::PinnedRows& rows = *copies_.front();
+    PinnedView view(rows, reading_.now_ms);
+    view.range = &range_;
+    view.set_retention({reading_.retention_ms});
+    std::string unused;
+    RespWriter reply(unused, 2);
+    EvalContext ctx{view, reply, range_.keyspace_id};
+    if (has_databases(range_)) (void)enter_database(ctx, static_cast<uint8_t>(found.database));
+    Call call(ctx, {});
+    Key key{found.database, found.name, 0, offset_++};
+    if (KeyAccess access(ctx, found.name); call.take(access.peek())) key.expire_ms = access.meta().expire_ms;
+    uint64_t before = 0;
+    for (std::optional<uint64_t> from_ms = 0; from_ms; view.drop_kept()) {
+      series::Series series(call, found.name, series::Series::Reach::kOther);
+      std::string bytes(1, static_cast<char>(rdb::Type::kSeries));
+      if (series.found()) series::dump_head(series.head().options, series.settings(), bytes);
+      const size_t blocks_at = bytes.size();
+      if (series.found()) from_ms = series::dump_blocks(series, *from_ms, reading_.piece_bytes, bytes);
+      if (rows.error()) return *rows.error();
+      if (!call.ok() || !series.found()) return Error{ErrorCode::kCorruption, key.text() + " cannot be read"};
+      rdb::Value value;
+      value.type = ValueType::kSeries;
+      value.series = {series.head().options, series.settings(), std::string_view(bytes).substr(blocks_at)};
+      const bool whole = before == 0 && !from_ms;
+      CAIRN_TRY_VOID(sink_.take({key, value, before, !from_ms, whole ? std::string_view(bytes) : "", 9}));
+      for (Decoder blocks(value.series.blocks); !blocks.at_end(); blocks.bytes()) ++before;
+    }
+    return {};
+  }
+
+  const sharding::RangeDescriptor& range_;
+  const std::span<storage::PinnedRows* const> copies_;
+  const RowReading& reading_;
+  Sink& sink_;
+  ExportPageRequest page_request_ = census_request(reading_.now_ms);
+  Census census_;
+  std::vector<KeyPage::Odd> odd_;
+  Key key_;
+  uint64_t offset_ = 0;  // the number of keys that were begun
+};
+}  // namespace
+
+Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
+                         const RowReading& reading, Sink& sink) {
+  return RowReader(range, copies, reading, sink).read();
+}
+
+Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
+                          const std::function<Result<void>()>& go_on) {
+  Census census;
+  ExportPageRequest page_request = census_request(now_ms);
+  do {
+    CAIRN_TRY_VOID(go_on());
+    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, page_request));
+    census.add(page.census);
+    page_request.place = std::move(page.place);
+  } while (!page_request.place.empty());
+  return census;
+}
+
+}  // namespace cairn::server::transfer
