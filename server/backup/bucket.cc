@@ -9,9 +9,11 @@
 #include <ranges>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "config/backup_stores.h"
 #include "server/backup/cipher.h"
 #include "server/backup/object_store.h"
+#include "server/http/admin_message.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -48,11 +50,6 @@ struct BucketLogin {
   std::string key_id, secret, token, region = "us-east-1", addressing_style = "path";
 };
 
-std::string_view without_blanks(std::string_view text) {
-  text.remove_prefix(std::min(text.size(), text.find_first_not_of(" \t\r")));
-  return text.substr(0, text.find_last_not_of(" \t\r") + 1);
-}
-
 // The section of the store's name, or else [default].
 Result<BucketLogin> read_login(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
@@ -60,12 +57,11 @@ Result<BucketLogin> read_login(const std::string& path, const std::string& store
   std::map<std::string, BucketLogin> sections;
   std::string section = "default";
   for (const auto part : std::views::split(text, '\n')) {
-    const std::string_view line = without_blanks(std::string_view(part));
+    const std::string_view line = trimmed(std::string_view(part));
     if (line.starts_with('[') && line.ends_with(']')) section = line.substr(1, line.size() - 2);
     const size_t equals = line.find('=');
     if (equals == std::string_view::npos) continue;
-    const std::string_view name = without_blanks(line.substr(0, equals)),
-                           value = without_blanks(line.substr(equals + 1));
+    const std::string_view name = trimmed(line.substr(0, equals)), value = trimmed(line.substr(equals + 1));
     if (name == "aws_access_key_id") sections[section].key_id = value;
     if (name == "aws_secret_access_key") sections[section].secret = value;
     if (name == "aws_session_token") sections[section].token = value;
@@ -79,15 +75,6 @@ Result<BucketLogin> read_login(const std::string& path, const std::string& store
   return Error{
       ErrorCode::kInvalidArgument,
       fmt::format("{} has no aws_access_key_id and aws_secret_access_key under [{}] or [default]", path, store)};
-}
-
-std::string query_value(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    const bool plain = std::isalnum(static_cast<uint8_t>(c)) != 0 || std::string_view("-._~").contains(c);
-    out += plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<uint8_t>(c));
-  }
-  return out;
 }
 
 // What the next such element holds; `xml` goes on behind it.
@@ -149,8 +136,8 @@ class BucketObjects final : public ObjectStore {
     const std::string prefix = prefix_ + folder + "/";
     Listing found;
     for (std::string token;;) {
-      const std::string query = (token.empty() ? "" : "continuation-token=" + query_value(token) + "&") +
-                                "list-type=2&prefix=" + query_value(prefix);
+      const std::string query = (token.empty() ? "" : "continuation-token=" + percent_encode(token) + "&") +
+                                "list-type=2&prefix=" + percent_encode(prefix);
       CAIRN_TRY(const Reply reply, ask({"GET", "", query}));
       if (reply.status != 200) return refusal(reply, "the listing of " + folder);
       std::string_view xml = reply.body;
@@ -158,7 +145,7 @@ class BucketObjects final : public ObjectStore {
         const std::string key = element(*item, "Key"), size = element(*item, "Size");
         // What is called otherwise is somebody else's.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
-        if (name.empty() || query_value(name) != name) continue;
+        if (name.empty() || percent_encode(name) != name) continue;
         std::from_chars(size.data(), size.data() + size.size(), found[name]);
         const std::string storage_class = element(*item, "StorageClass");
         if (storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE") found[name] = kArchivedObject;
@@ -204,7 +191,7 @@ class BucketObjects final : public ObjectStore {
   // A bucket with Object Lock takes no PUT without a checksum. More servers know Content-MD5 than its successor.
   static Headers headers_of_body(const Question& question) {
     const std::string hash = sha256(question.body);
-    Headers headers{{"x-amz-content-sha256", hex_of(hash)}};
+    Headers headers{{"x-amz-content-sha256", to_hex(hash)}};
     if (question.method != "PUT") return headers;
     const std::optional<std::string> sum = md5(question.body);
     headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = base64_of(sum.value_or(hash));
@@ -257,9 +244,9 @@ class BucketObjects final : public ObjectStore {
     std::string key = "AWS4" + login.secret;
     for (const std::string& word : scope) key = hmac_sha256(key, word);
     const std::string signature = hmac_sha256(
-        key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, fmt::join(scope, "/"), hex_of(sha256(canonical))));
+        key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, fmt::join(scope, "/"), to_hex(sha256(canonical))));
     lines.push_back(fmt::format("authorization: AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={}",
-                                login.key_id, fmt::join(scope, "/"), names, hex_of(signature)));
+                                login.key_id, fmt::join(scope, "/"), names, to_hex(signature)));
     lines.insert(lines.end(), {"Expect:", "Content-Type: application/octet-stream"});
     return lines;
   }

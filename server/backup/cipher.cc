@@ -62,13 +62,6 @@ std::string hmac_sha256(std::string_view key, std::string_view bytes) {
   return out;
 }
 
-std::string hex_of(std::string_view bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out;
-  for (const char c : bytes) out.append({kDigits[static_cast<uint8_t>(c) / 16], kDigits[static_cast<uint8_t>(c) % 16]});
-  return out;
-}
-
 Result<std::string> random_bytes(size_t count) {
   std::string out(count, '\0');
   if (RAND_bytes(output_of(out.data()), static_cast<int>(count)) != 1)

@@ -16,7 +16,6 @@ std::string sha256(std::string_view bytes);
 std::string hmac_sha256(std::string_view key, std::string_view bytes);
 std::optional<std::string> md5(std::string_view bytes);  // none: OpenSSL forbids it, as in its mode for FIPS
 std::string base64_of(std::string_view bytes);
-std::string hex_of(std::string_view bytes);
 Result<std::string> random_bytes(size_t count);
 
 // `context` is not stored, but must be the same for both. kCorruption: another key or context, or changed bytes.

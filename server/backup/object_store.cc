@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "server/backup/cipher.h"
 #include "storage/io/real_file_system.h"
 
@@ -19,7 +20,7 @@ class DirectoryObjects final : public ObjectStore {
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
     const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
     CAIRN_TRY(const std::string mark, random_bytes(8));
-    const std::string draft = join_path(root_, "drafts/" + hex_of(mark));
+    const std::string draft = join_path(root_, "drafts/" + to_hex(mark));
     for (const std::string& dir : {folder, storage::parent_dir(draft)}) CAIRN_TRY_VOID(fs_->create_dirs(dir));
     Result<void> done = write(draft, bytes);
     if (done) done = replace ? fs_->rename(draft, path) : fs_->link(draft, path);

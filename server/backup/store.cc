@@ -6,6 +6,7 @@
 
 #include "base/codec.h"
 #include "base/fields.h"
+#include "base/text.h"
 #include "config/node_config.h"
 #include "server/backup/cipher.h"
 
@@ -46,11 +47,9 @@ Result<std::vector<std::string>> read_key_file(const std::string& path) {
       text, [](char c) { return c == '\n' || c == '\r'; }, ' ');
   const Error malformed = wrong(path + " must have keys of 64 hexadecimal digits, one in a line");
   for (const std::string& line : config::items_of(text)) {
-    if (line.size() != 2 * kKeyBytes || std::ranges::any_of(line, [](char c) { return hex_digit(c) < 0; }))
-      return malformed;
-    std::string& key = keys.emplace_back();
-    for (size_t at = 0; at < line.size(); at += 2)
-      key += static_cast<char>(hex_digit(line[at]) * 16 + hex_digit(line[at + 1]));
+    const std::optional<std::string> key = from_hex(line);
+    if (!key || key->size() != kKeyBytes) return malformed;
+    keys.push_back(*key);
   }
   if (keys.empty()) return malformed;
   return keys;
@@ -141,7 +140,7 @@ Result<void> Store::take_label(std::string_view label, const std::vector<std::st
   if (!known || !in.ok()) return Error{ErrorCode::kUnsupported, "a later version of Cairn has made it"};
   if (!writer.empty() && writer != cluster_) {
     return wrong(fmt::format("it belongs to the cluster {}. This one can read it, and needs another store to write to",
-                             hex_of(cluster_)));
+                             to_hex(cluster_)));
   }
   if (wrapped.empty() != keys.empty()) {
     return wrong(keys.empty() ? "it is encrypted, and backup.key_file is not set"
@@ -183,7 +182,7 @@ Result<void> Store::get_each(std::span<const std::string> names, const Visit& vi
 }
 
 std::string Store::chunk_name(std::string_view bytes) const {
-  return hex_of(encrypted() ? hmac_sha256(naming_key_, bytes) : sha256(bytes));
+  return to_hex(encrypted() ? hmac_sha256(naming_key_, bytes) : sha256(bytes));
 }
 
 uint64_t Store::stored_bytes(uint64_t chunk_bytes) const { return chunk_bytes + (encrypted() ? kCipherExtraBytes : 0); }
@@ -224,7 +223,7 @@ Result<Listing> Store::sound_chunks() const {
 Result<void> Store::remove_chunks(const std::vector<std::string>& names) const {
   if (names.empty()) return {};
   CAIRN_TRY(const std::string mark, random_bytes(8));
-  const std::string list = "condemned/" + hex_of(mark);
+  const std::string list = "condemned/" + to_hex(mark);
   CAIRN_TRY_VOID(put(list, cairn::encode_fields(kCondemnedFormat, names)));
   Result<void> removed;
   for (size_t at = 0; removed && at < names.size(); ++at) {

@@ -7,6 +7,7 @@
 #include <array>
 
 #include "server/cluster/wire/address.h"
+#include "server/resp/messages.h"
 #include "server/resp/reply_parser.h"
 #include "server/tls/tls_stream.h"
 
@@ -27,7 +28,6 @@ std::string why_ended(const BlockingStream& stream, bool at_plain_greeting) {
   return at_plain_greeting ? "it has hung up; it may be no port for clients, or need --tls" : "it has hung up";
 }
 
-std::string_view line_of(std::string_view reply) { return reply.substr(1, reply.find('\r') - 1); }
 }  // namespace
 
 Error ClientPipeline::failure(ErrorCode code, std::string_view why) const {
@@ -64,9 +64,9 @@ Result<void> ClientPipeline::connect() {
   if (reply.starts_with("-ERR wrong number of arguments for 'cairn.once'")) return {};
   if (reply.starts_with("-ERR unknown command"))
     return failure(ErrorCode::kInvalidArgument, "this is no Cairn, or an old one");
-  if (reply.starts_with("-ERR DB index")) return failure(ErrorCode::kNotFound, line_of(reply));
+  if (reply.starts_with("-ERR DB index")) return failure(ErrorCode::kNotFound, first_line_of(reply));
   const bool passing = is_passing(reply) || reply.starts_with("-ERR max number of clients");
-  return failure(passing ? ErrorCode::kUnavailable : ErrorCode::kInvalidArgument, line_of(reply));
+  return failure(passing ? ErrorCode::kUnavailable : ErrorCode::kInvalidArgument, first_line_of(reply));
 }
 
 Result<std::string_view> ClientPipeline::receive(size_t replies) {
@@ -156,7 +156,7 @@ Result<void> ClientPipeline::take_reply() {
   Open one = std::move(open_.front());
   open_.pop_front();
   if (is_passing(*reply)) {
-    trouble_ = failure(ErrorCode::kUnavailable, line_of(*reply)).message;
+    trouble_ = failure(ErrorCode::kUnavailable, first_line_of(*reply)).message;
     again_.push_back({std::move(one.request), one.repeated || reply->starts_with("-INDETERMINATE")});
     return {};
   }

@@ -11,6 +11,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "sharding/range_orders.h"
 
 namespace cairn::server {
@@ -53,7 +54,7 @@ void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t 
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
   if (dry_run) {
     const Result<std::string> next = change(shared.value(SharedValues::Name::kBackups));
-    return done(next ? granted : fmt::format("-{}\r\n", next.error().message));
+    return done(next ? granted : error_reply(next.error().message));
   }
   shared.change(SharedValues::Name::kBackups, change, [granted, done = std::move(done)](std::string_view reply) {
     done(reply.starts_with('+') ? granted : std::string(reply));

@@ -2,6 +2,7 @@
 
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
+#include "server/resp/messages.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -25,7 +26,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
     return runner.batches().settle_read(call, reply, start, runner.batches().next_order(), batch);
   };
   auto attempt = Attempt::parse(call.argv);
-  if (!attempt) return answer("-" + std::string(kMalformedAttempt) + "\r\n");
+  if (!attempt) return answer(error_reply(kMalformedAttempt));
   if (call.spec == &kWakeCommand) return evaluate_wake(runner, call, *attempt, waiting);
   BlockingTicket& ticket = attempt->ticket;
   const Receipt* receipt = replica_.receipts.find(ticket.client);

@@ -8,6 +8,7 @@
 #include "server/call/command_sink.h"
 #include "server/commands/databases.h"
 #include "server/replica/leadership.h"
+#include "server/resp/messages.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -280,9 +281,7 @@ std::string_view CommandRunner::no_room_error() const {
   return replica_.copies_full ? kCopiesFull : std::string_view();
 }
 
-void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
-  answer(waiting, "-" + std::string(no_room_error()) + "\r\n");
-}
+void CommandRunner::refuse_for_room(WaitingCommand& waiting) { answer(waiting, error_reply(no_room_error())); }
 
 bool CommandRunner::must_hold(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return false;
@@ -331,7 +330,7 @@ void CommandRunner::finish(WaitingCommand& waiting) {
 void CommandRunner::withdraw(const ClosedClients& clients) {
   const std::vector<uint64_t> ids = queues_.abandoned_by(clients);
   if (ids.empty()) return;
-  const std::string error = "-" + std::string(kClientClosed) + "\r\n";
+  const std::string error = error_reply(kClientClosed);
   // The last ones first: none of them shall run because one in front of it is gone.
   for (const uint64_t id : std::views::reverse(ids)) {
     WaitingCommand* waiting = queues_.find(id);

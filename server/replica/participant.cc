@@ -10,6 +10,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -302,7 +303,7 @@ bool Participant::lock(const CommandCall& call, RespWriter& reply, const Waiting
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
-    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, "-" + std::string(kFenced) + "\r\n");
+    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, error_reply(kFenced));
   }
   Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
   if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);

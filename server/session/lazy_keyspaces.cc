@@ -7,6 +7,7 @@
 #include "server/call/command_sink.h"
 #include "server/commands/collection/wait.h"
 #include "server/commands/databases.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -110,7 +111,7 @@ std::optional<std::string_view> LazyKeyspaces::admit(const Invocation& command, 
   if (!has_asked(*need, input)) {
     question_ = std::make_shared<Question>(*need, input.received);
     const auto answered = [question = question_, resume](std::string_view reply) {
-      question->error = reply.starts_with('-') ? reply.substr(1, reply.find('\r') - 1) : "";
+      question->error = reply.starts_with('-') ? first_line_of(reply) : "";
       resume();
     };
     *need != 0 ? shared.fill_vacancy(*need, answered) : shared.learn_keyspaces(answered);

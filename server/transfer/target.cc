@@ -6,17 +6,14 @@
 #include <ranges>
 
 #include "config/node_config.h"
+#include "server/resp/messages.h"
 #include "server/resp/reply_parser.h"
-#include "server/resp/writer.h"
 #include "server/transfer/piece.h"
 
 namespace cairn::server::transfer {
 
 Request& Request::add(std::initializer_list<std::string_view> words, std::span<const std::string> more) {
-  RespWriter out(bytes, 2);
-  out.array(words.size() + more.size());
-  for (const std::string_view word : words) out.bulk(word);
-  for (const std::string& word : more) out.bulk(word);
+  append_command(bytes, words, more);
   ++commands;
   return *this;
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "base/text.h"
 #include "base/version.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/data_routes.h"

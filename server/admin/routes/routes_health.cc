@@ -2,6 +2,7 @@
 #include "base/version.h"
 #include "server/admin/admin_api.h"
 #include "server/cluster/node_admin.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -21,7 +22,7 @@ void probe(const AdminSources& s, const AdminDone& done) {
   if (!s.node->cluster_ready(&why)) return done(Problem{.status = 503, .detail = why}.reply());
   s.node->probe([done](const std::string& error) {
     if (error.empty()) return done(json_reply({{"ok", true}}));
-    done(Problem{.status = 503, .detail = error.substr(1, error.find('\r') - 1)}.reply());
+    done(Problem{.status = 503, .detail = std::string(first_line_of(error))}.reply());
   });
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
 #include "server/admin/keyspace_figures.h"
@@ -63,20 +64,6 @@ void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done
   done(std::move(reply));
 }
 
-// Bytes that are no printable text as \xNN.
-std::string printable(std::string_view bytes) {
-  std::string out;
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte >= ' ' && byte < 127 && c != '\\') {
-      out.push_back(c);
-    } else {
-      out += fmt::format("\\x{:02x}", byte);
-    }
-  }
-  return out;
-}
-
 void slow_commands(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const uint64_t limit = call->number("limit").value_or(128);
   json list = json::array();
@@ -84,13 +71,13 @@ void slow_commands(const AdminSources& s, const CallPointer& call, const AdminDo
     if (list.size() >= limit) break;
     json arguments = json::array();
     for (const std::string_view argument : unpack_arguments(command.arguments))
-      arguments.push_back(printable(argument));
+      arguments.push_back(hex_escaped(argument, "\\"));
     list.push_back({{"id", command.id},
                     {"at", command.second},
                     {"duration_us", command.us},
                     {"arguments", std::move(arguments)},
                     {"client", command.client},
-                    {"client_name", printable(command.name)}});
+                    {"client_name", hex_escaped(command.name, "\\")}});
   }
   done(json_reply(list));
 }

@@ -4,6 +4,7 @@
 #include "server/admin/admin_api.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/wire/requests.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -76,7 +77,7 @@ AdminReply refusal_of(std::string_view reply, std::string_view lists) {
 
 AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists) {
   if (!reply.starts_with('+')) return refusal_of(reply, lists);
-  return json_reply({{"dry_run", dry_run}, {"effect", reply.substr(1, reply.find('\r') - 1)}}, dry_run ? 200 : 202);
+  return json_reply({{"dry_run", dry_run}, {"effect", first_line_of(reply)}}, dry_run ? 200 : 202);
 }
 
 Parameter dry_run_parameter() {

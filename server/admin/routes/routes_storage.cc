@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
@@ -22,9 +23,7 @@ constexpr size_t kTablesShown = 10'000;  // of one answer
 // Keys are the users'; those of rows are shown as hex, shortened.
 std::string shown_key(std::string_view key) {
   constexpr size_t kBytes = 32;
-  std::string out;
-  for (const char c : key.substr(0, kBytes)) out += fmt::format("{:02x}", static_cast<unsigned char>(c));
-  return key.size() > kBytes ? out + "..." : out;
+  return to_hex(key.substr(0, kBytes)) + (key.size() > kBytes ? "..." : "");
 }
 
 json run_json(std::span<const storage::SstableInfo> tables) {

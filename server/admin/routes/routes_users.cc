@@ -6,11 +6,13 @@
 #include <algorithm>
 #include <array>
 
+#include "base/text.h"
 #include "server/admin/data_routes.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/commands/acl/acl_file.h"
 #include "server/commands/acl/secrets.h"
+#include "server/resp/messages.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {
@@ -67,9 +69,9 @@ void change_users(const AdminSources& s, const CallPointer& call, const AdminDon
   const auto answer = [&s, call, done, change, outcome](std::string_view reply) {
     if (!*outcome) return done(refusal_of_edit(outcome->error()));
     if (reply.starts_with('-')) {
-      return done(Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U,
-                          .detail = std::string(reply.substr(1, reply.find('\r') - 1))}
-                      .reply());
+      return done(
+          Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U, .detail = std::string(first_line_of(reply))}
+              .reply());
     }
     audit(s, call->request, "users", change);
     done(**outcome);
@@ -227,7 +229,7 @@ void create_token(const AdminSources& s, const CallPointer& call, const AdminDon
   std::array<unsigned char, 32> bytes{};
   if (RAND_bytes(bytes.data(), bytes.size()) != 1)
     return done(Problem{.status = 503, .detail = "the system gives no random bytes"}.reply());
-  const std::string secret = fmt::format("cairn_{:02x}", fmt::join(bytes, ""));
+  const std::string secret = "cairn_" + to_hex(bytes);
   const uint64_t now_ms = s.node->wall_ms(), lifetime_s = call->body.value("lifetime_s", uint64_t{0});
   const acl::Token token{name, acl::hash_of_secret(secret), lifetime_s != 0 ? now_ms + lifetime_s * 1000 : 0};
   change_users(s, call, done, fmt::format("create token {} of {}", name, *owner), {},

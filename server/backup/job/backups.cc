@@ -6,6 +6,7 @@
 #include "server/cluster/node_admin.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/observe/logging.h"
+#include "server/resp/messages.h"
 #include "server/runtime/background_pool.h"
 #include "storage/io/real_file_system.h"
 
@@ -77,7 +78,7 @@ void Backups::change(std::function<Result<void>(BackupCatalog&)> edit, std::func
   };
   node_.shared.change(SharedValues::Name::kBackups, next, [edited, done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('+') || !*edited) return done(*edited);
-    done(Error{ErrorCode::kUnavailable, std::string(reply.substr(1, reply.find('\r') - 1))});
+    done(Error{ErrorCode::kUnavailable, std::string(first_line_of(reply))});
   });
 }
 
@@ -133,9 +134,7 @@ void Backups::save(bool waits, ReplyDone done) {
     if (serial) return done("+Background saving started\r\n");
     const bool saves = serial.error().code == ErrorCode::kInUse && catalog_.job &&
                        catalog_.job->order.kind == BackupOrder::Kind::kCreate;
-    std::string reply;
-    RespWriter(reply, 2).error("ERR " + (saves ? "Background save already in progress" : serial.error().message));
-    done(reply);
+    done(error_reply("ERR " + (saves ? "Background save already in progress" : serial.error().message)));
   });
 }
 

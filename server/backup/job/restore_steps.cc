@@ -1,6 +1,7 @@
 // The steps of a restore: check, make keyspaces, write keys, prove them, and then libraries, users and indexes.
 #include <fmt/format.h>
 
+#include "base/text.h"
 #include "server/backup/cipher.h"
 #include "server/backup/job/own_client.h"
 #include "server/backup/job/restore_proof.h"
@@ -15,6 +16,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/scripting/libraries.h"
+#include "server/resp/messages.h"
 #include "server/session/users/users.h"
 #include "storage/io/real_file_system.h"
 
@@ -27,8 +29,6 @@ template <class... Args>
 Error objection(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
-
-std::string_view line_in(std::string_view reply) { return reply.substr(1, reply.find('\r') - 1); }
 
 // Keeps a leader that has stood still from changing group 0 after the end of its job. Requires: the directory is
 // current.
@@ -256,13 +256,13 @@ class Restoration {
     for (uint64_t tries = 0; !shows(); ++tries) {
       const auto ask_in_time = [ask, job = backup_task_.job](const NodeParts& node, auto done) {
         const bool may_ask = node.shared.currency() == SharedValues::Currency::kCurrent && is_waited_for(node, job);
-        may_ask ? ask(node, done) : done(fmt::format("-{}\r\n", kJobInDoubt));
+        may_ask ? ask(node, done) : done(error_reply(kJobInDoubt));
       };
       CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
       CAIRN_TRY_VOID(look());
       if (shows()) break;
       if ((reply.starts_with('-') && !transfer::is_passing(reply)) || tries == kGrantTries)
-        return objection("{}: {}", what, reply.empty() ? "it does not come about" : line_in(reply));
+        return objection("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
     }
     return {};
@@ -347,7 +347,7 @@ class Restoration {
     // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
     client_.set_consistency(convergent ? Consistency::kDefault : Consistency::kQuorum);
     RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
-                     "restore-" + hex_of(run));
+                     "restore-" + to_hex(run));
     Census census;
     CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
       CAIRN_TRY(census, reader_.read(part, now_ms(), saved_, sink));
@@ -386,7 +386,7 @@ class Restoration {
       CAIRN_TRY(const std::string reply,
                 backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
-      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, line_in(reply));
+      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, first_line_of(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
     }
   }

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include "base/text.h"
 #include "server/cluster/membership/restore.h"
 #include "server/daemon/daemon.h"
 #include "storage/io/real_file_system.h"

@@ -6,16 +6,12 @@
 #include <fstream>
 #include <sstream>
 
+#include "base/text.h"
+
 extern char** environ;
 
 namespace cairn::server {
 namespace {
-
-std::string_view trimmed(std::string_view text) {
-  const size_t first = text.find_first_not_of(" \t\r");
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(" \t\r") - first + 1);
-}
 
 bool contains(const Variables& variables, std::string_view name) {
   return std::ranges::any_of(variables, [&](const auto& variable) { return variable.first == name; });

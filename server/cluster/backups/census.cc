@@ -7,6 +7,7 @@
 
 #include "base/checksum.h"
 #include "base/fields.h"
+#include "base/text.h"
 
 namespace cairn::server {
 namespace {
@@ -25,11 +26,7 @@ uint64_t keys_in_database(const Census& census, uint64_t database) {
 // It shows more of a key than sharding::quoted() does, so that the key can be found among others with a long prefix.
 std::string key_text(uint64_t database, std::string_view key) {
   constexpr size_t kShownBytesMax = 256;
-  std::string shown;
-  for (const char byte : key.substr(0, kShownBytesMax)) {
-    const bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
-    shown += is_plain ? std::string(1, byte) : fmt::format("\\x{:02x}", static_cast<uint8_t>(byte));
-  }
+  const std::string shown = hex_escaped(key.substr(0, kShownBytesMax), "\"\\");
   return fmt::format("\"{}\"{} in database {}", shown, key.size() > kShownBytesMax ? "..." : "", database);
 }
 

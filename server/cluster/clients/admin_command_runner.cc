@@ -8,6 +8,7 @@
 #include "server/call/copy_request.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/commands/collection/wait.h"
+#include "server/resp/messages.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
 
@@ -201,7 +202,7 @@ void AdminCommandRunner::finish(uint64_t id) {
   if (!reply.starts_with('-')) return loan->done(Error{ErrorCode::kUnavailable, name + " had no reply in time"});
   if (name == "AUTH") return loan->done(Error{ErrorCode::kUnsupported, "that is not the password of clients"});
   const ErrorCode code = reply.starts_with("-NOPERM") ? ErrorCode::kUnsupported : ErrorCode::kUnavailable;
-  loan->done(Error{code, reply.substr(1, reply.find('\r') - 1)});
+  loan->done(Error{code, std::string(first_line_of(reply))});
 }
 
 }  // namespace cairn::server

@@ -14,6 +14,7 @@
 #include "server/commands/series/search/key_page.h"
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/search_reply.h"
+#include "server/resp/messages.h"
 #include "server/session/hub.h"
 #include "server/session/parts/wording.h"
 #include "sharding/slot.h"
@@ -28,7 +29,6 @@ constexpr std::string_view kNoSeriesThere = "ERR TSDB: a convergent keyspace hol
 constexpr std::string_view kUnreadablePage = "ERR internal error: the answer of a range could not be read";
 constexpr ReplyTarget kOwnCall{{ReplyTarget::Kind::kCallback, {}, 0, 0}};
 
-std::string as_error_reply(std::string_view text) { return "-" + std::string(text) + "\r\n"; }
 }  // namespace
 
 // A search goes through one keyspace after another. In each range it takes turns: a page of keys, then their series.
@@ -71,7 +71,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
     std::deque<std::string> keys = {};  // whose series are not read yet
     size_t keys_at_once = kKeysOfFirstPage;
   };
-  static RangeBroadcast::Part failure(std::string_view text) { return {.error = as_error_reply(text)}; }
+  static RangeBroadcast::Part failure(std::string_view text) { return {.error = error_reply(text)}; }
 
   RangeBroadcast::Part next_part(const std::shared_ptr<Cursor>& cursor) {
     if (!cursor->keys.empty()) {
@@ -220,7 +220,7 @@ void SeriesClients::execute(const CommandCall& call) {
   if (refusal.empty() && consensus::is_convergent(call.place.keyspace)) refusal = kNoSeriesThere;
   const ReplyTarget target = call.target;
   if (!refusal.empty())
-    return loop_.run_later([this, target, refusal] { range_router_.deliver(target, as_error_reply(refusal)); });
+    return loop_.run_later([this, target, refusal] { range_router_.deliver(target, error_reply(refusal)); });
   const auto make_reply = [work, proto = call.proto] {
     work->reply = series::search_reply(work->shape, std::exchange(work->pages, {}), proto);
   };

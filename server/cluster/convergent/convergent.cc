@@ -18,6 +18,7 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -195,9 +196,9 @@ bool Convergent::execute(const CommandCall& call, RangeId range) {
                                  p.deadline())
         ->start();
   } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
-    p.host.deliver(call.target, fmt::format("-{}\r\n", kSessionEnded));
+    p.host.deliver(call.target, error_reply(kSessionEnded));
   } else if (const std::string refusal = merge_refusal(*call.spec, call.argv); !refusal.empty()) {
-    p.host.deliver(call.target, fmt::format("-{}\r\n", refusal));
+    p.host.deliver(call.target, error_reply(refusal));
   } else {
     p.coordinator.start(call, range);
   }

@@ -11,6 +11,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -44,7 +45,7 @@ std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>&
     if (one.starts_with(':')) sum += std::strtoll(&one[1], nullptr, 10);
   }
   if (text.empty()) reply.integer(sum);
-  return text.size() <= kReplyBytesMax ? text : "-" + std::string(kReplyTooLong) + "\r\n";
+  return text.size() <= kReplyBytesMax ? text : error_reply(kReplyTooLong);
 }
 }  // namespace
 
@@ -66,7 +67,7 @@ bool Coordinator::is_behind(const CommandCall& command) const {
 void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2) return start_each_key(command, range);
   if (bytes_ > node_.options.replica.waiting_bytes_max) {
-    const std::string busy = "-" + std::string(kBusy) + "\r\n";
+    const std::string busy = error_reply(kBusy);
     return done ? done(busy) : host_.deliver(command.target, busy);
   }
   const auto call = std::make_shared<Call>();

@@ -103,22 +103,21 @@ void LocalCopy::start_survey() {
     found->replace(key, {}, row, 0);
     return true;
   };
-  replica_.tablet().fetch(std::move(request),
-                          [this, alive = alive_, actor = actor_, found](const Result<storage::FetchResult>& result) {
-                            if (!*alive || actor != actor_) return;
-                            if (!result) {
-                              loop_.note(LogLevel::kWarn, replica_.range(),
-                                         fmt::format("its Merkle tree was not made: {}", to_string(result.error())));
-                              restart_at_ = loop_.now() + kSecond;
-                              return;
-                            }
-                            survey_.tree.toggle(found->tree);
-                            for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf)
-                              survey_.note_dead(leaf, found->dead_at[leaf]);
-                            for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
-                            std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
-                            surveyed_ = true;
-                          });
+  replica_.tablet().fetch(std::move(request), [this, life = life_.watch(), actor = actor_,
+                                               found](const Result<storage::FetchResult>& result) {
+    if (life.expired() || actor != actor_) return;
+    if (!result) {
+      loop_.note(LogLevel::kWarn, replica_.range(),
+                 fmt::format("its Merkle tree was not made: {}", to_string(result.error())));
+      restart_at_ = loop_.now() + kSecond;
+      return;
+    }
+    survey_.tree.toggle(found->tree);
+    for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf) survey_.note_dead(leaf, found->dead_at[leaf]);
+    for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
+    std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
+    surveyed_ = true;
+  });
 }
 
 // ---- its life ----
@@ -126,8 +125,6 @@ void LocalCopy::start_survey() {
 LocalCopy::LocalCopy(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part, ConvergentHost& host,
                      consensus::StampClock& purged, bool born_filled)
     : ShardPart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
-
-LocalCopy::~LocalCopy() { *alive_ = false; }
 
 bool LocalCopy::open() const { return replica_.leads(); }
 

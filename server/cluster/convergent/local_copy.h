@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/lifetime.h"
 #include "consensus/convergent/merkle_tree.h"
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
@@ -34,7 +35,6 @@ class LocalCopy : ShardPart {
             consensus::StampClock& purged, bool born_filled);
   LocalCopy(const LocalCopy&) = delete;
   LocalCopy& operator=(const LocalCopy&) = delete;
-  ~LocalCopy();
 
   void begin();  // RowSteps::begins()
   void tick();
@@ -143,7 +143,7 @@ class LocalCopy : ShardPart {
   LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
                         edit_row(change.key, change.row_key, std::move(edit), std::move(done), change.writer);
                       }};
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  Lifetime life_;
 };
 
 }  // namespace cairn::server

@@ -8,6 +8,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
+#include "server/resp/messages.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -82,9 +83,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       session->kill();
       if (all_.hub_.output_ready) all_.hub_.output_ready(session_);
     }
-    std::string reply;
-    RespWriter(reply, 2).error(error);
-    end(reply);
+    end(error_reply(error));
   }
 
  private:

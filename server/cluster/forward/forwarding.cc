@@ -9,6 +9,7 @@
 #include "server/commands/leaving.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
+#include "server/resp/messages.h"
 #include "server/resp/reply_limit.h"
 
 namespace cairn::server {
@@ -19,7 +20,7 @@ constexpr Duration kEarlyRetry = kMillisecond;
 constexpr Duration kEarly = 20 * kMillisecond;
 constexpr std::string_view kNoLeader =
     "-CLUSTERDOWN no leader of the key's range was found in time; the command was not applied\r\n";
-const std::string kWithdrawn = "-" + std::string(kClientClosed) + "\r\n";
+const std::string kWithdrawn = error_reply(kClientClosed);
 constexpr std::string_view kNoRange =
     "-CLUSTERDOWN this node knows no range of the key yet; the command was not applied\r\n";
 // A leader that commits nothing answers by itself after cluster.wait_for_leader: this is for one that does not.

@@ -14,6 +14,7 @@
 #include "server/commands/index/query_pages.h"
 #include "server/commands/key_access.h"
 #include "server/commands/search/index_info.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -225,10 +226,6 @@ void IndexClients::answer(const CommandCall& call, std::string reply) {
   loop_.run_later([deliver = delivery(call), reply = std::move(reply)] { deliver(reply); });
 }
 
-void IndexClients::refuse(const CommandCall& call, std::string_view error) {
-  std::string reply;
-  RespWriter(reply, 2).error(error);
-  answer(call, std::move(reply));
-}
+void IndexClients::refuse(const CommandCall& call, std::string_view error) { answer(call, error_reply(error)); }
 
 }  // namespace cairn::server

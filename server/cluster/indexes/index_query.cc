@@ -5,6 +5,7 @@
 #include "server/call/outcome.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/index/query_pages.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -13,12 +14,6 @@ constexpr size_t kTermsTried = 3, kKeysOfQueryPage = 256;
 constexpr size_t kReplyOnLoopMax = 32U << 10;  // bytes that are gathered; more become a reply in the background
 constexpr uint64_t kTimeoutMaxMs = 24ULL * 3600 * 1000;
 constexpr std::string_view kQueryTimedOut = "-ERR Timeout limit was reached\r\n";
-
-std::string error_reply(std::string_view text) {
-  std::string reply;
-  RespWriter(reply, 2).error(text);
-  return reply;
-}
 }  // namespace
 
 std::vector<std::string> required_terms(const search::SearchRequest& question) {

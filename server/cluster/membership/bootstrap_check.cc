@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "base/text.h"
 #include "server/cluster/membership/joining.h"
 #include "server/cluster/shard/shards.h"
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/text.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/restore.h"
 #include "server/cluster/planner/advice.h"

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "base/text.h"
 
 namespace cairn::server {
 namespace {

@@ -3,6 +3,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_router.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "server/resp/reply_limit.h"
 
 namespace cairn::server {
@@ -109,7 +110,7 @@ void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {
     if (!long_replies_armed_) send_long_replies();
     return;
   }
-  static const std::string kTooLong = "-" + std::string(kReplyTooLong) + "\r\n";
+  static const std::string kTooLong = error_reply(kReplyTooLong);
   ForwardReplyFrame frame;
   frame.request = target.id;
   frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(kTooLong) : kReplyTooLongForPeer;

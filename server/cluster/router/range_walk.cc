@@ -5,6 +5,7 @@
 
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -72,10 +73,6 @@ bool RangeWalk::scan_goes_on(uint64_t keys_left, uint64_t bytes) {
   return loop_.now() < scan_until_;
 }
 
-void RangeWalk::fail(std::string_view error) {
-  std::string bytes;
-  RespWriter(bytes, proto_).error(error);
-  done_(bytes);
-}
+void RangeWalk::fail(std::string_view error) { done_(error_reply(error)); }
 
 }  // namespace cairn::server

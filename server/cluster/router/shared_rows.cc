@@ -11,6 +11,7 @@
 #include "server/commands/events.h"
 #include "server/commands/import.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
@@ -146,11 +147,7 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
     if (index.value == 0) return done(kSystemUnreachable);
     const std::string_view present = value(name);
     const Result<std::string> next = change(present);
-    if (!next) {
-      std::string text;
-      RespWriter(text, 2).error(next.error().message);
-      return done(text);
-    }
+    if (!next) return done(error_reply(next.error().message));
     if (*next == present) return spread(done);
     const std::string key(1, static_cast<char>(name)), expected = std::to_string(hash64(present));
     const std::string_view argv[] = {kSwapRowCommand.name, key, expected, *next};

@@ -6,6 +6,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/key_access.h"
+#include "server/resp/messages.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
@@ -56,7 +57,7 @@ void UserRow::mend_databases() {
 
 void UserRow::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
-  if (node_.level() < kUsersLevel) return done("-" + needs_level("a change of users") + "\r\n");
+  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users")));
   const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     acl::UserTable table = before;

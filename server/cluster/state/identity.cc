@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "base/checksum.h"
+#include "base/text.h"
 
 namespace cairn::server {
 namespace {
@@ -45,24 +46,6 @@ std::string node_name(const std::string& cluster, NodeId node) {
   // An odd factor gives every number below 2^32 another one.
   const auto first = static_cast<uint32_t>(node.value * 0x9E3779B1u + hash32(cluster));
   return fmt::format("{:08x}{}{:016x}", first, hex.substr(0, 16), node.value);
-}
-
-std::string to_hex(std::string_view bytes) {
-  std::string hex;
-  for (char c : bytes) hex += fmt::format("{:02x}", static_cast<uint8_t>(c));
-  return hex;
-}
-
-std::optional<std::string> from_hex(std::string_view hex) {
-  if (hex.size() % 2 != 0) return std::nullopt;
-  std::string bytes;
-  for (size_t i = 0; i < hex.size(); i += 2) {
-    uint8_t byte = 0;
-    const auto [end, error] = std::from_chars(hex.data() + i, hex.data() + i + 2, byte, 16);
-    if (error != std::errc{} || end != hex.data() + i + 2) return std::nullopt;
-    bytes.push_back(static_cast<char>(byte));
-  }
-  return bytes;
 }
 
 Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_dir, Random& random, bool* fresh) {

@@ -44,9 +44,6 @@ struct PeerHint {
 Result<std::vector<PeerHint>> load_peers(storage::FileSystem& fs, const std::string& data_dir);
 Result<void> save_peers(storage::FileSystem& fs, const std::string& data_dir, const std::vector<PeerHint>& peers);
 
-std::string to_hex(std::string_view bytes);
-std::optional<std::string> from_hex(std::string_view hex);
-
 // The name of a node towards clients: 40 hex digits. Clusters whose id is marked have names that differ in their first
 // 8 digits, where tools cut them; earlier ones keep the names that they have, for every version shows the same.
 void mark_cluster_id(std::string& cluster);

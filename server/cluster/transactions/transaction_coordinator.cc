@@ -14,6 +14,7 @@
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "server/session/hub.h"
 #include "server/session/parts/command_stats.h"
 #include "sharding/slot.h"
@@ -262,7 +263,7 @@ void TransactionCoordinator::start(uint64_t number) {
         TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
     attempt->start(std::exchange(group.further_keys, {}));
   }
-  for (Member& member : unwanted) answer(member, "-" + std::string(kClientClosed) + "\r\n");
+  for (Member& member : unwanted) answer(member, error_reply(kClientClosed));
 }
 
 void TransactionCoordinator::add_all_ranges(Group& group, KeyspaceId keyspace) const {

@@ -1,19 +1,19 @@
 #include "server/commands/acl/secrets.h"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
 #include <array>
 
+#include "base/text.h"
+
 namespace cairn::server::acl {
 
 std::string hash_of_secret(std::string_view secret) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
   SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), hash.data());
-  return fmt::format("{:02x}", fmt::join(hash, ""));
+  return to_hex(hash);
 }
 
 bool same_hash(std::string_view a, std::string_view b) {

@@ -6,6 +6,7 @@
 #include "server/commands/hash/hash_elements.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/series/series_format.h"
+#include "server/resp/messages.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server::indexing {
@@ -61,7 +62,7 @@ void StoredDocument::take(Answered answered) {
 }
 
 std::string_view StoredDocument::error() const {
-  return no_reply_.starts_with('-') ? std::string_view(no_reply_).substr(1, no_reply_.find('\r') - 1) : kCorruptRow;
+  return no_reply_.starts_with('-') ? first_line_of(no_reply_) : kCorruptRow;
 }
 
 bool StoredDocument::belongs_to(const search::Definition& index) const {

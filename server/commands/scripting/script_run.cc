@@ -13,6 +13,7 @@
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_calls.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -222,8 +223,7 @@ class ScriptRun final : private lua::Host {
   }
 
   bool refuse(std::string_view error) {
-    refusal_.clear();
-    RespWriter(refusal_, 2).error(error);
+    refusal_ = error_reply(error);
     return false;
   }
 

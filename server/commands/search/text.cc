@@ -8,6 +8,7 @@
 #include <unordered_set>
 
 #include "base/codec.h"
+#include "base/text.h"
 
 namespace cairn::server::search {
 namespace {
@@ -75,13 +76,9 @@ bool is_stop_word(const Definition& index, std::string_view word) {
   return word.size() <= 5 && std::ranges::binary_search(kUsualStopWords, word);
 }
 
-}  // namespace
+constexpr std::string_view kWhitespace = " \t\n\v\f\r";  // the bytes of is_blank()
 
-std::string_view trimmed(std::string_view text) {
-  while (!text.empty() && is_blank(text.front())) text.remove_prefix(1);
-  while (!text.empty() && is_blank(text.back())) text.remove_suffix(1);
-  return text;
-}
+}  // namespace
 
 std::string unescaped(std::string_view text) {
   std::string out;
@@ -111,10 +108,11 @@ std::string number_text(double number) {
 }
 
 std::optional<GeoPoint> point_in(std::string_view text) {
-  text = trimmed(text);
+  text = trimmed(text, kWhitespace);
   const size_t gap = text.find(text.contains(',') ? ',' : ' ');
   if (gap == std::string_view::npos) return std::nullopt;
-  const auto east = number_in(trimmed(text.substr(0, gap))), north = number_in(trimmed(text.substr(gap + 1)));
+  const auto east = number_in(trimmed(text.substr(0, gap), kWhitespace)),
+             north = number_in(trimmed(text.substr(gap + 1), kWhitespace));
   if (!east || !north || !GeoPoint{*east, *north}.valid()) return std::nullopt;
   return GeoPoint{*east, *north};
 }
@@ -137,7 +135,7 @@ std::string behind_prefix(std::string_view prefix) {
 
 std::span<char> Pieces::next_tag() {
   const size_t end = std::min(text_.find(field_.separator, at_), text_.size());
-  const std::string_view tag = trimmed(std::string_view(text_).substr(at_, end - at_));
+  const std::string_view tag = trimmed(std::string_view(text_).substr(at_, end - at_), kWhitespace);
   at_ = end + 1;
   return {text_.data() + (tag.data() - text_.data()), tag.size()};
 }

@@ -10,7 +10,6 @@ inline bool is_blank(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 inline bool is_word_byte(char c) {
   return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || (c >= '0' && c <= '9') || c == '_' || (c & 0x80) != 0;
 }
-std::string_view trimmed(std::string_view text);
 std::string unescaped(std::string_view text);  // A backslash keeps the byte behind it.
 
 // To small letters and to capitals, by a fixed table for UTF-8. Other bytes stay.

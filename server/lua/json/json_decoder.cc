@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/ascii.h"
+#include "base/codec.h"
 #include "server/lua/json/json.h"
 #include "server/lua/vm/characters.h"
 
@@ -121,7 +122,7 @@ class JsonDecoder {
     if (peek(ahead) != '\\' || peek(ahead + 1) != 'u') return std::nullopt;
     uint32_t unit = 0;
     for (size_t i = 2; i < 6; ++i) {
-      const int digit = hex_value(peek(ahead + i));
+      const int digit = hex_digit(peek(ahead + i));
       if (digit < 0) return std::nullopt;
       unit = unit * 16 + static_cast<uint32_t>(digit);
     }

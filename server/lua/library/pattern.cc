@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/codec.h"
 #include "server/lua/vm/characters.h"
 
 namespace cairn::server::lua {
@@ -20,7 +21,7 @@ bool escape_has(char name, char c) {
     case 's': has = is_space(c); break;
     case 'u': has = is_upper(c); break;
     case 'w': has = is_letter(c) || is_digit(c); break;
-    case 'x': has = hex_value(c) >= 0; break;
+    case 'x': has = hex_digit(c) >= 0; break;
     case 'z': has = c == '\0'; break;
     default: return name == c;
   }

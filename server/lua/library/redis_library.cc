@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "base/text.h"
 #include "server/lua/library/libraries.h"
 #include "server/lua/library/replies.h"
 #include "server/lua/vm/run_state.h"
@@ -166,13 +167,7 @@ void set_constants(lua_State* state, std::initializer_list<std::pair<const char*
 std::string sha1_hex(std::string_view text) {
   unsigned char digest[SHA_DIGEST_LENGTH];
   SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
-  std::string hex;
-  hex.reserve(2 * sizeof digest);
-  for (const unsigned char byte : digest) {
-    hex += "0123456789abcdef"[byte >> 4];
-    hex += "0123456789abcdef"[byte & 15];
-  }
-  return hex;
+  return to_hex(digest);
 }
 
 void raise_redis_error(lua_State* state, std::string_view message) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/ascii.h"
+#include "base/codec.h"
 #include "server/lua/vm/characters.h"
 #include "server/lua/vm/stack.h"
 
@@ -23,9 +24,9 @@ char take_quoted(std::string_view& line, char quote) {
     constexpr std::string_view kLetters = "nrtba", kControls = "\n\r\t\b\a";
     length = 2;
     c = kLetters.contains(line[1]) ? kControls[kLetters.find(line[1])] : line[1];
-    if (c == 'x' && line.size() > 3 && hex_value(line[2]) >= 0 && hex_value(line[3]) >= 0) {
+    if (c == 'x' && line.size() > 3 && hex_digit(line[2]) >= 0 && hex_digit(line[3]) >= 0) {
       length = 4;
-      c = static_cast<char>(hex_value(line[2]) * 16 + hex_value(line[3]));
+      c = static_cast<char>(hex_digit(line[2]) * 16 + hex_digit(line[3]));
     }
   }
   line.remove_prefix(length);

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/lifetime.h"
 #include "server/replica/commit/load_sample.h"
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
@@ -21,22 +22,6 @@ class Tablet;
 }  // namespace cairn::storage
 
 namespace cairn::server {
-
-// A guarded callback does nothing once the lifetime is ended or destroyed.
-class Lifetime {
- public:
-  bool over() const { return !token_; }
-  void end() { token_.reset(); }
-  std::weak_ptr<bool> watch() const { return token_; }
-  auto guard(auto callback) const {
-    return [token = watch(), callback = std::move(callback)](auto... arguments) mutable {
-      if (!token.expired()) callback(std::move(arguments)...);
-    };
-  }
-
- private:
-  std::shared_ptr<bool> token_ = std::make_shared<bool>();
-};
 
 struct ReplicaState {
   const consensus::ReplicatedLog& core() const { return log.core(); }

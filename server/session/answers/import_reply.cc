@@ -4,6 +4,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
+#include "server/resp/messages.h"
 #include "server/session/connection_commands.h"
 
 namespace cairn::server {
@@ -53,7 +54,7 @@ void write_rules(const KeyspaceChoices& choices, RespWriter& reply) {
 
 void follow_import(CommandSink& sink, const std::string& id, const std::string& database, const ReplyDone& done) {
   const std::optional<Selection> selected = find_selection(sink, database);
-  if (!selected) return done("-" + std::string(kNoSuchDatabase) + "\r\n");
+  if (!selected) return done(error_reply(kNoSuchDatabase));
   const KeyspaceId keyspace = selected->keyspace;
   SessionHub& hub = sink.hub();
   if (is_vacant(keyspace)) {

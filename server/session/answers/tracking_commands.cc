@@ -1,5 +1,6 @@
 // CLIENT TRACKING and the subcommands around it.
 #include "server/commands/acl/user.h"
+#include "server/resp/messages.h"
 #include "server/resp/number.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
@@ -86,7 +87,7 @@ void confirm_tracking(const ConnectionCall& call) {
     const bool broken = mode != nullptr && mode->redirect_broken;
     if (mode != nullptr) mode->confirmed = true;
     if (broken) tracking.stop(id);
-    done(broken ? "-" + std::string(kNoTarget) + "\r\n" : "+OK\r\n");
+    done(broken ? error_reply(kNoTarget) : "+OK\r\n");
   };
   if (call.late == nullptr) return confirm([&](std::string_view reply) { call.reply.raw(reply); });
   call.late->start = [&hub = call.hub, confirm](ReplyDone done) {

@@ -5,6 +5,7 @@
 
 #include <array>
 
+#include "base/text.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
@@ -92,7 +93,7 @@ void acl_genpass(const ConnectionCall& call) {
   }
   std::array<unsigned char, kBitsMax / 8> bytes{};
   if (RAND_bytes(bytes.data(), bytes.size()) != 1) return call.reply.error("ERR the system gives no random bytes");
-  call.reply.bulk(fmt::format("{:02x}", fmt::join(bytes, "")).substr(0, static_cast<size_t>(bits + 3) / 4));
+  call.reply.bulk(to_hex(bytes).substr(0, static_cast<size_t>(bits + 3) / 4));
 }
 
 void acl_log(const ConnectionCall& call) {

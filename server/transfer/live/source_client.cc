@@ -7,6 +7,7 @@
 #include <charconv>
 #include <ranges>
 
+#include "server/resp/messages.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server::transfer {
@@ -39,7 +40,7 @@ Error SourceClient::refusal(std::string_view command, std::string_view reply) co
   return failure(passing             ? ErrorCode::kUnavailable
                  : command == "AUTH" ? ErrorCode::kInvalidArgument
                                      : ErrorCode::kUnsupported,
-                 fmt::format("it answers {} with {}", command, shown(reply.substr(1, reply.find('\r') - 1))));
+                 fmt::format("it answers {} with {}", command, shown(first_line_of(reply))));
 }
 
 Result<void> SourceClient::send(const Request& request) {

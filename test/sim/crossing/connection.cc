@@ -29,7 +29,7 @@ Connection::Connection(Cluster& cluster, SimMachine& machine, const std::vector<
 }
 
 Connection::~Connection() {
-  *alive_ = false;
+  life_.end();
   close();
   cluster_.forget(*this);
 }
@@ -56,9 +56,9 @@ void Connection::machine_gone(SimMachine& machine) {
 }
 
 void Connection::on_loop(Task task) {
-  machine_.run_on_loop([this, alive = alive_, task = std::move(task)]() mutable {
-    if (*alive && session_) task();
-  });
+  machine_.run_on_loop(life_.guard([this, task = std::move(task)]() mutable {
+    if (session_) task();
+  }));
 }
 
 void Connection::output_ready(SimMachine& machine, uint64_t session) {

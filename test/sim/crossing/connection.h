@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/lifetime.h"
 #include "server/session/session.h"
 #include "test/sim/crossing/cluster.h"
 #include "test/sim/crossing/command.h"
@@ -48,7 +49,7 @@ class Connection final : private Cluster::Observer {
   SimMachine& machine_;
   const Port port_;
   std::unique_ptr<server::Session> session_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  Lifetime life_;
   bool pumping_ = false;
   std::string received_;
   std::deque<Words> unanswered_;

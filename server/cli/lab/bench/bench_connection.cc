@@ -7,7 +7,7 @@
 #include <deque>
 
 #include "server/net/endpoints.h"
-#include "server/resp/writer.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 
@@ -91,9 +91,7 @@ const std::string& BenchConnection::failure() const { return socket_->failure; }
 
 void BenchConnection::send(std::initializer_list<std::string_view> words, OnReply on_reply) {
   if (!failure().empty()) return;
-  RespWriter request(socket_->unsent, 2);
-  request.array(words.size());
-  for (const std::string_view word : words) request.bulk(word);
+  append_command(socket_->unsent, words);
   socket_->open.push_back(std::move(on_reply));
   socket_->write();
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/commands/search/text.h"
+#include "server/resp/messages.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server::search {
@@ -101,12 +102,6 @@ std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int pr
     out.bulk("warning");
     out.array(0);
   }
-  return reply;
-}
-
-std::string error_reply(std::string_view message) {
-  std::string reply;
-  RespWriter(reply, 2).error(message);
   return reply;
 }
 

@@ -6,6 +6,5 @@
 namespace cairn::server::search {
 
 std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto);
-std::string error_reply(std::string_view message);
 
 }  // namespace cairn::server::search

@@ -5,6 +5,7 @@
 #include "server/commands/search/query/query_matcher.h"
 #include "server/commands/search/query/reply.h"
 #include "server/commands/search/text.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server::search {
 namespace {
