@@ -31,11 +31,12 @@ if(NOT CAIRN_FUZZ)
     COMMAND ${CMAKE_COMMAND} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/embedded.cc -DHEADER=server/http/embedded.h
       -DBASE=${CMAKE_CURRENT_SOURCE_DIR} "-DITEMS=${embedded}" -P ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake
     DEPENDS ${embedded_files} ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake VERBATIM)
-  file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc transfer/*.cc backup/*.cc)
+  file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc client/*.cc transfer/*.cc
+    backup/*.cc)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
   target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell nlohmann_json::nlohmann_json CLI11::CLI11 yaml-cpp
     PkgConfig::ZLIB PkgConfig::CURL)
-  cairn_unity(cairn_server_admin cli "transfer backup")
+  cairn_unity(cairn_server_admin cli "transfer backup client")
   cairn_cold(cairn_server_admin)
 
   add_executable(cairnd main.cc)

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/clients/own_session.h"
+#include "server/cluster/clients/local_session.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/row_families.h"
 #include "storage/io/real_file_system.h"
@@ -28,7 +28,7 @@ class CheckedSink final : public transfer::Sink {
     CAIRN_TRY_VOID(go_on_());
     size_t bytes = transfer::kPieceBytesMax + piece.key.name.size();  // with room for the words around them
     for (const std::string& item : piece.value.items) bytes += item.size();
-    if (bytes <= OwnSession::kCommandBytesMax) return next_.take(piece);
+    if (bytes <= LocalSession::kRestoreCommandBytesMax) return next_.take(piece);
     return Error{ErrorCode::kUnsupported, fmt::format("the key {} has an element that fits into no command",
                                                       key_text(piece.key.database, piece.key.name))};
   }

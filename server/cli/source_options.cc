@@ -1,46 +1,9 @@
 #include "server/cli/source_options.h"
 
-#include <sys/socket.h>
-
 #include "config/node_config.h"
 #include "server/cli/operator/admin_client.h"
-#include "server/cli/parts/blocking_stream.h"
-#include "server/cluster/wire/address.h"
-#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
-namespace {
-constexpr int kDialS = 5;
-
-class SourceWire final : public transfer::Wire {
- public:
-  static Result<std::unique_ptr<Wire>> dial(const std::string& address, const std::shared_ptr<const TlsContext>& tls) {
-    const auto fd = connect_to(address, kDialS);
-    if (!fd)
-      return Error{ErrorCode::kUnavailable,
-                   fd.error() == NoConnection::kUnknownHost ? "the host is not known" : "no answer"};
-    auto wire =
-        std::make_unique<SourceWire>(*fd, tls ? TlsStream::connect(tls, {split_address(address).first}) : nullptr);
-    if (!wire->stream_.shake()) return wire->ended();
-    const timeval limit{0, kWaitMs * 1000};
-    ::setsockopt(*fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    return std::unique_ptr<Wire>(std::move(wire));
-  }
-  SourceWire(int fd, std::unique_ptr<TlsStream> tls) : stream_(fd, std::move(tls)) {}
-
-  bool send(std::string_view bytes) override { return stream_.send(bytes); }
-  Result<size_t> receive(std::span<char> space) override {
-    const size_t got = stream_.receive(space);
-    return got > 0 || stream_.timed_out() ? Result<size_t>(got) : ended();
-  }
-
- private:
-  Error ended() const {
-    return {ErrorCode::kUnavailable, stream_.failure().empty() ? "it has hung up" : stream_.failure()};
-  }
-  BlockingStream stream_;
-};
-}  // namespace
 
 std::vector<CliArgument> source_options() {
   return {{"--from", "URL", "a running source in place of a file: redis://[USER@]HOST:PORT, or rediss:// for TLS"},
@@ -79,11 +42,9 @@ Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t
     if (input.has("--from" + name)) of_tls.given["-" + name] = {input.text("--from" + name)};
   }
   if (!secure && !of_tls.given.empty()) return wrong("--from-cacert, --from-cert and --from-key go with rediss://");
-  std::shared_ptr<const TlsContext> tls;
   if (secure) {
-    CAIRN_TRY(tls, tls_of_options(of_tls));
+    CAIRN_TRY(access.tls, tls_of_options(of_tls));
   }
-  access.dial = [tls](const std::string& address) { return SourceWire::dial(address, tls); };
   return access;
 }
 

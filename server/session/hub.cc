@@ -67,7 +67,7 @@ void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply,
   Session* session = find(id);
   if (session == nullptr) return;
   session->deliver(sequence, reply, at);
-  if (output_ready) output_ready(id);
+  session->notify_owner();
 }
 
 Session* SessionHub::find(uint64_t id) const {
@@ -91,7 +91,7 @@ void SessionHub::script_has_run(std::string_view calls) {
 
 void SessionHub::follow_users() {
   for (Session* session : in_order()) {
-    if (session->follow_users() && output_ready) output_ready(session->id());
+    if (session->follow_users()) session->notify_owner();
   }
 }
 
@@ -135,7 +135,7 @@ void SessionHub::resume_postponed() {
   for (Session* session : in_order()) {
     if (!session->postponed()) continue;
     session->resume();
-    if (output_ready) output_ready(session->id());
+    session->notify_owner();
   }
 }
 

@@ -9,6 +9,7 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
 #include "server/session/connection_commands.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 
@@ -24,7 +25,7 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
                                                                    Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // its owner closes it
-    if (hub_.output_ready) hub_.output_ready(client_.id);
+    session_.notify_owner();
     return false;
   }
   if (barrier_.kind < Barrier::Kind::kBlocked || barrier_.sequence != sequence)

@@ -183,7 +183,7 @@ std::string_view Session::await_keyspace(const Invocation& command, bool has_tok
         Session* session = hub.find(id);
         if (session == nullptr) return;
         session->resume();
-        if (hub.output_ready) hub.output_ready(id);
+        session->notify_owner();
       });
   postponed_ = !refusal;
   return refusal.value_or("");

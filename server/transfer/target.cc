@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "config/node_config.h"
+#include "server/client/retry.h"
 #include "server/resp/messages.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/piece.h"
@@ -16,6 +17,11 @@ Request& Request::add(std::initializer_list<std::string_view> words, std::span<c
   append_command(bytes, words, more);
   ++commands;
   return *this;
+}
+
+bool Request::must_repeat(std::string_view reply) {
+  repeated = repeated || may_have_run(reply);
+  return is_passing(reply);
 }
 
 Result<std::string> Target::call(uint64_t database, Request request) {
@@ -32,12 +38,6 @@ Result<std::string> Target::call(uint64_t database, Request request) {
 
 Result<std::string> Target::call(uint64_t database, std::initializer_list<std::string_view> words) {
   return call(database, std::move(Request().add(words)));
-}
-
-bool is_passing(std::string_view reply) {
-  constexpr std::array kPassing{"-BUSY ", "-TRYAGAIN", "-CLUSTERDOWN", "-INDETERMINATE", "-LOADING"};
-  return reply.starts_with('-') &&
-         std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
 }
 
 Result<std::vector<std::string>> leaves_of(std::string_view reply) {

@@ -20,8 +20,11 @@ struct Request {
   size_t reply_bytes = 0;  // that are expected, if they are many
   // `reply`: the first error, or else the last reply. `repeated`: an earlier try may have run.
   std::function<Result<void>(std::string_view reply, bool repeated)> done = {};
+  bool repeated = false;  // An earlier try may have run. The Target sets this.
 
   Request& add(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
+  // Takes note of the reply to a try. Returns whether the reply is a passing error, which `done` does not get.
+  bool must_repeat(std::string_view reply);
 };
 
 // After an error it is of no use until abandon() is called.
@@ -36,8 +39,6 @@ class Target {
   Result<std::string> call(uint64_t database, Request request);  // after all others; returns the reply
   Result<std::string> call(uint64_t database, std::initializer_list<std::string_view> words);
 };
-
-bool is_passing(std::string_view reply);  // an error after which a request is sent again
 
 // The strings and numbers of a reply in their order, without the arrays around them. An error in it is returned.
 Result<std::vector<std::string>> leaves_of(std::string_view reply);

@@ -13,8 +13,8 @@
 namespace cairn::server {
 class CommandRouter;
 class CutCoordinator;
+class LocalSession;
 class NodeAdmin;
-class OwnSession;
 class SharedRows;
 }  // namespace cairn::server
 
@@ -66,7 +66,7 @@ struct BackupTask {
   std::atomic<uint64_t> moved = 0, bytes = 0;
   RestoreProgress news = {};
   // OwnClient sends its commands through this session. The session must end on the loop, as the errand does.
-  std::shared_ptr<OwnSession> session = {};
+  std::shared_ptr<LocalSession> session = {};
 
   // It waits while there is no lease.
   Result<void> go_on() const {

@@ -1,8 +1,8 @@
 #include "server/backup/job/own_client.h"
 
-#include "server/cluster/clients/own_session.h"
+#include "server/client/resp_connection.h"
+#include "server/cluster/clients/local_session.h"
 #include "server/commands/import.h"
-#include "server/resp/reply_parser.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -11,21 +11,11 @@ constexpr size_t kOwnBatchBytes = size_t{512} << 10;
 // still.
 constexpr Duration kOwnPatience = 600 * kSecond, kTryCounted = 10 * kSecond;
 constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
-
-// Takes the replies of one request. Returns the first error, or else the last reply.
-std::string_view take_replies(std::string_view& replies, size_t count) {
-  std::string_view chosen;
-  for (size_t length = 0; count > 0 && reply_length(replies, length) == ReplyState::kComplete; --count) {
-    if (!chosen.starts_with('-')) chosen = replies.substr(0, length);
-    replies.remove_prefix(length);
-  }
-  return chosen;
-}
 }  // namespace
 
 OwnClient::OwnClient(BackupTask& backup_task)
     : backup_task_(backup_task), job_(std::make_shared<BackupJob>(backup_task.job)) {
-  backup_task.session = std::make_shared<OwnSession>(backup_task.node.router, backup_task.node.loop);
+  backup_task.session = std::make_shared<LocalSession>(backup_task.node.router);
 }
 
 Result<void> OwnClient::send(uint64_t database, transfer::Request request) {
@@ -39,7 +29,7 @@ Result<void> OwnClient::send(uint64_t database, transfer::Request request) {
     start(std::exchange(next_, {}));
   }
   next_.bytes += request.bytes.size();
-  next_.requests.emplace_back(std::move(request), false);
+  next_.requests.push_back(std::move(request));
   return {};
 }
 
@@ -52,21 +42,21 @@ Result<void> OwnClient::wait() {
 void OwnClient::start(Batch batch) {
   running_ = std::move(batch);
   if (running_.requests.empty()) return;
-  OwnSession::Batch input{.commands = {}, .writes = writes_};
-  for (const auto& [request, repeated] : running_.requests) input.commands += request.bytes;
+  LocalSession::RestoreBatch input{.commands = {}, .writes = writes_};
+  for (const transfer::Request& request : running_.requests) input.commands += request.bytes;
   const auto promise = std::make_shared<std::promise<Result<std::string>>>();
   replies_ = promise->get_future();
   backup_task_.node.loop.post([&node = backup_task_.node, weak = std::weak_ptr(backup_task_.session), job = job_,
                                share = backup_task_.share, input = std::move(input), promise]() mutable {
     const auto session = weak.lock();
     if (!session) return;
-    // One state of the book gives both the right to write and the fence. If that state is old, so is the fence.
+    // One state of the catalog gives both the right to write and the fence. If that state is old, so is the fence.
     const BackupCatalog catalog = node.catalog();
     if (!catalog.job || !catalog.waits_for(*job, share))
       return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
     if (const RestoreFence fence = catalog.job->fence(); !fence.databases.empty())
       input.import = import_number(fence.import);
-    session->run(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
+    session->run_for_restore(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
   });
 }
 
@@ -79,14 +69,15 @@ Result<void> OwnClient::finish() {
     CAIRN_TRY(const std::string all, replies_.get());
     std::string_view replies = all, trouble;
     Batch again;
-    for (auto& [request, repeated] : running_.requests) {
-      const std::string_view reply = take_replies(replies, request.commands);
-      if (transfer::is_passing(reply)) {
-        again.requests.emplace_back(std::move(request), repeated || reply.starts_with("-INDETERMINATE"));
+    for (transfer::Request& request : running_.requests) {
+      std::string_view reply;
+      take_verdict(replies, request.commands, reply);
+      if (request.must_repeat(reply)) {
+        again.requests.push_back(std::move(request));
         trouble = reply;
       } else {
         waited = 0;
-        if (request.done) CAIRN_TRY_VOID(request.done(reply, repeated));
+        if (request.done) CAIRN_TRY_VOID(request.done(reply, request.repeated));
       }
     }
     if (waited > kOwnPatience) return transfer::leaves_of(trouble).error();

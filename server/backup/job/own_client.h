@@ -19,7 +19,7 @@ class OwnClient final : public transfer::Target {
 
  private:
   struct Batch {
-    std::vector<std::pair<transfer::Request, bool>> requests;  // true: an earlier try may have run
+    std::vector<transfer::Request> requests;
     size_t bytes = 0;
   };
   void start(Batch batch);

@@ -8,6 +8,7 @@
 #include "server/backup/job/store_outages.h"
 #include "server/backup/reading.h"
 #include "server/backup/restore_sink.h"
+#include "server/client/retry.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/router/shared_rows.h"
@@ -261,7 +262,7 @@ class Restoration {
       CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
       CAIRN_TRY_VOID(look());
       if (shows()) break;
-      if ((reply.starts_with('-') && !transfer::is_passing(reply)) || tries == kGrantTries)
+      if ((reply.starts_with('-') && !is_passing(reply)) || tries == kGrantTries)
         return objection("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
     }
@@ -386,7 +387,7 @@ class Restoration {
       CAIRN_TRY(const std::string reply,
                 backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
-      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, first_line_of(reply));
+      if (!is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, first_line_of(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
     }
   }

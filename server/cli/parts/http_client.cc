@@ -1,14 +1,14 @@
 #include "server/cli/parts/http_client.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
 #include <openssl/evp.h>
 
 #include <array>
 #include <charconv>
 
-#include "server/cli/parts/blocking_stream.h"
-#include "server/cluster/wire/address.h"
-#include "server/tls/tls_stream.h"
+#include "server/client/blocking_stream.h"
+#include "server/http/http_guard.h"
 
 namespace cairn::server {
 namespace {
@@ -21,18 +21,19 @@ std::string authorization_line(const HttpCall& call) {
   return "Authorization: Basic " + std::string(out.begin(), out.begin() + size) + "\r\n";
 }
 
-std::string request_text(const HttpCall& call) {
-  return fmt::format("{} {} HTTP/1.1\r\nHost: localhost\r\n{}{}Content-Length: {}\r\nConnection: close\r\n\r\n{}",
-                     call.method, call.path, authorization_line(call),
-                     call.body.empty() ? "" : fmt::format("Content-Type: {}\r\n", call.body_type), call.body.size(),
-                     call.body);
+// Every node accepts an IP address and "localhost". It refuses other names unless its configuration lists them, which
+// the client cannot know.
+std::string host_header(const std::string& address) {
+  const std::string host = host_of(address);
+  in6_addr parsed{};
+  return ::inet_pton(host.contains(':') ? AF_INET6 : AF_INET, host.c_str(), &parsed) == 1 ? address : "localhost";
 }
 
-std::unique_ptr<TlsStream> tls_for(const HttpCall& call) {
-  if (!call.tls.context) return nullptr;
-  std::vector<std::string> names = call.tls.more_names;
-  names.insert(names.begin(), split_address(call.address).first);
-  return TlsStream::connect(call.tls.context, std::move(names));
+std::string request_text(const HttpCall& call) {
+  return fmt::format("{} {} HTTP/1.1\r\nHost: {}\r\n{}{}Content-Length: {}\r\nConnection: close\r\n\r\n{}", call.method,
+                     call.path, host_header(call.address), authorization_line(call),
+                     call.body.empty() ? "" : fmt::format("Content-Type: {}\r\n", call.body_type), call.body.size(),
+                     call.body);
 }
 
 // Up to the end of the connection, or until it is plain that this is no HTTP.
@@ -52,13 +53,13 @@ std::string receive_answer(BlockingStream& stream) {
 
 HttpAnswer http_call(const HttpCall& call) {
   HttpAnswer answer;
-  const auto fd = connect_to(call.address, call.timeout_s);
-  if (!fd) {
+  const auto dialled = BlockingStream::dial(call.address, call.timeout_s, call.tls.context, call.tls.more_names);
+  if (!dialled) {
     using Failure = HttpAnswer::Failure;
-    answer.failure = fd.error() == NoConnection::kUnknownHost ? Failure::kUnknownHost : Failure::kNoConnection;
+    answer.failure = dialled.error() == NoConnection::kUnknownHost ? Failure::kUnknownHost : Failure::kNoConnection;
     return answer;
   }
-  BlockingStream stream(*fd, tls_for(call));
+  BlockingStream& stream = **dialled;
   const bool open = stream.shake();
   if (open) stream.send(request_text(call));
   std::string reply = open ? receive_answer(stream) : "";

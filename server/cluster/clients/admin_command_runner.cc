@@ -7,6 +7,7 @@
 
 #include "server/call/copy_request.h"
 #include "server/cluster/clients/command_router.h"
+#include "server/cluster/clients/local_session.h"
 #include "server/commands/collection/wait.h"
 #include "server/resp/messages.h"
 #include "server/session/session.h"
@@ -17,8 +18,7 @@ namespace {
 
 using LineWords = std::vector<std::string>;
 
-constexpr Duration kLoanLook = kMillisecond;
-constexpr size_t kShortReplyBytes = 256;  // are kept of each reply, however long those before it were
+constexpr size_t kShortReplyBytes = 256;  // So much of each reply is kept, however long the earlier replies were.
 
 Error wrong_line(size_t at, std::string_view why) {
   return {ErrorCode::kInvalidArgument, fmt::format("command {} {}", at + 1, why)};
@@ -38,7 +38,7 @@ Result<LineWords> words_of_line(size_t at, const std::string& line) {
   return LineWords(parser.argv().begin(), parser.argv().end());
 }
 
-// None: it does not block. 0: for ever.
+// Returns how long the command may block, where 0 means for ever, or nothing if it does not block.
 std::optional<uint64_t> blocking_ms(const CommandSpec& spec, Argv argv) {
   if (spec.session == SessionCommand::kWait) {
     CopyRequest request;
@@ -54,8 +54,8 @@ bool needs_connection(const Invocation& command) {
          (of_client && (command.subcommand->name == "REPLY" || command.subcommand->name == "TRACKING"));
 }
 
-// What the session would refuse by itself passes.
-Result<void> check_lent_commands(const std::vector<LineWords>& commands) {
+// Refuses commands that cannot work in a session that ends with the request. Other errors are left to the session.
+Result<void> check_admin_commands(const std::vector<LineWords>& commands) {
   constexpr uint64_t kBlockingMsMax = AdminCommandRequest::kBlockingMax / kMillisecond;
   uint64_t blocked_ms = 0;
   std::optional<size_t> multi;
@@ -81,7 +81,7 @@ Result<void> check_lent_commands(const std::vector<LineWords>& commands) {
   return {};
 }
 
-Result<std::vector<LineWords>> lent_commands(const std::vector<std::string>& lines) {
+Result<std::vector<LineWords>> parse_admin_commands(const std::vector<std::string>& lines) {
   if (lines.empty() || lines.size() > AdminCommandRequest::kCommandsMax)
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("a request has 1 to {} commands", AdminCommandRequest::kCommandsMax)};
@@ -90,119 +90,94 @@ Result<std::vector<LineWords>> lent_commands(const std::vector<std::string>& lin
     CAIRN_TRY(LineWords words, words_of_line(commands.size(), line));
     commands.push_back(std::move(words));
   }
-  CAIRN_TRY_VOID(check_lent_commands(commands));
+  CAIRN_TRY_VOID(check_admin_commands(commands));
   return commands;
-}
-
-std::string as_request(const LineWords& words) {
-  std::string bytes;
-  RespWriter out(bytes, 2);
-  out.array(words.size());
-  for (const std::string& word : words) out.bulk(word);
-  return bytes;
 }
 
 }  // namespace
 
-// Its commands run one after another. The first ones are its own: AUTH and SELECT.
-struct AdminCommandRunner::Loan {
-  Loan(uint64_t id, CommandSink& sink, CommandStats* stats)
-      : session(id, sink,
-                {.limits = {}, .peer_address = "admin-api:0", .local_address = "admin-api:0", .stats = stats}) {}
+// One request. In front of the operator's commands stand those that set the session up: AUTH and SELECT.
+struct AdminCommandRunner::Run {
+  explicit Run(CommandRouter& router) : session(router) {}
+  bool in_setup() const { return next <= setup_commands; }
 
-  void take_output() {
-    std::string& kept = replies[next - 1].bytes;
-    for (OutputBuffer& output = session.output(); !output.empty(); output.consume(output.front().size())) {
-      const size_t least = kShortReplyBytes - std::min(kShortReplyBytes, kept.size());
-      const std::string_view piece = output.front().substr(0, std::max(room, least));
-      kept += piece;
-      room -= std::min(room, piece.size());
-    }
-  }
-  bool prepares() const { return next <= own_commands; }
-
-  Session session;
+  LocalSession session;
   std::vector<LineWords> commands;
-  size_t own_commands = 0;
+  size_t setup_commands = 0;
   std::vector<AdminCommandReply> replies;
-  size_t next = 0;  // the command before it is under way
+  size_t next = 0;  // The command in front of this index is under way.
   size_t room = AdminCommandRequest::kReplyBytesKept;
-  Instant deadline = 0;
+  TimerId deadline = 0;
   Done done;
 };
 
 AdminCommandRunner::AdminCommandRunner(const Loop& loop, CommandRouter& router) : loop_(loop), router_(router) {}
 
 AdminCommandRunner::~AdminCommandRunner() {
-  for (const auto& [id, loan] : loans_) router_.hub().remove(id);
+  for (const auto& [id, run] : runs_) router_.hub().remove(id);
 }
 
 void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {
-  const auto commands = lent_commands(request.lines);
+  const auto commands = parse_admin_commands(request.lines);
   if (!commands) return done(commands.error());
   if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "the node is shutting down"});
-  if (loans_.size() >= kSessionsMax)
+  if (runs_.size() >= kSessionsMax)
     return done(Error{ErrorCode::kUnavailable, fmt::format("{} such requests run already", kSessionsMax)});
-  const uint64_t id = router_.new_session_id();
-  auto loan = std::make_unique<Loan>(id, router_, request.stats);
+  auto run = std::make_unique<Run>(router_);
+  Session& session = run->session.open(
+      {.limits = {}, .peer_address = "admin-api:0", .local_address = "admin-api:0", .stats = request.stats});
+  const uint64_t id = session.id();
   if (!request.user.empty()) {
-    ClientState client = loan->session.client();
-    client.login.certificate_name = request.user;  // It vouches for him in the same way.
+    ClientState client = session.client();
+    client.login.certificate_name = request.user;  // The admin API vouches for the user, as a certificate does.
     guard_of(client, router_).begin();
     if (client.login.user->name != request.user)
       return done(Error{ErrorCode::kUnavailable, "the user was changed meanwhile"});
-    loan->session.take_over(std::move(client), {});
-  } else if (!loan->session.authenticated()) {
+    session.take_over(std::move(client), {});
+  } else if (!session.authenticated()) {
     if (request.password.empty()) return done(Error{ErrorCode::kUnsupported, "clients need a password"});
-    loan->commands.push_back({"AUTH", request.password});
+    run->commands.push_back({"AUTH", request.password});
   }
-  if (request.database != 0) loan->commands.push_back({"SELECT", std::to_string(request.database)});
-  loan->own_commands = loan->commands.size();
-  loan->commands.insert(loan->commands.end(), commands->begin(), commands->end());
-  loan->replies.resize(loan->commands.size());
-  loan->deadline = loop_.now() + AdminCommandRequest::kTimeMax;
-  loan->done = std::move(done);
-  router_.add_session(loan->session);
-  loans_.emplace(id, std::move(loan));
-  go_on(id);
+  if (request.database != 0) run->commands.push_back({"SELECT", std::to_string(request.database)});
+  run->setup_commands = run->commands.size();
+  run->commands.insert(run->commands.end(), commands->begin(), commands->end());
+  run->replies.resize(run->commands.size());
+  run->deadline = loop_.run_after(AdminCommandRequest::kTimeMax, [this, id] { finish(id); });
+  run->done = std::move(done);
+  runs_.emplace(id, std::move(run));
+  run_next_command(id);
 }
 
-// One command a look, so that others have their turns.
-void AdminCommandRunner::go_on(uint64_t id) {
-  Loan& loan = *loans_.at(id);
-  Session& session = loan.session;
-  if (loan.next > 0) {
-    if (session.yields()) session.go_on();
-    loan.take_output();
-    session.on_output_sent();
-    AdminCommandReply& reply = loan.replies[loan.next - 1];
-    if (session.idle() && session.input_bytes() == 0 && !reply.bytes.empty())
-      reply.state = AdminCommandReply::State::kAnswered;
-    const bool answered = reply.state == AdminCommandReply::State::kAnswered;
-    const bool over = answered && (loan.next == loan.commands.size() || (loan.prepares() && reply.bytes[0] == '-'));
-    if (over || session.wants_close() || loop_.now() >= loan.deadline) return finish(id);
-  }
-  if (loan.next == 0 || loan.replies[loan.next - 1].state == AdminCommandReply::State::kAnswered) {
-    loan.replies[loan.next].state = AdminCommandReply::State::kUnanswered;
-    session.on_input(as_request(loan.commands[loan.next++]));
-  }
-  loop_.run_after(kLoanLook, [this, id] { go_on(id); });
+// Each command runs in a turn of its own, so that other clients are served in between.
+void AdminCommandRunner::run_next_command(uint64_t id) {
+  Run& run = *runs_.at(id);
+  AdminCommandReply& reply = run.replies[run.next];
+  reply.state = AdminCommandReply::State::kUnanswered;
+  std::string command;
+  append_command(command, {}, run.commands[run.next++]);
+  const auto take_reply = [this, id, &run, &reply](std::string bytes, bool answered) {
+    run.room -= std::min(run.room, bytes.size());
+    reply.bytes = std::move(bytes);
+    if (answered) reply.state = AdminCommandReply::State::kAnswered;
+    const bool over = run.next == run.commands.size() || (run.in_setup() && reply.bytes.starts_with('-'));
+    over || router_.hub().find(id)->wants_close() ? finish(id) : run_next_command(id);
+  };
+  run.session.run(command, take_reply, std::max(run.room, kShortReplyBytes));
 }
 
 void AdminCommandRunner::finish(uint64_t id) {
-  const std::unique_ptr<Loan> loan = std::move(loans_.extract(id).mapped());
-  loan->session.on_close();
-  router_.remove_session(id);
-  if (!loan->prepares()) {
-    loan->replies.erase(loan->replies.begin(), loan->replies.begin() + static_cast<std::ptrdiff_t>(loan->own_commands));
-    return loan->done(std::move(loan->replies));
+  const std::unique_ptr<Run> run = std::move(runs_.extract(id).mapped());
+  loop_.cancel(run->deadline);
+  if (!run->in_setup()) {
+    run->replies.erase(run->replies.begin(), run->replies.begin() + static_cast<std::ptrdiff_t>(run->setup_commands));
+    return run->done(std::move(run->replies));
   }
-  const std::string& reply = loan->replies[loan->next - 1].bytes;
-  const std::string& name = loan->commands[loan->next - 1].front();
-  if (!reply.starts_with('-')) return loan->done(Error{ErrorCode::kUnavailable, name + " had no reply in time"});
-  if (name == "AUTH") return loan->done(Error{ErrorCode::kUnsupported, "that is not the password of clients"});
+  const std::string& reply = run->replies[run->next - 1].bytes;
+  const std::string& name = run->commands[run->next - 1].front();
+  if (!reply.starts_with('-')) return run->done(Error{ErrorCode::kUnavailable, name + " had no reply in time"});
+  if (name == "AUTH") return run->done(Error{ErrorCode::kUnsupported, "that is not the password of clients"});
   const ErrorCode code = reply.starts_with("-NOPERM") ? ErrorCode::kUnsupported : ErrorCode::kUnavailable;
-  loan->done(Error{code, std::string(first_line_of(reply))});
+  run->done(Error{code, std::string(first_line_of(reply))});
 }
 
 }  // namespace cairn::server

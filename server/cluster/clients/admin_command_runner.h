@@ -21,24 +21,25 @@ struct CommandStats;
 
 struct AdminCommandRequest {
   static constexpr size_t kCommandsMax = 100;
-  static constexpr size_t kReplyBytesKept = 256U << 10;  // of all replies together
-  static constexpr Duration kBlockingMax = 5 * kSecond;  // the timeouts of all commands together
+  static constexpr size_t kReplyBytesKept = 256U << 10;  // This limits all replies together.
+  static constexpr Duration kBlockingMax = 5 * kSecond;  // This limits the sum of all blocking timeouts.
   static constexpr Duration kTimeMax = 8 * kSecond;
 
-  std::vector<std::string> lines;  // one command each, quoted as for redis-cli
-  std::string password;            // empty: none
-  uint32_t database = 0;           // for SELECT
+  std::vector<std::string> lines;  // Each line is one command, quoted as for redis-cli.
+  std::string password;            // The password of clients, or empty.
+  uint32_t database = 0;           // The session selects this database first.
   CommandStats* stats = nullptr;
-  std::string user = {};  // who has logged in at the admin API, and needs no password; empty: nobody
+  std::string user = {};  // The user who has logged in at the admin API and needs no password, or empty.
 };
 
 struct AdminCommandReply {
   enum class State : uint8_t { kAnswered, kUnanswered, kNotRun };  // kUnanswered: it may take effect, or not
   State state = State::kNotRun;
-  std::string bytes;  // RESP; only their beginning if the replies are long
+  std::string bytes;  // The reply in RESP. It is cut short if the replies are long.
 };
 
-// Thread safety: on the range loop.
+// Runs the commands of a request one after another, in a LocalSession of its own. A request ends after kTimeMax at the
+// latest, and its session ends with it. Thread safety: on the range loop.
 class AdminCommandRunner {
  public:
   static constexpr size_t kSessionsMax = 8;
@@ -53,13 +54,13 @@ class AdminCommandRunner {
   void run(const AdminCommandRequest& request, Done done);  // `done` runs once, maybe inside this call
 
  private:
-  struct Loan;
-  void go_on(uint64_t id);
+  struct Run;
+  void run_next_command(uint64_t id);
   void finish(uint64_t id);
 
   const Loop& loop_;
   CommandRouter& router_;
-  std::map<uint64_t, std::unique_ptr<Loan>> loans_;  // by the id of their session
+  std::map<uint64_t, std::unique_ptr<Run>> runs_;  // The key is the id of the run's session.
 };
 
 }  // namespace cairn::server

@@ -81,7 +81,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
     loop_.note(LogLevel::kInfo, "an export has failed: " + error.substr(error.find(' ') + 1));
     if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !page_request_.survey) {
       session->kill();
-      if (all_.hub_.output_ready) all_.hub_.output_ready(session_);
+      session->notify_owner();
     }
     end(error_reply(error));
   }

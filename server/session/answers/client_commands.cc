@@ -176,7 +176,7 @@ int64_t kill_clients(SessionHub& hub, const KillFilter& filter, ClientState* ask
       asking->closing = true;  // behind this reply
     } else {
       session->kill();
-      if (hub.output_ready) hub.output_ready(session->id());
+      session->notify_owner();
     }
   }
   return killed;

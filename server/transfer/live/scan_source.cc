@@ -107,10 +107,11 @@ class SourceScan {
   Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {
     Request request;
     for (const std::string& key : keys) request.add({"DUMP", key}).add({exact_ ? "PEXPIRETIME" : "PTTL", key});
-    CAIRN_TRY_VOID(client.send(request));
+    CAIRN_TRY_VOID(client.send(request.bytes));
     for (const std::string& key : keys) {
-      CAIRN_TRY(const std::string dump, client.reply());
-      CAIRN_TRY(const std::string time, client.reply());
+      CAIRN_TRY(const std::string_view dump_bytes, client.receive());
+      const std::string dump(dump_bytes);  // The next receive() ends the view.
+      CAIRN_TRY(const std::string_view time, client.receive());
       if (dump.starts_with('-') || time.starts_with('-'))
         return client.refusal("DUMP or the expiry of " + shown(key), dump.starts_with('-') ? dump : time);
       ReplyHead value, expiry;

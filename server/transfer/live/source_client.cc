@@ -8,27 +8,17 @@
 #include <ranges>
 
 #include "server/resp/messages.h"
-#include "server/resp/reply_parser.h"
 
 namespace cairn::server::transfer {
 
 Result<SourceClient> SourceClient::open(const SourceAccess& access, const std::string& address, std::stop_token stop) {
-  SourceClient client;
-  client.address_ = address;
-  client.patience_ms_ = access.patience_s * 1000;
-  client.stop_ = std::move(stop);
-  auto wire = access.dial(address);
-  if (!wire) return client.failure(wire.error().code, wire.error().message);
-  client.wire_ = std::move(*wire);
-  if (!access.password.empty()) {
-    CAIRN_TRY_VOID(access.user.empty() ? client.call({"AUTH", access.password})
-                                       : client.call({"AUTH", access.user, access.password}));
-  }
+  constexpr int kDialS = 5;
+  SourceClient client(
+      Options{"the source " + address, "it does not speak as Redis does", kDialS, kPollMs, std::move(stop)});
+  CAIRN_TRY_VOID(client.dial(address, access));
+  CAIRN_TRY(const std::string_view reply, client.log_in(access));
+  if (reply.starts_with('-')) return client.refusal("AUTH", reply);
   return client;
-}
-
-Error SourceClient::failure(ErrorCode code, std::string_view why) const {
-  return {code, fmt::format("the source {}: {}", address_, why)};
 }
 
 Error SourceClient::refusal(std::string_view command, std::string_view reply) const {
@@ -43,38 +33,12 @@ Error SourceClient::refusal(std::string_view command, std::string_view reply) co
                  fmt::format("it answers {} with {}", command, shown(first_line_of(reply))));
 }
 
-Result<void> SourceClient::send(const Request& request) {
-  return wire_->send(request.bytes) ? Result<void>() : failure(ErrorCode::kUnavailable, "it takes no more");
-}
-
-Result<void> SourceClient::fill() {
-  std::array<char, size_t{64} << 10> space;
-  const Result<size_t> got = wire_->receive(space);
-  if (!got) return failure(got.error().code, got.error().message);
-  received_.erase(0, std::exchange(used_, 0)).append(space.data(), *got);
-  silent_ms_ = *got == 0 ? silent_ms_ + Wire::kWaitMs : 0;
-  if (silent_ms_ >= patience_ms_ || stop_.stop_requested())
-    return failure(ErrorCode::kUnavailable, "no answer in time");
-  return {};
-}
-
-Result<std::string> SourceClient::reply() {
-  for (;;) {
-    size_t length = 0;
-    const ReplyState state = reply_length(std::string_view(received_).substr(used_), length);
-    if (state == ReplyState::kMalformed) return failure(ErrorCode::kInvalidArgument, "it does not speak as Redis does");
-    if (state == ReplyState::kComplete) return received_.substr(std::exchange(used_, used_ + length), length);
-    CAIRN_TRY_VOID(fill());
-  }
-}
-
 Result<std::string> SourceClient::line() {
-  received_.erase(0, std::exchange(used_, 0));
-  for (;;) {
-    received_.erase(0, received_.find_first_not_of('\n'));
-    if (const size_t end = received_.find("\r\n"); end != std::string::npos) {
-      std::string text = received_.substr(0, end);
-      received_.erase(0, end + 2);
+  for (std::string& bytes = received();;) {
+    bytes.erase(0, bytes.find_first_not_of('\n'));
+    if (const size_t end = bytes.find("\r\n"); end != std::string::npos) {
+      std::string text = bytes.substr(0, end);
+      bytes.erase(0, end + 2);
       return text;
     }
     CAIRN_TRY_VOID(fill());
@@ -82,8 +46,9 @@ Result<std::string> SourceClient::line() {
 }
 
 Result<std::string> SourceClient::try_call(std::initializer_list<std::string_view> words) {
-  CAIRN_TRY_VOID(send(Request().add(words)));
-  return reply();
+  CAIRN_TRY_VOID(send(Request().add(words).bytes));
+  CAIRN_TRY(const std::string_view reply, receive());
+  return std::string(reply);
 }
 
 Result<std::vector<std::string>> SourceClient::call(std::initializer_list<std::string_view> words) {

@@ -1,61 +1,43 @@
 // A connection to a running Redis or Valkey, and what it says of its shards.
 #pragma once
 
-#include <memory>
-#include <stop_token>
-
+#include "server/client/resp_connection.h"
 #include "server/transfer/replay/replay.h"
 
 namespace cairn::server::transfer {
 
-class Wire {
- public:
-  static constexpr uint64_t kWaitMs = 100;
-  virtual ~Wire() = default;
-  virtual bool send(std::string_view bytes) = 0;
-  virtual Result<size_t> receive(std::span<char> space) = 0;  // 0: nothing has come for kWaitMs
+struct SourceAccess : ServerAccess {
+  std::string address;  // The server that the operator has named. In a cluster it names the other servers.
 };
 
-struct SourceAccess {
-  std::function<Result<std::unique_ptr<Wire>>(const std::string& address)> dial;  // on any thread
-  std::string address, user, password;
-  uint64_t patience_s = 0;
-};
-
-// Errors name the address. kUnavailable: another try may succeed.
-class SourceClient {
+// A connection to one server of an import's source, with the calls that an import needs. It repeats nothing: after
+// kUnavailable its user may try again with a new one.
+class SourceClient : public RespConnection {
  public:
+  static constexpr uint64_t kPollMs = 100;  // fill() waits at most so long.
+  using RespConnection::RespConnection;
+  // Dials `address` and logs in.
   static Result<SourceClient> open(const SourceAccess& access, const std::string& address, std::stop_token stop = {});
 
-  Result<void> send(const Request& request);
-  Result<std::string> reply();                                                  // may be an error of the source
-  Result<std::string> try_call(std::initializer_list<std::string_view> words);  // the same
-  Result<std::vector<std::string>> call(std::initializer_list<std::string_view> words);  // see leaves_of()
+  // Sends one command and returns its reply as it came, even if the reply is an error.
+  Result<std::string> try_call(std::initializer_list<std::string_view> words);
+  // Sends one command and returns leaves_of() its reply, which are at least one. An error reply becomes a refusal().
+  Result<std::vector<std::string>> call(std::initializer_list<std::string_view> words);
   Result<std::string> info(std::string_view section);
-  Result<std::vector<uint64_t>> databases();  // that have keys
+  Result<std::vector<uint64_t>> databases();  // Returns the numbers of the databases that have keys.
+  Result<std::string> line();                 // Returns the next line without its end, and skips bare newlines.
+  // Returns the error to report when the source has answered `command` with an unwanted `reply`.
   Error refusal(std::string_view command, std::string_view reply) const;
-
-  Result<std::string> line();  // the next one that is not empty, without its end
-  Result<void> fill();         // adds to received() what comes within Wire::kWaitMs
-  std::string& received() { return received_; }
-
- private:
-  Error failure(ErrorCode code, std::string_view why) const;
-
-  std::unique_ptr<Wire> wire_;
-  std::string address_, received_;
-  size_t used_ = 0;  // of received_, by reply()
-  uint64_t patience_ms_ = 0, silent_ms_ = 0;
-  std::stop_token stop_;
 };
 
-uint64_t info_number(std::string_view info, std::string_view name);  // behind `name`; 0: there is none
+// Returns the number that follows the first `name` in the text of INFO, or 0 if there is none.
+uint64_t info_number(std::string_view info, std::string_view name);
 
 struct SourceShard {
   Slots slots;
-  std::vector<std::string> addresses;  // the master first
+  std::vector<std::string> addresses;  // The master comes first, then its replicas.
 };
-// By their first slots. A server that is no cluster is one shard.
+// Returns the shards of the source in the order of their first slots. A server that is no cluster is one shard.
 Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std::string& address);
 
 }  // namespace cairn::server::transfer

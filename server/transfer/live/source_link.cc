@@ -15,7 +15,8 @@ SourceLink::SourceLink(const SourceAccess& access, std::vector<std::string> addr
 
 void SourceLink::run(const std::stop_token& stop) {
   Instant last_good = clock_.now();
-  for (size_t turn = 0; !stop.stop_requested(); std::this_thread::sleep_for(std::chrono::milliseconds(Wire::kWaitMs))) {
+  for (size_t turn = 0; !stop.stop_requested();
+       std::this_thread::sleep_for(std::chrono::milliseconds(SourceClient::kPollMs))) {
     auto client = SourceClient::open(access_, addresses_[turn % addresses_.size()], stop);
     outcome_ = client ? greet(*client) : client.error();
     if (outcome_) outcome_ = receive_commands(*client);
@@ -36,8 +37,10 @@ Result<void> SourceLink::greet(SourceClient& client) {
   CAIRN_TRY_VOID(client.try_call({"REPLCONF", "version", "9.0.0"}));
   const Spool::State state = spool_.state();
   const bool goes_on = !state.history.empty();
-  CAIRN_TRY_VOID(client.send(Request().add(
-      {"PSYNC", goes_on ? state.history : "?", goes_on ? std::to_string(state.at_source(spool_.size()) + 1) : "-1"})));
+  CAIRN_TRY_VOID(client.send(Request()
+                                 .add({"PSYNC", goes_on ? state.history : "?",
+                                       goes_on ? std::to_string(state.at_source(spool_.size()) + 1) : "-1"})
+                                 .bytes));
   CAIRN_TRY(const std::string line, client.line());
   std::string verdict, history;
   uint64_t offset = 0;
@@ -77,10 +80,10 @@ Result<void> SourceLink::receive_commands(SourceClient& client) {
     CAIRN_TRY_VOID(spool_.append(client.received()));
     client.received().clear();
     if (const Instant now = clock_.now(); now >= next) {
-      next = now + Wire::kWaitMs * kMillisecond / 2;
+      next = now + SourceClient::kPollMs * kMillisecond / 2;
       const Spool::State state = spool_.state();
       CAIRN_TRY_VOID(
-          client.send(Request().add({"REPLCONF", "ACK", std::to_string(state.at_source(state.applied.offset))})));
+          client.send(Request().add({"REPLCONF", "ACK", std::to_string(state.at_source(state.applied.offset))}).bytes));
     }
     CAIRN_TRY_VOID(client.fill());
   }

@@ -12,7 +12,7 @@ Worker::Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJo
       job_(std::move(job)),
       share_(share),
       batches_(std::move(batches)),
-      session_(std::make_shared<server::OwnSession>(machine.node()->shard(0).router(), static_cast<Executor&>(*this))) {
+      session_(std::make_shared<server::LocalSession>(machine.node()->shard(0).router())) {
   cluster_.observe(*this);
   post([this] { prepare_batch(); });
 }
@@ -29,18 +29,12 @@ void Worker::post(Task task) {
   });
 }
 
-TimerId Worker::run_after(Duration delay, Task task) {
-  cluster_.world().after(delay, [this, alive = std::weak_ptr(session_), task = std::move(task)]() mutable {
-    if (!alive.expired()) post(std::move(task));
-  });
-  return 0;
-}
-
 void Worker::prepare_batch() {
   if (batches_.empty()) return;
   const server::BackupCatalog catalog = server::BackupCatalog::of(machine_.node()->directory());
   if (!catalog.waits_for(job_, share_)) return;
-  server::OwnSession::Batch batch{.commands = {}, .import = server::import_number(catalog.job->fence().import)};
+  server::LocalSession::RestoreBatch batch{.commands = {},
+                                           .import = server::import_number(catalog.job->fence().import)};
   for (const crossing::Words& command : batches_.front()) batch.commands += command_bytes(command);
   sent_++ == stands_still_at_ ? void(held_ = std::move(batch)) : send(batch);
 }
@@ -49,8 +43,8 @@ void Worker::wake() {
   post([this, batch = *std::exchange(held_, std::nullopt)] { send(batch); });
 }
 
-void Worker::send(const server::OwnSession::Batch& batch) {
-  session_->run(batch, [this](const Result<std::string>& replies) {
+void Worker::send(const server::LocalSession::RestoreBatch& batch) {
+  session_->run_for_restore(batch, [this](const Result<std::string>& replies) {
     replies ? take_replies(*replies) : void(failure_ = replies.error().message);
   });
 }
@@ -66,7 +60,10 @@ void Worker::take_replies(std::string_view replies) {
     if (!is("TRYAGAIN") && !is("CLUSTERDOWN") && !is("INDETERMINATE") && !is("BUSY ")) failure_ = reply.text;
   }
   if (passed) batches_.pop_front();
-  run_after(cluster_.world().random.between(1, 30) * kMillisecond, [this] { prepare_batch(); });
+  const Duration pause = cluster_.world().random.between(1, 30) * kMillisecond;
+  cluster_.world().after(pause, [this, alive = std::weak_ptr(session_)] {
+    if (!alive.expired()) post([this] { prepare_batch(); });
+  });
 }
 
 }  // namespace cairn::sim::backups

@@ -1,4 +1,4 @@
-// A node's share of a restore. It stands in for the thread of server/backup/job, and uses the same session, book and
+// A node's share of a restore. It stands in for the thread of server/backup/job, and uses the same session, catalog and
 // fence.
 #pragma once
 
@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "server/cluster/backups/backup_catalog.h"
-#include "server/cluster/clients/own_session.h"
+#include "server/cluster/clients/local_session.h"
 #include "test/sim/crossing/cluster.h"
 #include "test/sim/crossing/command.h"
 
@@ -15,7 +15,7 @@ namespace cairn::sim::backups {
 // Each batch is sent until no reply is a passing error. A batch must follow the one before it.
 using Batch = std::vector<crossing::Words>;
 
-class Worker final : private crossing::Cluster::Observer, private Executor {
+class Worker final : private crossing::Cluster::Observer {
  public:
   Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share,
          std::deque<Batch> batches);
@@ -36,12 +36,10 @@ class Worker final : private crossing::Cluster::Observer, private Executor {
  private:
   void output_ready(SimMachine& /*machine*/, uint64_t /*session*/) override {}
   void machine_gone(SimMachine& machine) override;
-  void post(Task task) override;
-  TimerId run_after(Duration delay, Task task) override;
-  void cancel(TimerId /*timer*/) override { throw crossing::Violation("an own session cancels a timer"); }
+  void post(Task task);
 
   void prepare_batch();
-  void send(const server::OwnSession::Batch& batch);
+  void send(const server::LocalSession::RestoreBatch& batch);
   void take_replies(std::string_view replies);
 
   crossing::Cluster& cluster_;
@@ -49,9 +47,9 @@ class Worker final : private crossing::Cluster::Observer, private Executor {
   const server::BackupJob job_;
   const size_t share_;
   std::deque<Batch> batches_;
-  std::shared_ptr<server::OwnSession> session_;  // null: its process has ended
+  std::shared_ptr<server::LocalSession> session_;  // null: its process has ended
   size_t sent_ = 0, stands_still_at_ = SIZE_MAX;
-  std::optional<server::OwnSession::Batch> held_;
+  std::optional<server::LocalSession::RestoreBatch> held_;
   std::string failure_;
   uint64_t refusals_ = 0;
 };

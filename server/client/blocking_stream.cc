@@ -1,4 +1,4 @@
-#include "server/cli/parts/blocking_stream.h"
+#include "server/client/blocking_stream.h"
 
 #include <netdb.h>
 #include <netinet/in.h>
@@ -14,7 +14,9 @@
 
 namespace cairn::server {
 
-std::expected<int, NoConnection> connect_to(const std::string& address, int timeout_s) {
+std::expected<std::unique_ptr<BlockingStream>, NoConnection> BlockingStream::dial(
+    const std::string& address, int timeout_s, const std::shared_ptr<const TlsContext>& tls,
+    std::vector<std::string> more_names) {
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
@@ -38,7 +40,8 @@ std::expected<int, NoConnection> connect_to(const std::string& address, int time
   }
   ::freeaddrinfo(found);
   if (connected < 0) return std::unexpected(NoConnection::kNoAnswer);
-  return connected;
+  more_names.insert(more_names.begin(), split_address(address).first);
+  return std::make_unique<BlockingStream>(connected, tls ? TlsStream::connect(tls, std::move(more_names)) : nullptr);
 }
 
 BlockingStream::BlockingStream(int fd, std::unique_ptr<TlsStream> tls) : fd_(fd), tls_(std::move(tls)) {}
@@ -64,6 +67,11 @@ size_t BlockingStream::receive(std::span<char> space) {
   size_t got = 0;
   while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && fill()) continue;
   return got;
+}
+
+void BlockingStream::set_receive_timeout(uint64_t ms) const {
+  const timeval limit{static_cast<time_t>(ms / 1000), static_cast<suseconds_t>(ms % 1000 * 1000)};
+  ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 }
 
 std::string BlockingStream::failure() const { return tls_ ? tls_->failure() : std::string(); }
