@@ -5,27 +5,32 @@
 
 namespace cairn::server::backup {
 
+// What a listing shows about one backup.
 struct Summary {
   std::string id;
-  uint64_t manifest_bytes = 0;  // as the store lists it
+  // The size of the manifest in the store's listing. It tells whether a cached summary is still current.
+  uint64_t manifest_bytes = 0;
   uint64_t wall_ms = 0, bytes = 0, ranges = 0;
   std::vector<std::string> keyspaces = {}, convergent = {};
-  std::optional<uint64_t> keys = {};  // none: an earlier version has made the backup
-  Census lacking = {};                // only the keys that were unreadable
+  // The number of keys. It is unknown for a backup that an earlier version has made.
+  std::optional<uint64_t> keys = {};
+  Census lacking = {};  // The keys that could not be read when the backup was made.
 
-  // The catalog does not keep these two.
-  std::string manifest_damage = {};  // If there is any, only the id is known.
-  std::string chunk_damage = {};     // as far as the store has notes of it
+  // The store's catalog does not save the two descriptions of damage.
+  std::string manifest_damage = {};  // Why the manifest cannot be read, or empty. If it cannot, only the id is known.
+  std::string chunk_damage = {};     // Names a chunk of this backup that the store has noted as damaged, or is empty.
 
-  std::string damage() const;  // all that is known to be wrong; empty: nothing
+  std::string damage() const;  // Describes all that is known to be wrong with the backup, or returns an empty string.
 };
 
-// The newest first. It reads the manifests that the catalog lacks, or all of them while the store has notes of damage.
+// Returns the backups of a store, the newest first. It reads the manifests that the catalog lacks, or all manifests
+// while the store has notes of damage.
 Result<std::vector<Summary>> list_backups(const Store& store);
-// The catalog only saves readings, so it may be absent, old or damaged.
+// The catalog is only a cache of the manifests' summaries, so it may be absent, old or damaged.
 Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
 
-// Removes the chunks that no manifest names, and what jobs have left. Returns the bytes. Requires: no other job runs.
+// Removes the chunks that no manifest names, and the leftovers of jobs. Returns the number of bytes freed. Requires: no
+// other job runs.
 Result<uint64_t> sweep(const Store& store);
 
 }  // namespace cairn::server::backup

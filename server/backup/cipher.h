@@ -10,15 +10,18 @@
 namespace cairn::server::backup {
 
 inline constexpr size_t kKeyBytes = 32, kDigestBytes = 32;
-inline constexpr size_t kCipherExtraBytes = 28;  // the nonce in front, and the tag behind
+// encrypt() adds so many bytes: the nonce in front, and the tag behind.
+inline constexpr size_t kCipherExtraBytes = 28;
 
 std::string sha256(std::string_view bytes);
 std::string hmac_sha256(std::string_view key, std::string_view bytes);
-std::optional<std::string> md5(std::string_view bytes);  // none: OpenSSL forbids it, as in its mode for FIPS
+// Returns nothing if OpenSSL forbids MD5, as it does in FIPS mode.
+std::optional<std::string> md5(std::string_view bytes);
 std::string base64_of(std::string_view bytes);
 Result<std::string> random_bytes(size_t count);
 
-// `context` is not stored, but must be the same for both. kCorruption: another key or context, or changed bytes.
+// `context` is authenticated but not stored, so decrypt() needs the one that encrypt() had. decrypt() fails with
+// kCorruption for a wrong key, a wrong context, or changed bytes.
 Result<std::string> encrypt(std::string_view key, std::string_view context, std::string_view plain);
 Result<std::string> decrypt(std::string_view key, std::string_view context, std::string_view sealed);
 

@@ -6,25 +6,30 @@
 
 namespace cairn::server::backup {
 
+// Describes one backup: the cut that it shows, and the files and chunks of each range.
 struct Manifest {
   std::string id;
   Cut cut;
-  std::vector<SavedRange> ranges;  // a convergent one several times
+  std::vector<SavedRange> ranges;  // A convergent range appears once for each of its copies.
 
   uint64_t bytes() const;
   uint64_t bytes_of(RangeId range) const;
-  // Of all ranges that were counted. The copy with the most keys stands for a convergent range.
+  // Returns the sum of the censuses of all ranges. For a convergent range it takes the copy with the most unreadable
+  // keys, and among equals the one with the most keys.
   Census census() const;
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
   static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }
-  static Result<Manifest> find(const Store& store, const std::string& id);  // empty: the newest
-  // Looks for all its chunks in a listing, and notes in the store that some are missing.
+  // Reads the manifest of the backup `id`, or of the newest backup if `id` is empty.
+  static Result<Manifest> find(const Store& store, const std::string& id);
+  // Fails unless the store lists every chunk of this backup with the right size. A missing chunk is noted in the store
+  // as damaged.
   Result<void> check_present(const Store& store) const;
 };
 
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
-bool is_own_name(std::string_view name);  // Other names in the folders of a store are somebody else's.
+// Whether Cairn may have made an object of this name. It leaves all others in a store's folders alone.
+bool is_own_name(std::string_view name);
 
 }  // namespace cairn::server::backup

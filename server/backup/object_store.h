@@ -28,23 +28,25 @@ inline constexpr size_t kObjectBytesMax = size_t{256} << 20;
 inline constexpr uint64_t kArchivedObject = UINT64_MAX;
 inline constexpr size_t kReadsAtOnce = 16;
 
-using Listing = std::map<std::string, uint64_t, std::less<>>;  // names in a folder, and their bytes
-using GoOn = std::function<Result<void>()>;                    // an error ends the work
+// The names in a folder, each with the size of its object.
+using Listing = std::map<std::string, uint64_t, std::less<>>;
+using GoOn = std::function<Result<void>()>;  // Long work calls a GoOn now and then, and ends if it returns an error.
 
 // Names are NAME or FOLDER/NAME, and need no escapes. Every call may block. Thread safety: one thread at a time.
 class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
-  // Whole or not at all, and durable. Without `replace`, an object that is there stays.
+  // Writes an object atomically and durably. Without `replace`, an existing object stays as it is.
   virtual Result<void> put(const std::string& name, std::string_view bytes, bool replace) = 0;
-  virtual Result<std::string> get(const std::string& name) = 0;  // kNotFound: there is none
-  // At most kReadsAtOnce objects, all at once where that is faster. Then `go_on` is asked by several threads.
+  virtual Result<std::string> get(const std::string& name) = 0;  // Fails with kNotFound if there is no such object.
+  // Reads at most kReadsAtOnce objects, in parallel where that is faster. Several threads may then call the store's
+  // GoOn.
   virtual std::vector<Result<std::string>> get_all(std::span<const std::string> names);
   virtual Result<Listing> list(const std::string& folder) = 0;
-  virtual Result<void> remove(const std::string& name) = 0;  // fine if there is none
+  virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
   // A request of remove() has got no answer, so the place may still carry it out at any time.
   virtual bool has_unanswered_removal() const { return false; }
-  virtual std::optional<uint64_t> free_bytes() = 0;  // none: not known
+  virtual std::optional<uint64_t> free_bytes() = 0;  // Returns nothing if the free space is not known.
 };
 
 Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path);

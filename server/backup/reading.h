@@ -7,9 +7,10 @@
 
 namespace cairn::server::backup {
 
-using Progress = std::function<void(uint64_t done, uint64_t total)>;  // bytes
+using Progress = std::function<void(uint64_t done, uint64_t total)>;  // Both numbers are bytes.
 
-// It keeps the files of one range at a time in `scratch`, a directory that is its own and goes with it.
+// Reads the keys of a backup, range by range. It downloads the files of one range at a time into the directory
+// `scratch`, which it owns and removes at its end.
 class BackupReader {
  public:
   using GetChunk = std::function<Result<std::string>(const std::string& name)>;
@@ -18,9 +19,10 @@ class BackupReader {
   BackupReader(const BackupReader&) = delete;
   BackupReader& operator=(const BackupReader&) = delete;
 
-  Result<Directory> directory();  // group 0
-  // Gives the keys that are not due at `now_ms` to the sink, and returns their census. It has all checks that a restore
-  // makes of a backup: it fails unless the range has the census of the manifest, and every piece fits into a command.
+  Result<Directory> directory();  // Returns the cluster's metadata (group 0) as the backup has saved it.
+  // Gives the keys of one range that have not expired at `now_ms` to the sink, and returns their census. It makes all
+  // the checks of a restore: it fails unless the range has the census of the manifest, and every piece fits into a
+  // command.
   Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
 
  private:
@@ -34,7 +36,8 @@ class BackupReader {
   const std::unique_ptr<Files> files_;
 };
 
-// Reads every chunk. With `scratch` it also reads every key as a restore does. Returns a sentence.
+// Reads every chunk of a backup. With `scratch` it also reads every key as a restore does. Returns a sentence for the
+// operator.
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
                            const Progress& progress);
 

@@ -6,22 +6,22 @@
 
 namespace cairn::server::backup {
 
-// It adds to ClusterSink what no RDB file has: large series, the rules of series, and convergent keyspaces. It replaces
-// what exists, so a range may be written again.
+// Adds to ClusterSink what no RDB file has: large series, the rules of series, and convergent keyspaces. It replaces
+// keys that exist, so a range may safely be written again.
 class RestoreSink final : public transfer::Sink {
  public:
-  // `databases`: of the backup -> of the cluster; the others are left out. `level`: of the cluster. `run`: see
-  // ClusterSink.
+  // `databases` maps databases of the backup to those of the cluster; a database that is not listed is left out.
+  // `level` is the cluster's format level. `run` is the prefix of the tokens, as in ClusterSink.
   RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
               const Clock& clock, std::string run);
 
-  // `read` gives all keys to this sink. Below kSafetyLevel it is called again if there are large streams, whose
-  // groups must then come first.
+  // Writes one range. `read` must give all its keys to this sink. Below kSafetyLevel `read` is called a second time if
+  // there are large streams, because their groups must then be written before their entries.
   Result<void> write(const std::function<Result<void>()>& read);
   Result<void> take(const transfer::Piece& piece) override;
 
  private:
-  using Name = std::pair<uint64_t, std::string>;  // with the database of the cluster
+  using Name = std::pair<uint64_t, std::string>;  // A database of the cluster, and the name of a key in it.
   Result<void> send(uint64_t database, const transfer::Key& key, transfer::Request request);
   Result<void> merge(uint64_t database, const transfer::Piece& piece);
   Result<void> begin_series(uint64_t database, const transfer::Piece& piece);
@@ -33,8 +33,8 @@ class RestoreSink final : public transfer::Sink {
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
   bool second_pass_ = false;
-  std::map<Name, std::vector<series::Rule>> rules_;  // by their source
-  std::map<Name, std::string> sources_;              // by destination
+  std::map<Name, std::vector<series::Rule>> rules_;  // The compaction rules of each source series.
+  std::map<Name, std::string> sources_;              // Maps the destination of a rule to its source series.
 };
 
 }  // namespace cairn::server::backup

@@ -10,21 +10,21 @@ namespace cairn::server::backup {
 struct SavedFile {
   std::string name;
   uint64_t bytes = 0;
-  std::vector<std::string> chunks = {};  // all but the last have kChunkBytes
+  std::vector<std::string> chunks = {};  // The names of the file's chunks. All but the last have kChunkBytes.
 
   uint64_t chunk_bytes(size_t chunk) const { return std::min<uint64_t>(kChunkBytes, bytes - chunk * kChunkBytes); }
 };
 
 struct SavedCensus {
-  uint64_t at_ms = 0;  // Keys that were due by then are not counted.
+  uint64_t at_ms = 0;  // Keys that had expired by this time are not counted.
   Census census;
 };
 
 struct SavedRange {
   RangeId range;
-  std::string tablet;  // TabletImage::manifest()
+  std::string tablet;  // The manifest of the tablet, as TabletImage::manifest() encodes it.
   std::vector<SavedFile> files;
-  std::optional<SavedCensus> counted = {};  // none: group 0, or an earlier version has made the backup
+  std::optional<SavedCensus> counted = {};  // Group 0 has no census, nor has a backup that an earlier version has made.
 
   uint64_t bytes() const {
     uint64_t sum = 0;

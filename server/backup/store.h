@@ -12,33 +12,37 @@ namespace cairn::server::backup {
 
 inline constexpr size_t kChunkBytes = size_t{16} << 20;
 
+// Adds checksums, encryption and ownership to an ObjectStore.
+// Invariants: only the cluster that has begun a store can open it for writing. A read returns the bytes that were
+// written, or fails. Equal content gets an equal chunk name, so backups share their chunks.
 // Every call may block. Thread safety: one thread at a time.
 class Store {
  public:
-  enum class IfEmpty : uint8_t { kFail, kBegin };  // what a writer does with a place that holds no store
-  // `writer`: the id of the cluster that will write; empty: it is only read. kNotFound: the place holds no store.
-  // kInvalidArgument: the key or the cluster is wrong.
+  enum class IfEmpty : uint8_t { kFail, kBegin };  // Says what a writer does if the place holds no store yet.
+  // `writer` is the id of the cluster that will write, or empty for reading only. Errors: kNotFound if the place holds
+  // no store, and kInvalidArgument if the key is wrong or the store belongs to another cluster.
   static Result<Store> open(const config::NamedStore& named, const config::BackupSettings& settings,
                             std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty = IfEmpty::kFail);
 
   const std::string& name() const { return name_; }
   const std::string& place() const { return place_; }
-  const std::string& id() const { return id_; }  // no other store has it
+  const std::string& id() const { return id_; }  // The id is random, and tells this store from every other.
   bool encrypted() const { return !cipher_key_.empty(); }
   ObjectStore& objects() const { return *objects_; }
   const GoOn& go_on() const { return go_on_; }
 
   Result<void> put(const std::string& name, std::string_view document) const;
   Result<std::string> get(const std::string& name) const;
-  // Reads many documents, several at once. An error of `visit` ends that.
+  // Reads many documents, several at once. An error of `visit` ends the reading.
   using Visit = std::function<Result<void>(const std::string& name, Result<std::string> document)>;
   Result<void> get_each(std::span<const std::string> names, const Visit& visit) const;
 
   std::string chunk_name(std::string_view bytes) const;
   uint64_t stored_bytes(uint64_t chunk_bytes) const;
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
-  Result<std::string> get_chunk(const std::string& name) const;  // It notes damage in the store, for sound_chunks().
-  Result<Listing> sound_chunks() const;                          // as far as that is known
+  // Reads and checks a chunk. If it is damaged, that is noted in the store.
+  Result<std::string> get_chunk(const std::string& name) const;
+  Result<Listing> sound_chunks() const;  // Lists the chunks, without those that are known to be damaged.
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
   void note_damage(const std::string& name) const;
 
@@ -63,7 +67,7 @@ class Store {
 // condemned.
 std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned);
 
-Result<config::NamedStore> find_store(const config::BackupSettings& settings,
-                                      std::string_view name);  // empty: the first
+// Returns the store called `name`, or the first store if `name` is empty.
+Result<config::NamedStore> find_store(const config::BackupSettings& settings, std::string_view name);
 
 }  // namespace cairn::server::backup

@@ -10,28 +10,31 @@ class TabletImage;
 
 namespace cairn::server::backup {
 
-// It reads a file once to learn its chunks, and remembers them for as long as the file lives. kUnavailable: this copy
-// of the range cannot be read. Thread safety: one thread at a time.
+// Makes backups incremental. It reads a table file once to learn the names of its chunks, and remembers them for as
+// long as the file exists. The error kUnavailable means that this node's copy of the range cannot be read.
+// Thread safety: one thread at a time.
 class Uploader {
  public:
   Uploader();
   ~Uploader();
   void forget_deleted_files();
 
-  // `lacking` gets each chunk that `present` has not, with a way to read it; then `present` has it.
+  // go_through() calls `lacking` for each chunk of the image that is not in `present`, with a function that reads the
+  // chunk. It adds the chunk to `present`.
   using Lacking = std::function<Result<void>(const std::string& name, uint64_t bytes,
                                              const std::function<Result<std::string>()>& read)>;
   Result<SavedRange> go_through(const Store& store, RangeId range, const storage::TabletImage& image, Listing& present,
                                 const std::set<std::string>& condemned, const Lacking& lacking);
 
-  // Calls `take`, unless the range has the same files and the same encoded descriptor as at its last census.
+  // Returns the census of a range. It calls `take` only if the range's files or descriptor have changed since its last
+  // census.
   Result<SavedCensus> census_of(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
                                 const std::function<Result<SavedCensus>()>& take);
 
  private:
   struct Counted {
     std::vector<std::string> paths;
-    std::string shape;  // the range's descriptor and the tablet's manifest, which say what of the files is visible
+    std::string shape;  // The tablet's manifest and the range's descriptor, which say what is visible in the files.
     SavedCensus census;
   };
   struct Known {
@@ -44,7 +47,7 @@ class Uploader {
   Result<std::string> read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const;
 
   const std::unique_ptr<storage::FileSystem> fs_;
-  std::map<std::pair<std::string, std::string>, Known> known_;  // by path, and the id of the store
+  std::map<std::pair<std::string, std::string>, Known> known_;  // The key is the path of a file, and the id of a store.
   std::map<RangeId, Counted> counted_;
 };
 

@@ -1,4 +1,4 @@
-// The accounts of a connection say how long its commands took and how they ended: for INFO, SLOWLOG and LATENCY.
+// Records how long the commands of a connection took and how they ended, for INFO, SLOWLOG and LATENCY.
 #pragma once
 
 #include "server/call/command_sink.h"
@@ -9,23 +9,27 @@
 
 namespace cairn::server {
 
-// A command is accounted for as this, and shown so in the slow log. The parts of a command have no spec here.
+// The command as the client sent it, which the statistics count and the slow log shows. The parts of a scattered
+// command have a null `spec`, and are not counted.
 struct Account : Invocation {
-  const std::vector<QueuedCommand>* commands = nullptr;  // of EXEC
+  const std::vector<QueuedCommand>* commands = nullptr;  // For EXEC, the commands of its transaction.
 };
 
+// Times and counts the commands of one session, and writes their lines of the audit log. It also tells when the session
+// has used up its slice of a turn. One reading of the clock ends a command of a pipeline and begins the next.
 // Thread safety: none; part of its session.
 class CommandAccounting final : public ReplyObserver {
  public:
   CommandAccounting(const ClientState& client, CommandSink& sink, CommandStats* stats, Duration slice)
       : client_(client), sink_(sink), hub_(sink.hub()), stats_(stats), slice_(slice), last_input_(sink.now()) {}
 
-  CommandStats* stats() const { return stats_; }  // may be null
+  CommandStats* stats() const { return stats_; }  // Returns null if nobody counts.
   Instant last_input() const { return last_input_; }
   void input_came() { last_input_ = sink_.now(); }
   void begin_turn() { worked_ = 0; }
   void begin_work() { started_ = sink_.now(); }
-  void note_time(Instant served_at = 0);  // between two commands
+  void note_time(Instant served_at = 0);  // Ends the timing of one command, and begins that of the next.
+  // Whether the session has worked for its whole slice in this turn.
   bool used_up() const { return worked_ >= slice_; }
 
   // The time from the input to the reply's leaving counts for the family of `spec`, and for `keyspace`.
@@ -35,12 +39,13 @@ class CommandAccounting final : public ReplyObserver {
   void replies_sent(uint64_t next) {
     if (latency_.any_below(next)) latency_.sent(next, sink_.now(), stats_->times, hub_.keyspace_times);
   }
-  // The command that runs has its reply, or will have it later. `commits`: all that is left is the commit of what it
-  // has written.
+  // The current command has its reply now, or will get it later. `commits` means that its work is done, and that it
+  // waits only for the commit of its writes.
   void answered(const Account& account, std::string_view reply, Instant served_at = 0);
   void answered_later(const Account& account, CommandTrace& trace, bool commits = false, Instant served_at = 0);
   void late_reply(const CommandTrace& trace, std::string_view reply, Instant at) override;
-  // The session answers an error by itself. It counts for the command that is being dispatched, if there is one.
+  // refused() counts an error that the session answers by itself. The error counts for the command that
+  // set_dispatched() has named, if there is one.
   void set_dispatched(const Invocation* command) { dispatched_ = command; }
   void refused(std::string_view reply);
   void unblocked(CommandTrace& trace, std::string_view reply);
@@ -58,11 +63,11 @@ class CommandAccounting final : public ReplyObserver {
   const Duration slice_;
   const Invocation* dispatched_ = nullptr;
   Instant last_input_;
-  Instant started_ = 0;  // of the command being executed; its end is the start of the next one of the pipeline
-  Duration worked_ = 0;  // in this turn
+  Instant started_ = 0;  // When the current command began.
+  Duration worked_ = 0;  // How long the session has worked in this turn.
   LatencyTracker latency_;
   ReplyTimes reply_times_;
-  CommandTrace trace_;  // scratch
+  CommandTrace trace_;  // Reused for each command that is answered at once.
 };
 
 }  // namespace cairn::server

@@ -15,30 +15,31 @@ class Session;
 
 // The reply of a command that has to ask other nodes.
 struct LateAnswer {
-  std::function<void(ReplyDone)> start;  // null: there is none
-  bool alone = true;                     // later commands of the connection wait for it
+  std::function<void(ReplyDone)> start;  // Starts the asking. It is null if the command has its reply at once.
+  bool alone = true;                     // Whether later commands of the connection wait for this reply.
 };
 
-// One such command. Its name, its subcommand and the number of its arguments are right.
+// What the function of such a command works with. The command's name, subcommand and number of arguments have been
+// checked.
 struct ConnectionCall {
   const Session& session;
   ClientState& client;
   const WrittenSlots& written;
   CommandSink& sink;
   SessionHub& hub;
-  CommandStats* stats;  // may be null
+  CommandStats* stats;  // Null if nobody counts.
   const CommandSpec& spec;
-  const SubcommandSpec* subcommand;  // null: it has none
+  const SubcommandSpec* subcommand;  // Null if the command has no subcommand.
   Argv argv;
   RespWriter& reply;
-  LateAnswer* late;  // null inside a transaction
+  LateAnswer* late;  // Null inside a transaction.
 
-  // A transaction cannot wait: there the first refuses the command, and the second answers at once.
+  // A transaction cannot wait. Inside one, answer_later() refuses the command, and answer_when_heard() answers at once.
   void answer_later(std::function<void(ReplyDone)> start) const;
-  void answer_when_heard(std::string text, bool alone) const;  // see Peers::when_heard()
+  void answer_when_heard(std::string text, bool alone) const;  // Answers once Peers::when_heard() says so.
 
-  // A plain client sees the cluster as one server. A cluster client adds up what the nodes say, so each tells its
-  // share.
+  // Whether the reply is to cover the whole cluster. A plain client sees the cluster as one server. A cluster client
+  // adds up what the nodes say, so each node tells only its share.
   bool sees_all_nodes() const;
 
   std::string_view subcommand_name() const { return subcommand == nullptr ? std::string_view{} : subcommand->name; }
@@ -50,7 +51,7 @@ struct ConnectionCommand {
   AnswerFn answer;
 };
 
-// A table for each family.
+// Each family of commands has a table, in the file that is named beside it.
 std::span<const ConnectionCommand> connection_answers();    // connection_commands.cc
 std::span<const ConnectionCommand> client_answers();        // client_commands.cc
 std::span<const ConnectionCommand> cluster_answers();       // cluster_reply.cc
@@ -62,22 +63,22 @@ std::span<const ConnectionCommand> tracking_answers();      // tracking_commands
 std::span<const ConnectionCommand> script_answers();        // script_commands.cc
 std::span<const ConnectionCommand> user_answers();          // user_commands.cc
 
-// The node's table has these from the files *_reply.cc.
+// The table of node_answers() uses these functions, each from a file answers/*_reply.cc.
 void answer_import(const ConnectionCall& call);
 void answer_latency(const ConnectionCall& call);
 void answer_lolwut(const ConnectionCall& call);
 void answer_memory(const ConnectionCall& call);
 void answer_slowlog(const ConnectionCall& call);
-uint64_t info_number(const InfoSections& sections, std::string_view name);  // 0: there is no such field
+uint64_t info_number(const InfoSections& sections, std::string_view name);  // Returns 0 if INFO has no such field.
 
 // Runs the words of CLIENT LIST or CLIENT KILL for another node. Returns the lines, or the number of closed
 // connections.
 std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now);
 
-// False: an error was written.
+// Returns false if it has written an error into the reply.
 bool set_client_name(const ConnectionCall& call, std::string_view name);
 
-// Null: the connection does not answer it by itself.
+// Returns null if the connection does not answer this command by itself.
 AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand);
 
 }  // namespace cairn::server

@@ -13,39 +13,42 @@
 
 namespace cairn::server {
 
-// Holds a command back until its number has a keyspace, or is known to have had none after the command came. Thread
-// safety: none; part of its session.
+// A number from 1 to 15 gets its keyspace with the first write. Until then the number is called vacant. This class
+// holds a command on a vacant number back until group 0 has made the keyspace, or has confirmed that there was none
+// after the command arrived. So a read never misses a write that has just made the keyspace through another node.
+// Thread safety: none; part of its session.
 class LazyKeyspaces {
  public:
-  // Places among all bytes of the connection.
+  // Where a command stands in its connection's input. Both offsets count all bytes that the connection has received.
   struct Input {
     uint64_t command_end = 0;
     uint64_t received = 0;
-    bool ended = false;      // the client sends no more
-    bool has_token = false;  // the command writes that, even if it only reads
+    bool ended = false;      // The client has closed its side, and sends no more.
+    bool has_token = false;  // The command has a CAIRN.ONCE token, which is written even if the command only reads.
   };
 
   LazyKeyspaces(ClientState& client, const KeyspaceChoices& choices) : client_(client), choices_(choices) {}
 
-  // False: the command needs neither of the next two calls.
+  // Returns false if the command needs neither follow_keyspaces() nor admit().
   bool concern(const CommandSpec& spec) const {
     return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
            question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
   }
-  // Numbers that have got a keyspace stand for it from now on. The commands of an open transaction have their places
-  // from when they were queued, so they pass `queue` once more.
+  // Switches the connection over to keyspaces that its vacant numbers have got meanwhile. The commands of an open
+  // transaction were placed when they were queued, so they are passed to `queue` once more.
   void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
-  // Empty: the command may run. Else the error that refuses it, valid until the next call. None: it waits for `resume`.
+  // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
+  // Returns nothing if the command must wait until `resume` is called.
   std::optional<std::string_view> admit(const Invocation& command, Input input, SharedValues& shared,
                                         const std::function<void()>& resume);
 
  private:
-  // What group 0 is asked: to give this number a keyspace, or with 0 only which keyspaces there are.
+  // A request to group 0: the number that is to get a keyspace, or 0 to learn only which keyspaces exist.
   using Need = uint32_t;
   struct Question {
     Need need = 0;
-    uint64_t received = 0;                  // when it was asked
-    std::optional<std::string> error = {};  // none: not answered yet
+    uint64_t received = 0;                  // The connection had received so many bytes when the question was asked.
+    std::optional<std::string> error = {};  // Has no value until the answer comes, and is empty after a success.
   };
 
   const Selection& selection() const {
@@ -58,8 +61,8 @@ class LazyKeyspaces {
 
   ClientState& client_;
   const KeyspaceChoices& choices_;
-  DatabaseSet in_transaction_ = 0;      // the vacant numbers under which commands were queued
-  std::shared_ptr<Question> question_;  // the last one
+  DatabaseSet in_transaction_ = 0;      // The vacant numbers under which the open transaction has queued commands.
+  std::shared_ptr<Question> question_;  // The newest question to group 0.
 };
 
 }  // namespace cairn::server

@@ -18,30 +18,35 @@ struct User;
 }
 struct ClientState;
 
+// Delivers pub/sub messages, MONITOR lines and invalidations to the connections of this node, and tells the other nodes
+// what these connections listen to. Notices wait in a queue, in the order of their posting, so that none lands in the
+// middle of a reply.
 // Thread safety: on the range loop.
 class Listeners {
  public:
   explicit Listeners(SessionHub& hub) : tracking(hub), hub_(hub) {}
 
-  // These tell the other nodes.
-  bool subscribe(uint64_t session, Topic topic, std::string_view name);  // false: a limit is reached
+  // The next four functions also inform the other nodes.
+  bool subscribe(uint64_t session, Topic topic, std::string_view name);  // Returns false if a limit is reached.
   void unsubscribe(uint64_t session, Topic topic, std::string_view name);
   void monitor(uint64_t session);
-  void forget(uint64_t session);                                        // all that it listens to
-  bool allows(const ClientState& client, const acl::User& user) const;  // that he listens to all of it
+  void forget(uint64_t session);  // Ends all subscriptions, monitoring and tracking of a session.
+  // Whether `user` has the right to everything that the client listens to.
+  bool allows(const ClientState& client, const acl::User& user) const;
 
   const Subscriptions& subscriptions() const { return subscriptions_; }
   bool monitored() const { return !monitors_.empty(); }
-  // A command for the monitors. `client`: its address, or "lua".
+  // Shows a command to the monitors. `client` is the address of its sender, or "lua".
   void show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
 
-  // A notice waits for deliver(), which the node calls between commands: a connection may be writing a reply now.
-  // `foreign`: it is about a slot that cluster clients expect on another node.
+  // Queues a notice for deliver(), which the node calls between commands. `foreign` means that the notice is about a
+  // slot that cluster clients expect on another node, so they do not get it here.
   void post(Notice notice, bool foreign = false);
   void post(Tracking::Change change);
   void deliver();
 
-  // The slot map gives these slots to this node now. Cluster clients lose the shard channels of those that it had.
+  // set_slots() names the slots that the slot map now gives to this node. Cluster clients are unsubscribed from the
+  // shard channels of slots that the node has lost.
   using Slots = std::bitset<sharding::kSlots>;
   void set_slots(const Slots& own);
 
@@ -61,8 +66,8 @@ class Listeners {
   Subscriptions subscriptions_;
   std::set<uint64_t> monitors_;
   std::deque<std::variant<Posted, Tracking::Change>> inbox_;
-  Slots own_slots_, lost_slots_;  // The channels of the lost ones are being looked for,
-  std::string next_channel_;      // from this one on.
+  Slots own_slots_, lost_slots_;  // Shard channels in `lost_slots_` are still to be ended.
+  std::string next_channel_;      // The search for the channels of lost slots goes on at this name.
   bool looks_later_ = false;
 };
 

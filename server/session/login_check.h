@@ -12,19 +12,24 @@ namespace cairn::server {
 class CommandSink;
 class Session;
 
+// Before a command runs, it makes sure that the node's table of users is current enough, moves the login to the newest
+// table, and checks the user's rights.
 // Thread safety: none; part of its session.
 class LoginCheck {
  public:
   LoginCheck(Session& session, ClientState& client, CommandSink& sink)
       : session_(session), client_(client), sink_(sink) {}
 
-  void new_input() { checked_ = false; }  // It may have been sent after a revocation.
+  // New input may have been sent after a revocation, so the table must be checked again.
+  void new_input() { checked_ = false; }
   bool default_is_open() const;
-  // False: its user was deleted. Commands that were handed over get their replies, and then the connection ends.
+  // Moves the login to the newest table. Returns false if its user was deleted; commands that are under way then get
+  // their replies, and the connection ends.
   bool follow_table();
   // Sets `postponed` until the node knows its users. Returns why the command is refused, or nothing.
   std::string_view await_users(const Invocation& command, bool& postponed);
-  // Requires: the login is restricted. Empty: the user may run it.
+  // Returns the error that denies the command, or an empty text if the user may run it. Requires: the login is
+  // restricted.
   std::string denial_of(const Invocation& sent);
 
  private:

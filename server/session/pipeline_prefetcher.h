@@ -6,7 +6,8 @@
 
 namespace cairn::server {
 
-// It gives only hints: what it misreads costs time, and changes no reply. Thread safety: none; part of its session.
+// The prefetcher gives only hints: a command that it misreads costs time, but changes no reply. Thread safety: none;
+// part of its session.
 class PipelinePrefetcher {
  public:
   static constexpr size_t kCommandsMax = 16;
@@ -25,7 +26,7 @@ class PipelinePrefetcher {
   const InputBuffer& input_;
   const KeyPlaces& places_;
   CommandSink& sink_;
-  uint64_t seen_ = 0;  // of all bytes of the connection
+  uint64_t seen_ = 0;  // The prefetcher has looked at the connection's input up to this offset.
 };
 
 }  // namespace cairn::server

@@ -1,11 +1,14 @@
-// MGET and its kin: where they cannot be one transaction, they become one command for each slot.
+// Runs MGET, DEL and similar commands whose keys lie in several slots.
 #pragma once
 
 #include "server/session/sender.h"
 
 namespace cairn::server {
 
-// The command stays at the front of the input until its last part is out, which may take several turns.
+// Sends such a command as one transaction where that is possible, and otherwise as one part for each slot. The
+// ReplyQueue merges the replies of the parts.
+// Invariant: the command stays at the front of the session's input until its last part is sent, which may take several
+// turns.
 class ScatterGather {
  public:
   ScatterGather(CommandSender& sender, CommandSink& sink, ReplyQueue& replies, CommandAccounting& accounts)
@@ -13,7 +16,7 @@ class ScatterGather {
 
   void begin(const CommandSpec& spec, Argv argv, std::string_view input);
   bool under_way() const { return spec_ != nullptr; }
-  void go_on(Argv argv, std::string_view input);  // `argv` as in begin()
+  void go_on(Argv argv, std::string_view input);  // Sends more parts. `argv` must be the one that begin() had.
   void cancel() {
     spec_ = nullptr;
     held_.reset();
@@ -21,7 +24,7 @@ class ScatterGather {
 
  private:
   Argv keys_of(const CommandSpec& spec, Argv argv);
-  bool order_by_slot(Argv keys);  // false: one command takes them all
+  bool order_by_slot(Argv keys);  // Sorts the keys into parts. Returns false if one command can take them all.
   bool order_by_place(Argv keys);
 
   CommandSender& sender_;
@@ -29,14 +32,15 @@ class ScatterGather {
   ReplyQueue& replies_;
   CommandAccounting& accounts_;
   const CommandSpec* spec_ = nullptr;
-  std::optional<KeyPlace> held_;  // of a transaction that waits for earlier replies
-  const char* input_ = nullptr;   // where the input was at the beginning
+  std::optional<KeyPlace> held_;  // The place of a transaction that waits for earlier replies.
+  const char* input_ = nullptr;   // The address of the input at begin(). The buffer may have moved since.
   uint64_t parent_ = 0;
   uint32_t part_ = 0;
-  size_t next_ = 0;  // in order_
+  size_t next_ = 0;  // The index in `order_` of the next key to send.
+  // For each key, its part in the upper 32 bits and its index in the lower ones; sorted.
   std::vector<uint64_t> order_;
   std::vector<uint16_t> slots_;
-  std::vector<KeyPlace> places_;  // of the parts, by the upper half in order_; empty: that is a slot
+  std::vector<KeyPlace> places_;  // The place of each part. If this is empty, the number of a part is its slot.
   std::vector<uint32_t> part_of_key_;
   std::vector<std::string_view> part_argv_;
   std::string now_;  // All parts of TS.MADD get this time for `*`.

@@ -1,4 +1,4 @@
-// The sender brings each admitted command of a connection to where it runs, and keeps what later ones wait for.
+// Brings each admitted command of a connection to where it runs, and keeps the commands of the connection in order.
 #pragma once
 
 #include "server/session/accounting.h"
@@ -9,18 +9,19 @@ namespace cairn::server {
 class Session;
 struct LateAnswer;
 
-// Later commands wait at a barrier until all replies have come: what one connection sends happens in its order.
+// Makes later commands of a connection wait until all earlier replies have come. It is raised for a command that others
+// could otherwise overtake.
 struct Barrier {
   enum class Kind : uint8_t {
     kNone,
-    kScans,      // SCANs change nothing, so further ones may join them.
-    kAcross,     // The node keeps transactions across ranges in order, so further ones may join them.
-    kHeld,       // `spec` waits with its `words` too, and then runs alone.
+    kScans,      // SCANs are under way. They change nothing, so further SCANs may join them.
+    kAcross,     // Transactions across ranges are under way. The node keeps them in order, so further ones may join.
+    kHeld,       // The command in `spec` and `words` waits for the earlier replies, and then runs alone.
     kAlone,      // A command runs that may touch any key, or changes what later ones mean.
-    kBlocked,    // `spec` with its `words` has `sequence`, and blocks the connection.
-    kRewritten,  // The reply of `sequence` passes `rewrite`.
+    kBlocked,    // The command in `spec` and `words` blocks the connection. Its reply has `sequence`.
+    kRewritten,  // The reply of `sequence` goes through `rewrite` before the client gets it.
   };
-  // It returns what the client gets, or nothing if another reply will come.
+  // A Rewrite returns what the client gets, or nothing if another reply will come.
   using Rewrite = std::function<std::optional<std::string>(uint64_t sequence, std::string_view reply)>;
 
   Kind kind = Kind::kNone;
@@ -28,10 +29,15 @@ struct Barrier {
   std::vector<std::string> words = {};
   uint64_t sequence = 0;
   Rewrite rewrite = {};
-  std::string denial = {};  // the reply of a blocked command that is being withdrawn
+  // The error for a blocked command that is being withdrawn because its user has lost a right.
+  std::string denial = {};
 };
 
-// Thread safety: none; part of its session, which it only shows to the connection's own commands.
+// Takes the commands that a Session has admitted. It opens a slot for each in the ReplyQueue, and answers the command
+// itself, redirects the client, or hands the command to the CommandSink.
+// Invariant: the commands of a connection take effect in their order. A command whose order the ranges cannot keep by
+// themselves raises the Barrier.
+// Thread safety: none; part of its session.
 class CommandSender {
  public:
   CommandSender(const Session& session, ClientState& client, CommandSink& sink, ReplyQueue& replies,
@@ -48,33 +54,40 @@ class CommandSender {
   Barrier::Kind barrier() const { return barrier_.kind; }
   const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }
-  // CAIRN.WITH has chosen this for the command that runs.
+  // Returns the consistency that CAIRN.WITH has chosen for the current command, if any.
   std::optional<Consistency> with() const { return with_; }
   void set_with(std::optional<Consistency> consistency) { with_ = consistency; }
-  bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);  // false: no reply has become complete
+  // Takes a late reply. Returns false if that has completed no reply.
+  bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
-  // A command takes one of these ways.
+  // The session calls one of these functions for each command.
   void answer_own(const Invocation& command);
   void send_to_range(const Invocation& command);
   void send_everywhere(const CommandSpec& spec, Argv argv);
   void send_blocking(const CommandSpec& spec, Argv argv);
-  void deny_blocked(std::string_view error);  // An element that was popped already is delivered.
+  // Withdraws the blocked command, and answers it with `error`. An element that was popped already is still delivered.
+  void deny_blocked(std::string_view error);
   void send_swap(const CommandSpec& spec, Argv argv);
   void send_script(const CommandSpec& spec, Argv argv);
   void send_message(const CommandSpec& spec, Argv argv);
 
-  // The ways are made of these steps.
+  // The functions above are made of the following steps, which TransactionCommands and ScatterGather use too.
   void answer_error(std::string_view text);
-  void refuse(std::string_view error);  // the command, and its transaction
+  void refuse(std::string_view error);  // Answers an error, and makes the open transaction fail.
   void write_answer(const Invocation& command, std::string& target, LateAnswer* late = nullptr);
-  bool redirected(const CommandSpec& spec, KeyPlace place);  // true: MOVED was answered
-  bool run_alone(const CommandSpec& spec, Argv argv);        // false: it is held until the earlier replies have come
-  bool run_across(const CommandSpec& spec, Argv argv);       // the same for a transaction across ranges
-  // For a command that may use keys of any slot. True: `place` now leads to a sole range, which keeps the order by
-  // itself.
+  // Answers MOVED if the client is to go elsewhere, and returns whether it did.
+  bool redirected(const CommandSpec& spec, KeyPlace place);
+  // Raises the barrier for a command. Returns false if the command is held until the earlier replies have come.
+  bool run_alone(const CommandSpec& spec, Argv argv);
+  // Does what run_alone() does, but lets further transactions across ranges follow at once.
+  bool run_across(const CommandSpec& spec, Argv argv);
+  // Call this for a command that may use keys of any slot. If the keyspace has a sole range, which keeps the order by
+  // itself, it points `place` at that range and returns true.
   bool choose_sole_range(KeyPlace& place, std::string_view key) const;
-  bool may_follow_across(const Invocation& command) const;  // it may begin while such transactions run
-  // Of MGET and its kin. None: one range has all keys, or they go in parts.
+  // Whether the command may begin while transactions across ranges are under way.
+  bool may_follow_across(const Invocation& command) const;
+  // Returns the place at which a command like MGET runs as one transaction across ranges. Returns nothing if one range
+  // has all its keys, or if it must go in parts.
   std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
   void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
   void send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
@@ -107,18 +120,20 @@ class CommandSender {
   Barrier barrier_;
   std::optional<Consistency> with_;
   WrittenSlots written_;
-  std::map<uint64_t, std::string> leaving_;  // by sequence: what follows kLeavesSlot, until earlier replies have come
-  std::string moved_to_;                     // scratch
+  // Scripts that have left their slot and must run again across ranges, by sequence. Each has what followed kLeavesSlot
+  // in its reply, and waits until the earlier replies have come.
+  std::map<uint64_t, std::string> leaving_;
+  std::string moved_to_;  // Reused for the address in a MOVED reply.
 };
 
-// A command takes about so much memory.
+// Estimates the memory that a command takes.
 inline size_t bytes_of(Argv argv) {
   size_t bytes = 0;
   for (const std::string_view argument : argv) bytes += argument.size() + 16;
   return bytes;
 }
 bool blocks(const CommandSpec& spec, Argv argv);
-// `word` names the script or function of EVAL or its kin.
+// Whether the script or function that `word` names, in a command like EVAL or FCALL, is declared not to write.
 bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word);
 
 // These subcommands run on the leader of a range: MEMORY USAGE, CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.

@@ -5,6 +5,8 @@
 
 namespace cairn::server {
 
+// Queues commands between MULTI and EXEC, and sends them to their range as one command. CAIRN.ONCE and the writes of
+// imports and restores travel in the same form.
 class TransactionCommands {
  public:
   TransactionCommands(ClientState& client, CommandSink& sink, CommandSender& sender, ReplyQueue& replies,
@@ -14,9 +16,12 @@ class TransactionCommands {
   static bool takes(const CommandSpec& spec) { return spec.session >= SessionCommand::kMulti; }
   void execute(const CommandSpec& spec, Argv argv);
   void queue(const Invocation& command);
-  void run_once(const Invocation& sent, const Invocation& command);  // CAIRN.ONCE, and what follows its token
-  void run_import(const Invocation& command);   // The connection answers all forms but APPLY and FLUSH itself.
-  void send_fenced(const Invocation& command);  // a write outside MULTI, of a client with ClientState::import
+  // `sent` is the CAIRN.ONCE, and `command` is what follows its token.
+  void run_once(const Invocation& sent, const Invocation& command);
+  // Runs CAIRN.IMPORT. APPLY and FLUSH go to the ranges; the connection answers the other forms itself.
+  void run_import(const Invocation& command);
+  // Sends a write outside MULTI for a client that has ClientState::import, so that the range checks the import first.
+  void send_fenced(const Invocation& command);
 
  private:
   void watch(const CommandSpec& spec, Argv argv);

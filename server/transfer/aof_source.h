@@ -6,14 +6,15 @@
 
 namespace cairn::server::transfer {
 
+// How far the commands of a source have been read.
 struct CommandsRead {
-  uint64_t offset = 0;    // behind the last whole command or transaction
-  uint64_t database = 0;  // that is selected there
+  uint64_t offset = 0;    // The offset behind the last whole command or transaction.
+  uint64_t database = 0;  // The database that is selected at `offset`.
 };
 
-// Foreign bytes are fine. It goes on from `at`, where `in` stands, until `in` ends or `at` has passed `until`. SELECT,
-// MULTI and EXEC do not reach the sink, nor does a command or transaction that is cut off. The sink gets
-// each command as rewrite_propagated() leaves it.
+// Hands the commands of `in` to the sink, each as rewrite_propagated() leaves it. It begins at `at`, where `in` must
+// stand, and advances `at` until `in` ends or `at` has passed `until`. SELECT, MULTI and EXEC do not reach the sink,
+// nor does a command or transaction that is cut off. The input may be any bytes.
 Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink);
 
 }  // namespace cairn::server::transfer

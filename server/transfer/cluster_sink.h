@@ -5,29 +5,35 @@
 
 namespace cairn::server::transfer {
 
-// For a piece of a large key, one command each. The elements come first. The expiry of the key is not among them.
+// Returns the commands that write one piece of a large key, one in each Request. The command with the elements comes
+// first. None of them sets the expiry of the key.
 std::vector<Request> commands_for(const Piece& piece);
-// The commands that follow those of the last piece of a stream, one each: its counters, and the groups that the plan
-// lacks.
+// Returns the commands that follow the last piece of a large stream, one in each Request. They set the stream's
+// counters, and its consumer groups unless the plan has those.
 std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan);
 
-// Small keys go as pipelined RESTORE. Each piece of a large one is a transaction with a token, and waits for the last.
+// The second pass of an import without commands, and the writer of a restore. A small key goes as one pipelined
+// RESTORE. A large key goes piece by piece, and each piece waits for the one before. A piece is a transaction with a
+// CAIRN.ONCE token, so that a repeated piece is applied once.
+// Invariant: from its first piece to its last, a large key has the expiry kUnfinished.
 class ClusterSink final : public Sink {
  public:
+  // The numbers of keys that were written, that were kept because they existed, and that had expired.
   struct Counts {
     uint64_t written = 0, kept = 0, due = 0;
   };
-  // `run` begins its tokens, and no other import has it.
+  // `run` is the prefix of this sink's tokens. No other import may use it.
   ClusterSink(Target& target, const Plan& plan, Existing existing, const Clock& clock, std::string run)
       : target_(target), plan_(plan), existing_(existing), clock_(clock), run_(std::move(run)) {}
 
   Result<void> load_code();
   Result<void> take(const Piece& piece) override;
-  const Counts& counts() const { return counts_; }  // complete after Target::wait()
+  const Counts& counts() const { return counts_; }  // The counts are complete only after Target::wait().
 
  private:
   Result<void> send_small(uint64_t database, const Piece& piece);
-  Result<bool> begin_large(uint64_t database, const Key& key);  // false: it is not to be written
+  // Prepares the writing of a large key. Returns false if the key is not to be written.
+  Result<bool> begin_large(uint64_t database, const Key& key);
   Result<void> write_large(uint64_t database, const Piece& piece);
   Result<void> write_elements(uint64_t database, const Piece& piece);
   Result<void> write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands);
@@ -41,7 +47,7 @@ class ClusterSink final : public Sink {
   const Clock& clock_;
   const std::string run_;
   uint64_t tokens_ = 0;
-  bool writes_large_ = false;  // the present key
+  bool writes_large_ = false;  // Whether the pieces of the current large key are written or skipped.
   Counts counts_;
 };
 

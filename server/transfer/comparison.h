@@ -7,12 +7,15 @@
 
 namespace cairn::server::transfer {
 
-using KeyName = std::pair<uint64_t, std::string>;  // with its database
+using KeyName = std::pair<uint64_t, std::string>;  // A database, and the name of a key in it.
 
+// The second pass of `cairnd verify`. For each piece of the source it sends reading commands to the cluster, and checks
+// their replies. It writes nothing. A key is reported at most once, and not if its expiry can explain the difference.
 class Comparison final : public Sink {
  public:
   static constexpr std::string_view kStranger = "only in the cluster";
-  using Report = std::function<void(const std::string& line)>;  // once for each key or library that differs
+  // A Report gets one line for each key or library that differs.
+  using Report = std::function<void(const std::string& line)>;
   Comparison(Target& target, const Plan& plan, const Clock& clock, Report report)
       : target_(target), plan_(plan), clock_(clock), report_(std::move(report)) {}
 
@@ -20,11 +23,11 @@ class Comparison final : public Sink {
   // Looks at the libraries, and for keys that only the cluster has, in the databases of the plan.
   Result<void> finish();
 
-  // The lines about keys go there, in place of the report.
+  // After collect_in(), the lines about keys go into `differing` instead of the report.
   using Differing = std::map<KeyName, std::string>;
   void collect_in(Differing& differing) { differing_ = &differing; }
   Result<void> expect_absent(const KeyName& key, std::string_view otherwise = kStranger);
-  Result<void> expect_left_out_keys_absent();  // finish() calls it too.
+  Result<void> expect_left_out_keys_absent();  // finish() calls this function too.
 
  private:
   class Reply;
@@ -38,13 +41,17 @@ class Comparison final : public Sink {
   void compare_fields(const Piece& piece);
   void compare_entries(const Piece& piece);
   void compare_groups(const Piece& piece);
-  Result<void> find_strangers(uint64_t database, uint64_t named_by);  // They differ under a prefix rule.
+  // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
+  // them; it differs from `database` under a prefix rule.
+  Result<void> find_strangers(uint64_t database, uint64_t named_by);
 
+  // The key that is being compared.
   struct Subject {
     Key key;
-    uint64_t changes_ms = 0;  // when it or one of its fields expires, if ever; a later difference says nothing
+    // When the key or one of its fields expires, or 0. A difference that is seen after that time is ignored.
+    uint64_t changes_ms = 0;
     bool reported = false;
-    uint64_t elements = 0;  // so far, without fields that are due
+    uint64_t elements = 0;  // The number of elements in the pieces so far, without expired fields.
   };
 
   Target& target_;
@@ -52,9 +59,9 @@ class Comparison final : public Sink {
   const Clock& clock_;
   const Report report_;
   Differing* differing_ = nullptr;
-  std::shared_ptr<Subject> subject_;  // null: the present key is not compared
-  Result<void> outcome_;              // of expect()
-  std::vector<uint64_t> seen_;        // hashes of database and key
+  std::shared_ptr<Subject> subject_;  // Null while the pieces of a key that is not compared come in.
+  Result<void> outcome_;              // The first error that expect() has met.
+  std::vector<uint64_t> seen_;        // A hash of database and name for each key of the source.
 };
 
 }  // namespace cairn::server::transfer

@@ -1,4 +1,4 @@
-// The first pass over a source: all that can be known before anything is written or compared.
+// The first pass over a source. It finds out all that can be known before anything is written or compared.
 #pragma once
 
 #include <map>
@@ -13,36 +13,48 @@
 
 namespace cairn::server::transfer {
 
+// What an import does with a key that the cluster already has.
 enum class Existing : uint8_t { kFail, kSkip, kReplace };
 
+// What the operator has chosen on the command line.
 struct Choices {
-  std::map<uint64_t, uint64_t> databases = {};  // of the source -> of the target; the others keep their numbers
+  // Maps a database of the source to one of the cluster. A database that is not listed keeps its number.
+  std::map<uint64_t, uint64_t> databases = {};
   Existing existing = Existing::kFail;
   bool skip_unsupported = false;
 };
 
-// What the second pass must know beforehand.
+// The result of the first pass: what the second pass, which writes or compares, must know beforehand.
 struct Plan {
-  std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices; before the first SWAPDB
-  std::map<uint64_t, uint64_t> ruled;      // keyspaces that rules give prefixes of those to -> the one that gives
-  std::set<uint64_t> left_out;             // offsets of keys
-  LeftOutKeys left_out_keys;               // These are the same keys by their names. No command has changed them.
-  // Of large streams, by their offsets: rdb::groups_payload(), which every server takes. A stream that is not here gets
-  // rdb::stream_end_payloads() behind its entries.
+  // Maps each database that the source uses to its database in the cluster. The numbers of the source are those before
+  // its first SWAPDB.
+  std::map<uint64_t, uint64_t> databases;
+  // A prefix rule sends some keys of one database to another keyspace. This maps each such keyspace to the database of
+  // the cluster through which the import reaches it.
+  std::map<uint64_t, uint64_t> ruled;
+  std::set<uint64_t> left_out;  // The keys that the import leaves out, by their Key::offset.
+  // The keys of `left_out` by their names, as they are before any command of the source has run.
+  LeftOutKeys left_out_keys;
+  // The consumer groups of each large stream as rdb::groups_payload(), by the stream's Key::offset. They are written
+  // before the entries. A large stream that is not listed gets rdb::stream_end_payloads() behind its entries.
   std::map<uint64_t, std::string> groups;
+  // Maps the name of each function library to its source text.
   std::map<std::string, std::string> libraries;
   std::vector<std::string> scripts;
+  // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
-  uint64_t commands = 0, digest = 0;  // a hash of them
-  uint64_t selected = 0;              // see Sink::take_selected()
-  bool exact_expiries = true,
-       exact_reads = true;                   // false: expiries, or the entries that groups have read, are not compared
-  std::map<std::string, uint64_t> warnings;  // and how often each applies
-  size_t piece_bytes = kPieceBytesMax, argument_bytes = SIZE_MAX, command_bytes = SIZE_MAX;  // that the target takes
+  uint64_t commands = 0, digest = 0;  // The number of commands in the source, and a hash of them all.
+  uint64_t selected = 0;              // The database in which the commands that follow the source's keys begin.
+  // A comparison checks expiries only with `exact_expiries`, and the number of entries that a consumer group has read
+  // only with `exact_reads`.
+  bool exact_expiries = true, exact_reads = true;
+  std::map<std::string, uint64_t> warnings;  // Maps each warning to the number of times that it applies.
+  // The largest piece, argument and command that the cluster takes.
+  size_t piece_bytes = kPieceBytesMax, argument_bytes = SIZE_MAX, command_bytes = SIZE_MAX;
   bool skips_unsupported = false;
   bool writes_due_keys = false;  // The source has decided what is due, and the clock of the writer does not matter.
 
-  // Null: the key is left out.
+  // Returns the database of the cluster to which `key` goes, or null if the key is left out.
   const uint64_t* database_of(const Key& key) const;
   // Describes the value of a command that the target cannot take, as far as the words tell. Empty: the target takes it.
   std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
@@ -51,11 +63,17 @@ struct Plan {
 // A large key has this expiry, the last millisecond but 41 of the year 9999, until its last piece is written.
 // So any later import knows that the key is unfinished, and begins it again.
 inline constexpr std::string_view kUnfinished = "253402300799958";
-bool is_present(std::string_view expiry);  // by the reply to PEXPIRETIME; an unfinished key is not
+// Tells from a reply to PEXPIRETIME whether the key exists. A key whose import is unfinished counts as absent.
+bool is_present(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
-Result<std::map<std::string, std::string>> libraries_of(Target& target);  // name -> text
+// Returns the function libraries of the cluster: each name with its source text.
+Result<std::map<std::string, std::string>> libraries_of(Target& target);
 
+// A Sink that reads a whole source, and makes the Plan for importing or comparing it. It asks the cluster questions,
+// but writes nothing. So an import that the survey refuses, for a key that exists or a value that Cairn cannot hold,
+// has changed nothing.
+// Invariant: no two databases of the source go to the same database of the cluster.
 class ImportSurvey final : public Sink {
  public:
   ImportSurvey(Target& target, const TargetFacts& facts, const Choices& choices, const Clock& clock)
@@ -74,7 +92,8 @@ class ImportSurvey final : public Sink {
   void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }
   Result<Plan> finish();
 
-  // A running source has no end: its plan grows with each command.
+  // Checks one command of a running source, and extends the plan for it. Such a source has no end, so its plan keeps
+  // growing.
   Result<void> check(const Command& command, const ReplayAction& replay_action);
   const Plan& plan() const { return plan_; }
 
@@ -95,9 +114,12 @@ class ImportSurvey final : public Sink {
     uint64_t from = 0, to = 0;
   };
   std::vector<Rule> rules_;
-  std::map<uint64_t, std::string> diverted_;  // by keyspace: the first key that a rule leads there
-  std::map<uint64_t, uint64_t> swapped_;      // the number that each database had before the first SWAPDB
-  std::set<uint64_t> empty_;                  // databases of the source that go to an empty one
+  // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
+  std::map<uint64_t, std::string> diverted_;
+  // Maps the present number of a database to the number that it had before the first SWAPDB.
+  std::map<uint64_t, uint64_t> swapped_;
+  // The databases of the source whose database in the cluster is empty, so that no key of them can exist there.
+  std::set<uint64_t> empty_;
 };
 
 }  // namespace cairn::server::transfer

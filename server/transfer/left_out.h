@@ -15,7 +15,7 @@ namespace cairn::server::transfer {
 inline constexpr std::string_view kModuleData = "data of the module type ";
 inline constexpr std::string_view kRedisArray = "an array of Redis 8.8";
 
-// A database is one of the source.
+// A set of keys, each with the reason why it is left out. Databases have the numbers that the source gives them.
 class LeftOutKeys {
  public:
   bool empty() const { return size() == 0; }

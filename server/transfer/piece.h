@@ -14,56 +14,61 @@ struct Value;
 
 namespace cairn::server::transfer {
 
-inline constexpr size_t kPieceBytesMax = size_t{1} << 20;  // but for a single element
-// Each item counts so much besides its own bytes, and half its key: what the commands for it may take.
+// Only a piece with a single element may be larger than this.
+inline constexpr size_t kPieceBytesMax = size_t{1} << 20;
+// In the size of a piece, each item counts with its own bytes, half the length of its key, and this overhead of a
+// command.
 inline constexpr size_t kItemBytes = 64;
 
 struct Key {
   uint64_t database = 0;
   std::string name = {};
-  uint64_t expire_ms = 0;  // 0: never
-  uint64_t offset = 0;     // in the source; no other key has it
+  uint64_t expire_ms = 0;  // The Unix time at which the key expires, or 0 for never.
+  uint64_t offset = 0;     // The position of the key in the source. It identifies the key.
 
-  std::string text() const;  // for messages
+  std::string text() const;  // Describes the key for an error message.
 };
 
-// The pieces of a key follow each other.
+// A part of one key's value. A small key is one piece. The pieces of a large key follow each other without a gap.
 struct Piece {
   const Key& key;
   const rdb::Value& value;
-  uint64_t before = 0;          // elements, fields or entries in earlier pieces
-  bool last = true;             // It has the ids and groups of a stream.
+  uint64_t before = 0;          // The number of elements, fields or entries in the earlier pieces of the key.
+  bool last = true;             // Only the last piece of a stream has the stream's ids and consumer groups.
   std::string_view whole = {};  // If the key is small: its type and value as RESTORE takes them, without a footer.
-  uint16_t version = 0;         // of `whole`
+  uint16_t version = 0;         // The RDB version in which `whole` is encoded.
 
   bool first() const { return before == 0; }
-  uint64_t through() const;  // `before`, and those of this piece
+  uint64_t through() const;  // Returns the number of elements in this piece and all earlier ones.
 };
 
-// Of an append-only file or a running source. Commands come behind all keys.
+// A command from an append-only file or a running source. A source hands over its commands after all its keys.
 struct Command {
   uint64_t database = 0;
-  std::vector<std::string> words = {};  // at least one
-  uint64_t offset = 0;                  // in its file
+  std::vector<std::string> words = {};  // The command's name and its arguments; never empty.
+  uint64_t offset = 0;                  // The position of the command in its file.
 
-  std::string text() const;  // for messages
+  std::string text() const;  // Describes the command for an error message.
 };
 
 enum class Code : uint8_t { kLibrary, kScript };
 
-// An error ends the reading.
+// Takes what a source reads. Each pass over a source (survey, writing, comparison) is a Sink. If a function returns an
+// error, the source stops reading.
 class Sink {
  public:
   virtual ~Sink() = default;
   virtual Result<void> take(const Piece& piece) = 0;
   virtual Result<void> take_command(const Command& /*command*/) { return {}; }
-  virtual void take_selected(uint64_t /*database*/) {}  // A replica's commands begin there.
+  // Names the database in which the commands that a master sends after this file begin.
+  virtual void take_selected(uint64_t /*database*/) {}
   virtual Result<void> take_code(Code /*kind*/, std::string_view /*text*/) { return {}; }
-  // The source has passed over something that Cairn cannot hold. Pieces of `key` may have come; null: it is no key.
+  // The source has passed over something that Cairn cannot hold. `key` is null if that was no key. Otherwise some
+  // pieces of the key may have come already.
   virtual Result<void> unsupported(const Key* /*key*/, const std::string& /*what*/) { return {}; }
   virtual void warn(std::string_view /*text*/) {}
 };
 
-std::string shown(std::string_view name);  // in quotes, and shortened
+std::string shown(std::string_view name);  // Returns a name in quotes for an error message, cut to 200 bytes.
 
 }  // namespace cairn::server::transfer

@@ -7,10 +7,11 @@
 
 namespace cairn::server::transfer {
 
-enum class FilePlace : uint8_t { kAlone, kInner, kLast };  // among the files of a manifest
+// Whether a file stands alone, or where it stands among the files that an AOF manifest lists.
+enum class FilePlace : uint8_t { kAlone, kInner, kLast };
 
-// Foreign bytes are fine. A fault names its key and offset; the checksum is known only after the last key.
-// A key with a string above `text_bytes_max` is unsupported.
+// Hands the file's content to the sink. The input may be any bytes; an error names the key and the offset. The checksum
+// is verified only after the last key. A key with a string above `text_bytes_max` is reported as unsupported.
 Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place = FilePlace::kAlone,
                       size_t text_bytes_max = kStringBytesMax);
 

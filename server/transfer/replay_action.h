@@ -13,16 +13,16 @@ namespace cairn::server::transfer {
 
 struct ReplayAction {
   enum class Kind : uint8_t {
-    kUnknown,  // Cairn lacks the command, or its arguments are wrong
+    kUnknown,  // Cairn lacks the command, or its arguments are wrong.
     kNothing,
-    kCode,  // of FUNCTION and SCRIPT
+    kCode,  // FUNCTION or SCRIPT changes the stored code.
     kFlushAll,
-    // The rest concerns the database of the command.
+    // The kinds from here on concern the database of the command.
     kFlush,
-    kSwap,   // of `database` and `other`
-    kMove,   // of a key to `other`
-    kCopy,   // the same
-    kSplit,  // MSET, DEL and UNLINK go to each slot apart
+    kSwap,   // SWAPDB exchanges `database` and `other`.
+    kMove,   // MOVE takes a key to the database `other`.
+    kCopy,   // COPY writes a key into the database `other`.
+    kSplit,  // MSET, DEL and UNLINK become one command for each slot.
     kApply,
   };
   Kind kind = Kind::kUnknown;

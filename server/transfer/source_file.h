@@ -15,9 +15,10 @@ namespace cairn::server::transfer {
 
 class SourceFile {
  public:
-  static Result<SourceFile> open(const std::string& path);  // also a manifest, or its directory
+  // `path` is an RDB file, an append-only file, an AOF manifest, or the directory of a manifest.
+  static Result<SourceFile> open(const std::string& path);
 
-  // From its start. `progress` gets the share that has been read.
+  // Reads all files from their start. `progress` gets the fraction that has been read.
   Result<void> read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress);
 
  private:
@@ -30,7 +31,7 @@ class SourceFile {
   Result<void> open_listed(const Part& manifest);
 
   std::vector<Part> parts_;
-  bool listed_ = false;  // by a manifest
+  bool listed_ = false;  // Whether a manifest has listed the parts.
 };
 
 }  // namespace cairn::server::transfer

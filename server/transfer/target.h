@@ -17,8 +17,9 @@ namespace cairn::server::transfer {
 struct Request {
   std::string bytes = {};
   size_t commands = 0;
-  size_t reply_bytes = 0;  // that are expected, if they are many
-  // `reply`: the first error, or else the last reply. `repeated`: an earlier try may have run.
+  // The expected size of the replies, if they are large. It counts towards the window of a pipeline.
+  size_t reply_bytes = 0;
+  // Gets the first error among the replies, or else the last reply. `repeated` says that an earlier try may have run.
   std::function<Result<void>(std::string_view reply, bool repeated)> done = {};
   bool repeated = false;  // An earlier try may have run. The Target sets this.
 
@@ -27,23 +28,27 @@ struct Request {
   bool must_repeat(std::string_view reply);
 };
 
-// After an error it is of no use until abandon() is called.
+// The cluster that an import, a comparison or a restore talks to. A Target repeats a request after a passing error, so
+// `done` sees only the final reply. After an error, call abandon() before sending more.
 class Target {
  public:
   virtual ~Target() = default;
-  // Waits only while many requests are open. They run in any order. An error may be that of an earlier `done`.
+  // Sends a request, and waits only if many are open. Open requests may run in any order. The error may come from the
+  // `done` of an earlier request.
   virtual Result<void> send(uint64_t database, Request request) = 0;
-  virtual Result<void> wait() = 0;  // for all that are open
+  virtual Result<void> wait() = 0;  // Waits until every open request is done.
   virtual void abandon() {}         // Awaits the replies of open requests, ignores them, and repeats none.
 
-  Result<std::string> call(uint64_t database, Request request);  // after all others; returns the reply
+  // Waits for all open requests, then runs this one and returns its reply.
+  Result<std::string> call(uint64_t database, Request request);
   Result<std::string> call(uint64_t database, std::initializer_list<std::string_view> words);
 };
 
-// The strings and numbers of a reply in their order, without the arrays around them. An error in it is returned.
+// Returns the strings and numbers of a reply in their order, without the arrays around them. It fails if the reply
+// contains an error.
 Result<std::vector<std::string>> leaves_of(std::string_view reply);
 
-// What a cluster says of itself. Where the user may not ask, these are the defaults.
+// The limits and keyspaces that a cluster reports. A fact that the user may not ask for keeps its default.
 struct TargetFacts {
   size_t argument_bytes = size_t{32} << 20, command_bytes = size_t{40} << 20;
   struct Keyspace {

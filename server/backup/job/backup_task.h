@@ -20,7 +20,7 @@ class SharedRows;
 
 namespace cairn::server::backup {
 
-// All of them are used on `loop` only, but for the clock.
+// The parts of a node that backup jobs use. Only the clock may be used outside of `loop`.
 struct NodeParts {
   NodeAdmin& admin;
   CutCoordinator& cuts;
@@ -29,46 +29,52 @@ struct NodeParts {
   Executor& loop;
   const Clock& clock;
   const config::BackupSettings& settings;
-  std::function<bool()> leads;  // group 0
+  std::function<bool()> leads;  // Tells whether this node leads group 0.
 
-  BackupCatalog catalog() const;  // as this node has it; backups.cc
+  BackupCatalog catalog() const;  // Returns the backup catalog as this node knows it.
 };
 
-using CatalogEdit = std::function<void(BackupCatalog&)>;  // The job is still at the step.
+// A change of the catalog. It is applied only if the job is still at the step that has made the change.
+using CatalogEdit = std::function<void(BackupCatalog&)>;
 
-// What the worker of a restore has to tell the book. Thread safety: any thread.
+// What the worker of a restore has to report to the catalog. Thread safety: any thread.
 class RestoreProgress {
  public:
   void add_range(RangeId range, Census census);
-  void set_trouble(std::string trouble);  // empty: it is over
-  CatalogEdit edit() const;               // may be applied more than once
+  // Says what holds the restore up. An empty text means that the trouble is over.
+  void set_trouble(std::string trouble);
+  CatalogEdit edit() const;  // Returns an edit that may safely be applied more than once.
 
  private:
   mutable std::mutex mutex_;
   std::map<RangeId, Census> ranges_;
-  std::optional<std::string> trouble_;  // none: there has never been any
+  std::optional<std::string> trouble_;  // Has no value as long as there has never been any trouble.
 };
 
 // The error for a store that had backups of this cluster, and whose place is empty now.
 Error vanished_store(const std::string& name);
 
+// One step of a job on a worker thread, and all that this thread shares with the range loop. The loop makes and
+// destroys the task, renews its lease, and may call it off.
+// Invariant: go_on() lets the worker pass only while the lease holds, and until the lease ends no other node takes over
+// the step.
 struct BackupTask {
   const NodeParts& node;
   const BackupJob job;
-  const size_t share;  // in a stage that has shares
+  const size_t share;  // The index of this node's share, if the stage is divided among the nodes.
   const config::BackupSettings settings;
   const std::string cluster, data_dir;
   const uint32_t level;          // The cluster has this format level.
-  const bool store_has_backups;  // as the book knows
+  const bool store_has_backups;  // The catalog says that the store has backups of this cluster.
 
   std::atomic<bool> called_off = false;
-  std::atomic<Instant> lease_end = 0;  // Until then no other node has taken its place.
+  std::atomic<Instant> lease_end = 0;  // Until this time no other node takes over the step.
   std::atomic<uint64_t> moved = 0, bytes = 0;
   RestoreProgress news = {};
-  // OwnClient sends its commands through this session. The session must end on the loop, as the errand does.
+  // OwnClient sends its commands through this session. The session must end on the loop, as the task does.
   std::shared_ptr<LocalSession> session = {};
 
-  // It waits while there is no lease.
+  // Waits while the task has no lease. Fails once the task is called off.
   Result<void> go_on() const {
     constexpr uint64_t kLookMs = 5;
     while (!called_off && node.clock.now() >= lease_end) (void)rest(kLookMs, [] { return Result<void>(); });
@@ -95,7 +101,7 @@ struct BackupTask {
   }
 };
 
-// What ends a step.
+// A step returns one of these three edits when it has finished.
 inline CatalogEdit next_stage(BackupJob::Stage stage) {
   return [stage](BackupCatalog& catalog) {
     if (catalog.job) catalog.job->stage = stage;
@@ -114,12 +120,13 @@ inline CatalogEdit end_of_share(const BackupTask& backup_task) {
   };
 }
 
-// They block. After kUnavailable in a share, other nodes take over; any other error ends the job.
+// The steps block their thread. If a share fails with kUnavailable, other nodes take it over; any other error ends the
+// job.
 class Uploader;
-Result<CatalogEdit> create_step(BackupTask& backup_task, Uploader& uploader);  // store_steps.cc
+Result<CatalogEdit> create_step(BackupTask& backup_task, Uploader& uploader);
 Result<CatalogEdit> delete_step(BackupTask& backup_task);
 Result<CatalogEdit> verify_step(BackupTask& backup_task);
-Result<CatalogEdit> restore_step(BackupTask& backup_task);  // restore_steps.cc
+Result<CatalogEdit> restore_step(BackupTask& backup_task);
 
 inline std::string scratch_dir(const std::string& data_dir) { return data_dir + "/backup-scratch"; }
 

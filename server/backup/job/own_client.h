@@ -7,11 +7,13 @@
 
 namespace cairn::server::backup {
 
-// One batch runs while the next is made. It repeats what has met a passing error. Every write brings the fence of the
-// job along, so the ranges refuse it once this worker has lost its share. On the thread of the errand.
+// Sends the requests of a restore in batches through a LocalSession. One batch runs while the next is made, and a
+// request that meets a passing error is repeated.
+// Invariant: every write carries the fence of the job, so the ranges refuse it once this worker has lost its share.
+// Thread safety: on the thread of the BackupTask.
 class OwnClient final : public transfer::Target {
  public:
-  explicit OwnClient(BackupTask& backup_task);  // one for each
+  explicit OwnClient(BackupTask& backup_task);  // A task may have only one OwnClient.
 
   void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.
   Result<void> send(uint64_t database, transfer::Request request) override;
@@ -26,11 +28,12 @@ class OwnClient final : public transfer::Target {
   Result<void> finish();
 
   const BackupTask& backup_task_;
-  const std::shared_ptr<const BackupJob> job_;  // for tasks on the loop, which may outlive the errand
+  // A copy of the job for callbacks on the loop, which may outlive the BackupTask.
+  const std::shared_ptr<const BackupJob> job_;
   Consistency writes_ = Consistency::kDefault;
   uint64_t database_ = 0;
   Batch next_, running_;
-  std::future<Result<std::string>> replies_;  // of `running_`
+  std::future<Result<std::string>> replies_;  // The replies to the batch `running_`.
 };
 
 }  // namespace cairn::server::backup

@@ -8,7 +8,7 @@ namespace cairn::server::backup {
 inline constexpr Duration kStoreOutageMax = 3600 * kSecond;
 
 // Repeats `ask`, which returns a Result, while it fails for a cause that may pass. The job shows that cause meanwhile.
-// An empty place counts as an outage, for that is how a share looks that is not mounted.
+// An empty place counts as an outage, because a network file system that is not mounted looks empty.
 template <class Ask>
 auto outlast_outage(BackupTask& backup_task, const Ask& ask) -> decltype(ask()) {
   constexpr uint64_t kPauseMs = 500;

@@ -10,13 +10,14 @@
 
 namespace cairn::server {
 
-// Sections in Redis' order, those of our own last (tools look for the first occurrence of a name in the whole
-// text). `wanted`: section names, "default", "all", "everything"; empty means default. What every client
-// relies on and `sections` does not give (redis_version, redis_mode, arch_bits, loading, cluster_enabled,
-// role) is filled in. `stats` may be null.
+// Returns the text of INFO. Redis' sections come in Redis' order, and Cairn's own come last, because tools take the
+// first occurrence of a name in the whole text. `wanted` has section names, "default", "all" or "everything"; no name
+// means "default". Fields that every client relies on (redis_version, redis_mode, arch_bits, loading, cluster_enabled,
+// role) are filled in if `sections` lacks them. `stats` may be null.
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats);
 
-// Clients look for this module before they use time series. MODULE LIST and HELLO answer with the list.
+// Writes the list of modules for MODULE LIST and HELLO. Clients look there for the time series module before they use
+// its commands.
 void write_modules(RespWriter& reply);
 
 // Redis' answers to the CONFIG GET questions that clients and tools ask, for a node to start from.

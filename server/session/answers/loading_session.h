@@ -1,5 +1,5 @@
-// Client connections while the node loads its data. What Redis answers then is answered: who the client is, INFO and so
-// on. Every other command gets LOADING. When the node is there, a Session takes the connection over.
+// Client connections while the node loads its data. They get the answers that a loading Redis gives, as to AUTH and
+// INFO, and LOADING for commands that need data. When the node is ready, a Session takes the connection over.
 #pragma once
 
 #include <functional>
@@ -16,10 +16,10 @@
 
 namespace cairn::server {
 
-// A node that has no data yet. Thread safety: on the loop of its connections.
+// Stands in for the node while that has no data yet. Thread safety: on the loop of its connections.
 class LoadingSink final : public CommandSink {
  public:
-  // Bytes of the data that were read, and of all.
+  // Returns how many bytes of the data have been read, and how many there are.
   using Progress = std::function<std::pair<uint64_t, uint64_t>()>;
   // `second_password`: see SharedSettings.
   LoadingSink(const Clock& clock, std::string requirepass, std::map<std::string, std::string> parameters,
@@ -34,7 +34,7 @@ class LoadingSink final : public CommandSink {
 
   bool execute(const CommandSpec&, Argv, KeyPlace, ReplySlot, int, RespWriter& reply) override;
   void execute_everywhere(const CommandSpec&, Argv, KeyPlace, ReplySlot, int) override {
-  }  // LoadingSession hands none over
+  }  // LoadingSession never sends such a command.
   bool whole() const override { return true; }
   RedirectMode redirect_mode() const override { return RedirectMode::kNever; }
   bool advertised_here(KeyPlace, bool, std::string*) const override { return true; }
@@ -53,22 +53,26 @@ class LoadingSink final : public CommandSink {
   const uint64_t since_ms_;
 };
 
+// One connection during the loading. Each command is either answered here, or left whole in the input for the Session
+// that takes over.
 class LoadingSession {
  public:
   LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options);
 
   void on_input(std::string_view bytes);
-  std::string& output() { return output_; }  // for the client; the owner removes what was sent
-  // Read nothing more: it would only wait here.
+  std::string& output() { return output_; }  // The bytes for the client. The owner removes what it has sent.
+  // Whether the owner should stop reading from the client for now.
   bool paused() const { return waits_ || input_.size() + queued_bytes_ >= kHeld || output_.size() >= kHeld; }
-  bool wants_close() const { return session_.wants_close(); }  // once output() is sent
+  // Whether the owner should close the connection once output() is sent.
+  bool wants_close() const { return session_.wants_close(); }
   Session& session() { return session_; }
 
+  // What the next Session needs to take the connection over.
   struct Rest {
-    ClientState client;      // its transaction has no commands
-    Session::Queued queued;  // the commands of that transaction; the client has had their replies
-    std::string input;       // not answered yet
-    std::string output;      // not sent yet
+    ClientState client;      // The client's transaction is without its commands here.
+    Session::Queued queued;  // The commands of the open transaction. The client has had their replies.
+    std::string input;       // Requests that are not answered yet.
+    std::string output;      // Replies that are not sent yet.
   };
   Rest take();
   // The connection goes on in `next`, a new session of the node.
@@ -83,8 +87,8 @@ class LoadingSession {
   Session session_;
   RequestParser parser_;
   std::string input_, output_;
-  bool waits_ = false;      // the next command is too large, or only the session that follows can answer it
-  Session::Queued queued_;  // since MULTI; `session_` has stand-ins for most of them
+  bool waits_ = false;      // The next command is too large, or only the Session that takes over can answer it.
+  Session::Queued queued_;  // The commands since MULTI. `session_` has queued stand-ins for most of them.
   size_t queued_bytes_ = 0;
 };
 

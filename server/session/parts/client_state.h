@@ -25,14 +25,14 @@ struct ExportOptions {
   const rdb::Dialect* dialect = nullptr;  // `cairnd export` names one, and gets the file in frames
 };
 
-// See users/guard.h.
+// Who the client is. AccessGuard keeps this current.
 struct Login {
-  std::shared_ptr<const acl::User> user;  // `default` until the client has authenticated
-  uint64_t generation = 0;                // of the table that has him
-  bool restricted = false;                // he may not do everything
-  bool provisional = false;               // the table may have been old
-  std::string password_hash;              // empty: none was given
-  std::string certificate_name;           // empty: the client has no certificate that logs it in
+  std::shared_ptr<const acl::User> user;  // This is the user `default` until the client has authenticated.
+  uint64_t generation = 0;                // The Users::generation() of the table from which `user` is taken.
+  bool restricted = false;                // The user lacks some rights, so each command must be checked.
+  bool provisional = false;      // The login was made under a table that may have been old, and must be confirmed.
+  std::string password_hash;     // Empty if the client has given no password.
+  std::string certificate_name;  // Empty if the client has no certificate that logs it in.
 };
 
 // Thread safety: none; part of its session.
@@ -46,14 +46,15 @@ struct ClientState {
   Selection selected;
   Login login;
   bool authenticated = false;
-  bool of_node = false;  // the node's own work: its user is in no table, and it is never redirected
-  uint64_t import = 0;   // With `of_node`: its writes run only while their keyspace follows this import. 0: none
-  bool closing = false;  // the connection ends behind the replies so far; nothing more is read
-  bool killed = false;   // it ends now
+  bool of_node = false;  // The session does the node's own work. Its user is in no table, and it is never redirected.
+  // If this is not 0, the writes of the node's own session run only while their keyspace follows this import.
+  uint64_t import = 0;
+  bool closing = false;  // The connection ends after the replies so far. Nothing more is read.
+  bool killed = false;   // The connection ends now, whatever is unsent.
   std::string name;
   std::string library_name, library_version;
-  bool read_only = false;  // READONLY: followers may answer its reads
-  Consistency reads = Consistency::kDefault, writes = Consistency::kDefault;  // CAIRN.CONSISTENCY
+  bool read_only = false;  // After READONLY, followers may answer the client's reads.
+  Consistency reads = Consistency::kDefault, writes = Consistency::kDefault;  // CAIRN.CONSISTENCY sets these.
   bool no_evict = false, no_touch = false;
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command
@@ -61,11 +62,12 @@ struct ClientState {
   ExportOptions file;
   Transaction transaction;
 
-  // See cluster_clients.h.
-  bool cluster_port = false;    // it has connected there
-  bool cluster_client = false;  // may be told MOVED
+  // What is known about whether this is a cluster client. cluster_clients.h has the rules.
+  bool cluster_port = false;    // The client has connected to the cluster port.
+  bool cluster_client = false;  // The client may be told MOVED.
   bool asked_for_map = false;
-  bool plain_client = false;  // named a library that asked for the map, and does not go by it
+  // The client names a library that has asked for the slot map, but does not go by the map itself.
+  bool plain_client = false;
 
   bool listens() const { return subscribed || monitor; }
   std::string_view host() const { return std::string_view(peer_address).substr(0, peer_address.rfind(':')); }

@@ -13,10 +13,10 @@
 
 namespace cairn::server {
 
-// A family: the group of the command in the table, and whether it writes.
+// Numbers the families of commands. A family is a group of the command table, divided into reads and writes.
 struct CommandFamilies {
   static constexpr size_t kMax = 32;
-  static size_t of(const CommandSpec& spec);  // `spec` of command_table()
+  static size_t of(const CommandSpec& spec);  // `spec` must be an element of command_table().
   static size_t count();
   static std::string_view group(size_t family);
   static bool writes(size_t family);
@@ -30,7 +30,7 @@ using KeyspaceTimes = ByKeyspace<DurationHistogram>;
 // and the clock is read once for all that leave together. Thread safety: none.
 class LatencyTracker {
  public:
-  // In the order of `sequence`.
+  // Notes a command whose reply is still to be sent. Calls must come in the order of `sequence`.
   void opened(uint64_t sequence, size_t family, KeyspaceId keyspace, Instant arrived) {
     if (first_ < entries_.size()) {
       Entry& last = entries_.back();
@@ -42,20 +42,20 @@ class LatencyTracker {
     }
     entries_.push_back({sequence, arrived, 1, static_cast<uint32_t>(family), keyspace});
   }
-  // The replies of all sequences below `next` have left. True: call sent() with the time.
+  // Given that the replies of all sequences below `next` have left, tells whether sent() has something to count.
   bool any_below(uint64_t next) const { return first_ < entries_.size() && entries_[first_].sequence < next; }
   void sent(uint64_t next, Instant now, CommandTimes& times, KeyspaceTimes& keyspaces);
 
  private:
   struct Entry {
-    uint64_t sequence = 0;  // the last one
+    uint64_t sequence = 0;  // The sequence of the newest command in this entry.
     Instant arrived = 0;
     uint32_t commands = 0;
     uint32_t family = 0;
     KeyspaceId keyspace;
   };
   std::vector<Entry> entries_;
-  size_t first_ = 0;  // those before have been counted
+  size_t first_ = 0;  // The entries in front of this index have been counted.
 };
 
 }  // namespace cairn::server

@@ -11,7 +11,7 @@ class CrossSlotScripts {
  public:
   enum class Kind : uint8_t { kUnknown, kOwnSlot, kAnySlot };
 
-  // All three take ScriptCall::identity().
+  // In these functions, `script` is a ScriptCall::identity().
   Kind of(uint64_t script) const {
     const auto found = known_.find(script);
     return found == known_.end() ? Kind::kUnknown : found->second;
@@ -20,7 +20,7 @@ class CrossSlotScripts {
   void left(uint64_t script) { note(script, Kind::kAnySlot); }
 
  private:
-  static constexpr size_t kScriptsMax = 20'000;  // then it learns anew
+  static constexpr size_t kScriptsMax = 20'000;  // At this size the table is emptied, and learns anew.
   void note(uint64_t script, Kind kind) {
     if (known_.size() == kScriptsMax) known_.clear();
     known_[script] = kind;

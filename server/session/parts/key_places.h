@@ -1,4 +1,4 @@
-// The keys of a connection have their places by its SELECT and by the prefix rules (docs/using/keyspaces.md).
+// Finds the keyspace and slot of a connection's keys, from its SELECT and the prefix rules (docs/using/keyspaces.md).
 #pragma once
 
 #include "server/call/command_sink.h"
@@ -17,19 +17,23 @@ class KeyPlaces {
   KeyPlace of(std::string_view key) const {
     return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
   }
-  // None: they cannot be used together. The slot may be kAcrossRanges.
+  // Returns the common place of a command's keys, or nothing if they cannot be used together. The slot is kAcrossRanges
+  // if the command needs a transaction across ranges.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
     const bool one_key =
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
     return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
   }
-  // The leader may send this write back for a UNIQUE field. Its outcome then depends on other keys than its own.
+  // Whether the leader may send this write back because it sets a UNIQUE field. Its outcome then depends on other keys
+  // than its own.
   bool may_claim_unique(const CommandSpec& spec, Argv argv, KeyPlace place) const {
     return !choices_.published.empty() && makes_unique_hash(spec, argv, place);
   }
-  KeyspaceId of_bounds(std::string_view start, std::string_view end) const;  // of CAIRN.RANGE
-  bool joins_ranges(KeyspaceId keyspace) const;                              // by transactions
-  // The leader of the keyspace's only range runs what would else be a transaction
+  // Returns the keyspace in which CAIRN.RANGE reads between these bounds.
+  KeyspaceId of_bounds(std::string_view start, std::string_view end) const;
+  // Whether keys of several ranges of this keyspace can be used together, in a transaction across ranges.
+  bool joins_ranges(KeyspaceId keyspace) const;
+  // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
   // (docs/internals/decisions/sole-range.md).
   bool has_sole_range(KeyspaceId keyspace) const;
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;

@@ -8,14 +8,15 @@
 
 namespace cairn::server {
 
-// Commands of a pipeline wait together. Of that time each gets what passed after the reply before it, so that all
-// together take no longer than the client waited. A reply counts as one before if its command arrived earlier or
-// together: a command that takes a second takes it whatever the client sends and gets meanwhile.
-//
+// Divides waiting time among the commands of a pipeline, which wait together. Each command is charged only with the
+// time since the previous reply, so that all together take no longer than the client has waited. A reply counts as
+// previous only if its command arrived no later: a slow command keeps its full time, whatever the client sends and gets
+// meanwhile.
 // Thread safety: none.
 class ReplyTimes {
  public:
-  // The reply of a command that arrived at `arrived` and was begun at `started` has come.
+  // Notes the reply of a command that arrived at `arrived` and began at `started`, and returns the time to charge it
+  // with.
   Duration took(Instant arrived, Instant started, Instant now) {
     while (!last_.empty() && last_.back().arrived > arrived) last_.pop_back();
     if (!last_.empty()) started = std::max(started, last_.back().replied);
@@ -26,12 +27,13 @@ class ReplyTimes {
   }
 
  private:
-  static constexpr size_t kArrivals = 32;  // a command that arrived before these may be said to take longer than it did
+  // Only so many arrivals are remembered. An older command may be charged with too much time.
+  static constexpr size_t kArrivals = 32;
   struct Reply {
     Instant arrived = 0;
     Instant replied = 0;
   };
-  std::vector<Reply> last_;  // both rise: an earlier reply to a later command says nothing that a later one does not
+  std::vector<Reply> last_;  // The newest reply for each time of arrival. Both times rise along the vector.
 };
 
 }  // namespace cairn::server

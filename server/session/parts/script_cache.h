@@ -11,11 +11,11 @@
 
 namespace cairn::server {
 
-// Scripts of SCRIPT LOAD and those of EVAL have the limits each for themselves. Beyond them, the one of the same kind
-// that was used longest ago is forgotten. Clients answer NOSCRIPT by sending the text again.
+// Keeps two LRU lists, one for scripts of SCRIPT LOAD and one for those of EVAL, and each list has the limits to
+// itself. Forgetting a script is safe, because clients answer NOSCRIPT by sending its text again.
 class ScriptCache {
  public:
-  static constexpr size_t kTextBytesMax = 4u << 20;  // of one script or library
+  static constexpr size_t kTextBytesMax = 4u << 20;  // The largest text of one script or library.
   static constexpr size_t kBytesMax = 64u << 20;
   static constexpr size_t kScriptsMax = 10'000;
   static constexpr std::string_view kTooLong = "ERR the script takes more than 4194304 bytes";
@@ -23,20 +23,22 @@ class ScriptCache {
   struct Script {
     std::string sha, text;
     uint8_t flags = 0;
-    bool loaded = false;  // by SCRIPT LOAD
+    bool loaded = false;  // SCRIPT LOAD has brought this script, and not only EVAL.
   };
 
-  // A script stays valid until the next call of these two, or clear(). The message of an error is the client's reply.
+  // Both add a script. The pointer is valid until the next load(), evaluate() or clear(). The message of an error is
+  // the client's reply.
   Result<const Script*> load(std::string_view text) { return add(text, true); }
   Result<const Script*> evaluate(std::string_view text) { return add(text, false); }
-  const Script* find(std::string_view sha);  // in any case; null: unknown
+  // Takes the SHA-1 in either letter case. Returns null if the script is unknown.
+  const Script* find(std::string_view sha);
   void clear() { *this = {}; }
   size_t size() const { return by_sha_.size(); }
 
  private:
   using Place = std::list<Script>::iterator;
   struct Kind {
-    std::list<Script> scripts;  // the one used last is in front
+    std::list<Script> scripts;  // The script that was used last comes first.
     size_t bytes = 0;
   };
 

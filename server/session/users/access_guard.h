@@ -1,4 +1,4 @@
-// Who the client of one connection is, and whether he may run a command.
+// Who the client of one connection is, and whether it may run a command.
 #pragma once
 
 #include <optional>
@@ -12,26 +12,32 @@
 
 namespace cairn::server {
 
-// As for a connection that has selected this, with the prefix rules and indexes of the cluster.
+// Checks a command against `selectors` as for a connection that has chosen `selected`, under the prefix rules and
+// indexes of the cluster. Returns nothing if the command is allowed.
 std::optional<acl::Denial> judge_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
                                        const Invocation& command, const Selection& selected);
 
-// A view of the connection's login. Thread safety: none; part of its session.
+// Logs a connection in, and checks its commands against the rights of its user. It has no state of its own, but works
+// on the Login in ClientState. Thread safety: none; part of its session.
 class AccessGuard {
  public:
   AccessGuard(ClientState& client, const Users& users, const KeyspaceChoices& keyspaces, acl::NodePasswords passwords)
       : client_(client), users_(users), keyspaces_(keyspaces), passwords_(passwords) {}
 
-  // The connection is new, or was reset. It has the user of its certificate, or `default` if he needs no password.
+  // Gives a new or reset connection the user of its certificate, or else `default`. As `default` it is authenticated
+  // only if that user needs no password.
   void begin();
-  bool log_in(std::string_view name, std::string_view password);  // false: the login is as before
-  // Takes the user from the newest table. False: he was deleted.
+  // Returns false, and keeps the present login, if the name or password is wrong.
+  bool log_in(std::string_view name, std::string_view password);
+  // Takes the connection's user from the newest table. Returns false if the user was deleted.
   bool follow_table();
-  // The table is current now. A login that was made under another one is made again, or ends.
+  // Call this once the table is known to be current. It repeats a provisional login, and resets the connection's user
+  // if that fails.
   void confirm();
 
   std::optional<acl::Denial> judge(const acl::User& user, const Invocation& command, const Selection& selected) const;
-  // An EXEC is judged with its commands, for the rules may have changed since they were queued.
+  // Checks a command of this connection. An EXEC is checked with its queued commands, because the rules may have
+  // changed since they were queued.
   std::optional<acl::Denial> judge(const Invocation& command) const;
 
  private:

@@ -8,9 +8,10 @@
 
 namespace cairn::server {
 
-// The action of its line. Empty: it gets none.
+// Returns the action under which the audit log notes a command, or an empty text if it does not note it.
 std::string_view audited_action(const CommandSpec& spec, const SubcommandSpec* subcommand);
-// Requires: `users.audit`. `result` is a reply, of which only the kind is noted, or a word in place of one.
+// Writes a command's line into the audit log. `result` is the reply, of which only the kind is noted, or else "begun"
+// or "in EXEC". Requires: `users.audit` is set.
 void audit_command(const Users& users, const ClientState& client, const Invocation& command, std::string_view result);
 
 }  // namespace cairn::server

@@ -13,14 +13,14 @@ class DenialLog {
   static constexpr size_t kEntriesMax = 128;
   struct Entry {
     std::string reason, context, object, user;
-    std::string client;  // its line of CLIENT LIST
-    Instant at = 0;      // of the latest one
+    std::string client;  // The client's line of CLIENT LIST.
+    Instant at = 0;      // The time of the latest denial that this entry counts.
     uint64_t count = 1;
   };
 
-  void add(Entry entry);  // Equal ones within a minute are counted together.
+  void add(Entry entry);  // Equal denials within a minute share one entry.
   void clear() { entries_.clear(); }
-  const std::deque<Entry>& entries() const { return entries_; }  // the newest first
+  const std::deque<Entry>& entries() const { return entries_; }  // The newest entry comes first.
 
  private:
   std::deque<Entry> entries_;

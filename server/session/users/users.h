@@ -17,53 +17,56 @@ namespace acl {
 struct User;
 }  // namespace acl
 
-// It never has a value or a secret. Its texts live for the call.
+// One line of the audit log. It never has a value or a secret. Its views are valid only during the call that gets it.
 struct AuditEvent {
   std::string_view action;  // "login", "denial" and so on
   std::string_view user, address;
-  std::string_view object;  // what it was about; may be empty
-  std::string_view result;  // "ok", or why not
+  std::string_view object;  // What the action was about. It may be empty.
+  std::string_view result;  // "ok", or the reason for a refusal.
 };
 
-// The cluster's side of the users. Thread safety: on the range loop.
+// A node's access to the table of users that group 0 stores. Thread safety: on the range loop.
 class UserStore {
  public:
+  // How current this node's table of users is.
   enum class Standing : uint8_t {
     kCurrent,   // The table has every change that was acknowledged.
-    kAsking,    // SessionHub::resume_postponed() is called when that is over.
+    kAsking,    // The node is asking group 0. SessionHub::resume_postponed() is called when that is over.
     kStale,     // Group 0 does not answer, and the node goes on with its table.
-    kOutdated,  // The same, but another node has a newer table, or acl.max_staleness is over.
+    kOutdated,  // Group 0 does not answer, and another node has a newer table or acl.max_staleness is over.
   };
-  // It gets the present table, and may be called several times. The message of an error is the text of the reply.
+  // An Edit changes the present table, and may be called several times. The message of its error is the client's reply.
   using Edit = std::function<Result<void>(acl::UserTable&)>;
 
   virtual ~UserStore() = default;
   virtual Standing standing() = 0;
-  virtual bool has_lease() const = 0;  // It asks nobody.
-  // All of the edit or nothing. `done` gets +OK when no node begins a command under the earlier table, or an error.
-  // The result of every edit passes acl::judge_change().
+  // Whether the table is known to be current. Unlike standing(), this never asks group 0.
+  virtual bool has_lease() const = 0;
+  // Applies all of the edit or nothing. `done` gets an error, or +OK once no node begins a command under the earlier
+  // table. The edited table must pass acl::judge_change().
   virtual void edit(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
 };
 
-// Thread safety: on the range loop. A table never changes, so other threads may keep one.
+// This node's copy of the table of users, with its log and counters of denials. A change replaces the whole table, so
+// another thread may keep one that it has got. Thread safety: on the range loop.
 class Users {
  public:
   using Table = std::shared_ptr<const acl::UserTable>;
 
   Users();
   const Table& table() const { return table_; }
-  uint64_t generation() const { return generation_; }  // counts the tables of this node, from 1
+  uint64_t generation() const { return generation_; }  // Counts the tables that this node has had, from 1.
   void adopt(Table table);
 
-  // False: the cluster has no stored users, and commands need not ask the store.
+  // Whether commands must ask the UserStore first. It is false if the cluster is known to have no stored users.
   bool in_doubt() const { return stored_ || starts; }
   bool stored() const { return stored_; }
   bool starts = false;  // The node has started, and group 0 has not told it yet whether there are users.
 
-  acl::NodeLocks locks;                          // of this node's present configuration
-  UserStore* store = nullptr;                    // null: the node loads
-  std::function<void(const Table&)> changed;     // may be null
-  std::function<void(const AuditEvent&)> audit;  // may be null
+  acl::NodeLocks locks;                          // These follow from this node's present configuration.
+  UserStore* store = nullptr;                    // Null while the node loads its data.
+  std::function<void(const Table&)> changed;     // If set, this is called with each new table.
+  std::function<void(const AuditEvent&)> audit;  // If set, this writes a line of the audit log.
   DenialLog log;
   Counter denials, failed_logins;
 

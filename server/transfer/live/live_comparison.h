@@ -7,7 +7,8 @@ namespace cairn::server::transfer {
 
 struct LiveVerdict {
   uint64_t keys = 0;
-  uint64_t restless = 0;  // keys that the source has changed at each look, so nothing is known of them
+  // The number of keys that seem to differ, but that the source changes too often for a verdict.
+  uint64_t restless = 0;
   std::vector<std::string> differences;
   LeftOutKeys left_out;
 };

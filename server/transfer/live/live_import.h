@@ -12,18 +12,20 @@ struct LiveJob {
   const Choices& choices;
   const Clock& clock;
   const SourceAccess& source;
-  std::string spool;                           // a directory
-  std::function<void(std::string_view)> tell;  // a line for the user
+  std::string spool;                           // The directory for what the source sends.
+  std::function<void(std::string_view)> tell;  // Shows one line to the operator.
 };
 
+// How far the cluster is behind its source.
 struct Lag {
-  uint64_t bytes = 0;  // that have come from the source, and are not applied
-  Duration time = 0;   // since the oldest of them came
+  uint64_t bytes = 0;  // So many bytes have come from the source, and are not applied yet.
+  Duration time = 0;   // The age of the oldest byte that is not applied yet.
   bool connected = true;
 };
 
-// Without `pause_s` it ends only with an error. With it, it catches up, pauses the source's writes for so long, applies
-// the rest, and ends the following. 0: the operator has stopped the writes. It returns the keys that it has left out.
+// Copies the source, and then follows its writes. Without `pause_s` it ends only with an error. With `pause_s` it
+// catches up, pauses the source's writes for so many seconds, applies the rest, and ends the import. A `pause_s` of 0
+// means that the operator has stopped the writes. Returns the keys that were left out.
 Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
                                 const std::function<void(Lag)>& show);
 

@@ -1,4 +1,5 @@
-// The keys of a running source, by SCAN and DUMP. They are of no one moment if it is written meanwhile.
+// Reads the keys of a running source by SCAN and DUMP. If the source takes writes meanwhile, the result shows no single
+// moment.
 #pragma once
 
 #include "server/transfer/comparison.h"
@@ -8,18 +9,21 @@
 namespace cairn::server::transfer {
 
 struct Scanned {
-  SourceFile file;                          // an RDB file that has no name
-  bool exact_expiries = true;               // before Redis 7.0 only the time that is left can be asked for
-  std::map<KeyName, uint64_t> prints = {};  // with `only`: a hash of each key that exists
+  SourceFile file;  // The keys, in a temporary RDB file.
+  // False for a source older than Redis 7.0, which tells only the time that a key has left.
+  bool exact_expiries = true;
+  // If the scan was limited to some keys, this has a hash of each one that exists.
+  std::map<KeyName, uint64_t> prints = {};
   // The source's refusal to show its functions. Empty: it has shown them, or says that it has none.
   std::string functions_refused = {};
-  bool has_functions = false;  // The source says so. Without that, a refusal may mean that it knows no functions.
+  // The source says that it has functions. If it does not say so, a refusal may mean that it knows no FUNCTION command.
+  bool has_functions = false;
 };
 
 // Returns a warning or nothing. It fails if functions would be lost and the user has not allowed that.
 Result<std::string> judge_functions(const Scanned& scanned, const Choices& choices);
 
-// `only`: these keys, and no libraries. Null: all.
+// Scans all keys and libraries, or only the keys in `only` if that is not null. The file is made in `directory`.
 Result<Scanned> scan_source(const SourceAccess& access, const std::string& directory, const Clock& clock,
                             const std::vector<KeyName>* only = nullptr);
 

@@ -8,13 +8,17 @@
 
 namespace cairn::server::transfer {
 
+// Receives the full copy and then the commands of one master, and reconnects after a failure until the patience is used
+// up. It acknowledges only what the cluster has applied, so INFO and WAIT of the source tell the truth about the
+// import.
 class SourceLink {
  public:
-  // It tries the next of `addresses` when one does not answer.
+  // The link tries the next of `addresses` when one does not answer.
   SourceLink(const SourceAccess& access, std::vector<std::string> addresses, Spool& spool, const Clock& clock);
 
   bool connected() const { return connected_; }
-  // An error once it has ended. kNotFound: the source no longer has the commands that follow those of the spool.
+  // Returns an error once the thread has ended. kNotFound means that the source no longer has the commands that follow
+  // those in the spool.
   Result<void> outcome() const { return ended_ ? outcome_ : Result<void>(); }
 
  private:

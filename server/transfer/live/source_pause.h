@@ -1,4 +1,4 @@
-// The pause of a source's writes during a switch.
+// The pause of a source's writes while its clients switch over to the cluster.
 #pragma once
 
 #include <mutex>
@@ -18,7 +18,7 @@ class SourcePause {
   // Ends the pause unless it is kept. It returns a sentence on the state of the source, or nothing if there was no
   // pause.
   std::string lift();
-  std::string abandon();  // It does what lift() does, and no pause begins afterwards.
+  std::string abandon();  // Does what lift() does, and also keeps any later pause from beginning.
 
  private:
   std::string lift_under_lock();

@@ -12,26 +12,31 @@
 
 namespace cairn::server::transfer {
 
-Result<void> make_spool_directory(const std::string& path);  // only its owner may read it
-Error file_error(const std::string& path);                   // by errno
+Result<void> make_spool_directory(const std::string& path);  // Makes a directory that only its owner may read.
+Error file_error(const std::string& path);  // Returns an error that names `path` and the present errno.
 
 // The position of a command is this number plus its offset in the spool. The positions of the full copy lie below.
 inline constexpr uint64_t kCommandPositions = uint64_t{1} << 48;
 
+// An append-only file, with a small state file beside it from which an interrupted import resumes.
+// Invariants: only one process has a spool open. Bytes are freed only below a checkpoint that is on disk.
 // Thread safety: one thread appends, and one reads.
 class Spool {
  public:
   struct State {
-    std::string run = {};        // the import that it belongs to
-    std::string history = {};    // the source's replication id; empty: the full copy is incomplete
-    uint64_t copy_bytes = 0;     // of the full copy
-    uint64_t source_offset = 0;  // that the source had at the full copy
-    CommandsRead applied = {};   // offset 0: the full copy is not applied yet
+    std::string run = {};        // The run of the import to which the spool belongs.
+    std::string history = {};    // The source's replication id. It is empty while the full copy is incomplete.
+    uint64_t copy_bytes = 0;     // The size of the full copy, which begins the spool.
+    uint64_t source_offset = 0;  // The source's replication offset at the time of the full copy.
+    // How far the cluster has applied the spool. The offset is 0 until the full copy is applied.
+    CommandsRead applied = {};
 
+    // Translates an offset in the spool into a replication offset of the source.
     uint64_t at_source(uint64_t offset) const { return offset == 0 ? 0 : source_offset + offset - copy_bytes; }
   };
 
-  static Result<std::unique_ptr<Spool>> open(const std::string& path);  // kInUse: another process has it
+  // Fails with kInUse if another process has the spool open.
+  static Result<std::unique_ptr<Spool>> open(const std::string& path);
   ~Spool();
   Spool(const Spool&) = delete;
   Spool& operator=(const Spool&) = delete;
@@ -42,11 +47,11 @@ class Spool {
   Result<void> append(std::string_view bytes);
   Result<void> end_copy(const std::string& history, uint64_t source_offset);
   Result<void> set_history(const std::string& history);
-  void set_applied(CommandsRead applied);  // in memory
+  void set_applied(CommandsRead applied);  // Changes only the state in memory; checkpoint() saves it.
 
-  // An import goes on at its last checkpoint, with the keys that were left out then. `left_out` belongs to what is
-  // applied.
-  Result<void> checkpoint(const LeftOutKeys& left_out);  // It also frees the disk below what is applied.
+  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys that are
+  // left out at that point. An interrupted import resumes there.
+  Result<void> checkpoint(const LeftOutKeys& left_out);
   LeftOutKeys rewind_to_checkpoint();
   // Every replay from the checkpoint must decide as the first one did. So a refusal is on disk before it takes effect.
   Result<void> note_refused(WriteId write);

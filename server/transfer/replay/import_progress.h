@@ -8,39 +8,47 @@
 
 namespace cairn::server::transfer {
 
-// Identifies a write among all of an import.
+// Identifies one write among all writes of an import.
 struct WriteId {
   uint64_t position = 0;
   uint16_t slot = 0;
   auto operator<=>(const WriteId&) const = default;
 };
 
-// Every write has a position. The positions of one slot rise, and each run of an import gives a write the same one.
+// The importer's side of CAIRN.IMPORT. It attaches keyspaces to an import, and sends each write with a position. The
+// cluster remembers the last position of each slot, so a write that is sent again is applied only once.
+// Invariants: the positions of one slot rise, and an import that resumes gives each write the position that it had
+// before.
 class ImportProgress {
  public:
-  static constexpr uint64_t kFirstPosition = 2;  // At 1 everything is emptied.
+  static constexpr uint64_t kFirstPosition = 2;  // Position 1 is the flush with which an import begins again.
   struct Database {
     uint64_t keyspace = 0;
-    std::string import;  // empty: it follows none
+    std::string import;  // The id of the import that the database follows, or empty.
   };
   static Result<std::map<uint64_t, Database>> databases_of(Target& target);
-  static Result<size_t> abort_all(Target& target);  // returns the number of imports
+  // Ends every import of the cluster, and returns how many there were.
+  static Result<size_t> abort_all(Target& target);
 
-  // It goes on with the import of this name, if the cluster has one. It writes nothing.
+  // Resumes the import called `name` if the cluster has one, and otherwise prepares a new one. It writes nothing.
   static Result<ImportProgress> open(Target& target, const std::string& name);
   bool resumes() const { return resumes_; }
-  const std::string& run() const { return run_; }  // changes when it begins again
+  // The run identifies this attempt at the import. begin_again() changes it.
+  const std::string& run() const { return run_; }
 
-  Result<void> check(uint64_t database);   // that it follows this import, or is empty
-  Result<void> attach(uint64_t database);  // apply() and look() do that too
+  // Fails unless the database follows this import already, or is empty and follows none.
+  Result<void> check(uint64_t database);
+  // Makes the database follow this import. apply() and look() call this themselves.
+  Result<void> attach(uint64_t database);
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
   // `what` names the command in an error.
   Result<void> apply(uint64_t database, WriteId write, std::span<const std::string> words,
                      std::function<std::string()> what);
-  // Reads a key, also if it is due.
+  // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
   Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);
-  Result<void> flush(std::optional<uint64_t> database, uint64_t position);  // none: all that follow
+  // Empties one database, or all that follow this import if `database` has no value.
+  Result<void> flush(std::optional<uint64_t> database, uint64_t position);
   Result<void> begin_again();
   Result<void> check_still_followed();
   Result<void> end();
@@ -58,11 +66,12 @@ class ImportProgress {
 
   Target* target_;
   std::string name_, run_, id_;
-  uint64_t passed_ = 1;  // All up to it is applied, whatever the rows of the slots say.
+  uint64_t passed_ = 1;  // Every write up to this position is applied, whatever the slots remember.
   bool resumes_ = false;
   std::optional<WriteId> refused_;
   std::map<uint64_t, Database> databases_;
-  std::unordered_map<uint64_t, uint64_t> previous_;  // by database and slot
+  // The position of the last write that was sent, for each database and slot.
+  std::unordered_map<uint64_t, uint64_t> previous_;
 };
 
 }  // namespace cairn::server::transfer

@@ -15,7 +15,9 @@ using Slots = std::bitset<sharding::kSlots>;
 inline constexpr std::string_view kSlotHasMoved =
     "a slot of the source is changing its shard. Run the import again when the resharding is over";
 
-// It numbers what it takes, so a new start gives it all from the beginning, or names the positions.
+// The second pass of an import with commands. It numbers the writes in the order in which it takes them, and
+// ImportProgress skips those that are applied already. So an import that resumes must either feed it the source from
+// the beginning, or give the positions itself through apply().
 class Replay final : public Sink {
  public:
   // The commands keep `left_out` current. `slots` are those that the source may write. The cluster has refused the
@@ -30,7 +32,8 @@ class Replay final : public Sink {
         refused_(std::move(refused)) {}
 
   Result<void> take(const Piece& piece) override;
-  Result<void> take_command(const Command& command) override;  // only as many as the plan has seen
+  // Ignores commands beyond the number that the survey has seen.
+  Result<void> take_command(const Command& command) override;
   Result<void> apply(const Command& command, const ReplayAction& replay_action, uint64_t position);
 
  private:
@@ -50,7 +53,8 @@ class Replay final : public Sink {
   LeftOutKeys& left_out_;
   const Slots slots_;
   const std::set<WriteId> refused_;
-  std::map<uint64_t, uint64_t> places_;  // as Plan::databases, after the SWAPDBs so far
+  // Maps each database of the source to its database in the cluster, after the SWAPDBs so far.
+  std::map<uint64_t, uint64_t> places_;
   uint64_t position_ = ImportProgress::kFirstPosition, commands_ = 0;
 };
 
