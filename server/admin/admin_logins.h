@@ -1,4 +1,4 @@
-// Who has sent a request to the admin API, and whether his role allows it (docs/operating/access.md).
+// Who has sent a request to the admin API, and whether that user's role allows it (docs/operating/access.md).
 #pragma once
 
 #include <expected>
@@ -36,16 +36,16 @@ class AdminLogins {
   const AdminSources& sources_;
   const HttpGuard& guard_;
   mutable std::mutex mutex_;
-  Table table_;  // null: none was adopted; guarded by mutex_
+  Table table_;  // Null until the first adopt(). `mutex_` guards it.
 };
 
 Problem users_outdated();
 std::string_view to_string(Caller::Proof proof);
-// These never show a secret. Thread safety: any thread.
+// The next three functions never show a secret. Thread safety: any thread.
 std::string name_of(const Caller& caller);
 std::string audited_text(const AdminRequest& request, const Route* route);
 void audit(const AdminSources& sources, const AdminRequest& request, std::string_view action, std::string_view object);
-// For ACL LOG, the metrics and the audit log. `reason` is "auth" for a failed login.
+// Notes a refused request in ACL LOG, the metrics and the audit log. `reason` is "auth" for a failed login.
 void note_refusal(const AdminSources& sources, const AdminRequest& request, std::string user, std::string reason,
                   std::string object);
 

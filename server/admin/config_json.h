@@ -8,10 +8,10 @@
 
 namespace cairn::server {
 
-// Secrets have no value.
+// The value of a secret key is never shown.
 nlohmann::json key_json(const config::KeySpec& key, const config::NodeConfig& config);
 nlohmann::json config_json(const config::NodeConfig& config);
-// ETag of config_json(): changes with what it shows, with secrets, and with the process.
+// Returns the ETag of config_json(). It changes when a shown value or a secret changes, and with each new process.
 std::string config_tag(const config::NodeConfig& config);
 
 }  // namespace cairn::server

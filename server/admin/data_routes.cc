@@ -40,14 +40,14 @@ std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteC
   std::vector<std::string_view> argv(command.words.begin(), command.words.end());
   const Invocation asked = look_up(argv);
   CAIRN_ASSERT(asked.known() && asked.has_arity());
-  std::optional<acl::Denial> denial = judge_among(choices, user->selectors, asked, selected);
+  std::optional<acl::Denial> denial = authorize_among(choices, user->selectors, asked, selected);
   for (const KeyspaceChoices::Rule& rule : choices.rules) {
     if (denial || !command.writes_any_key || !rule.prefix.starts_with(command.words[1])) continue;
     argv[1] = rule.prefix;
-    denial = judge_among(choices, user->selectors, asked, selected);
+    denial = authorize_among(choices, user->selectors, asked, selected);
   }
   const auto writes_all = [&](const acl::Selector& one) {
-    return one.allows_prefix({}, acl::kWrites) && !judge_among(choices, {&one, 1}, asked, selected);
+    return one.allows_prefix({}, acl::kWrites) && !authorize_among(choices, {&one, 1}, asked, selected);
   };
   if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
     denial = {acl::Denial::Reason::kKey, "*"};

@@ -1,4 +1,4 @@
-// What the operations share that show or change the data of clients.
+// Helpers for the routes that show or change the data of clients.
 #pragma once
 
 #include <functional>
@@ -7,19 +7,19 @@
 
 namespace cairn::server {
 
-// The command that a request stands for.
+// The Redis command that a request stands for. The request needs the rights that this command would need.
 struct EquivalentCommand {
   std::vector<std::string> words;
-  bool writes_any_key = false;  // that begins like the first argument
+  bool writes_any_key = false;  // The request may write any key that begins with the command's first argument.
 };
 
-// The API must not be a way around the passwords and rules of clients. A user has his own rules, a request without a
-// login has those of `default`, and admin.token has none. These run on the range loop.
+// The API must not be a way around the passwords and rules of clients. A user has that user's rules, a request without
+// a login has the rules of `default`, and admin.token has no restrictions. These checks run on the range loop.
 std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call);
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                                        const EquivalentCommand& command);
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call);
-Problem problem_of(const Error& error);  // of SeriesClients
+Problem problem_of(const Error& error);  // Turns an error of SeriesClients into an HTTP problem.
 
 // `use` gets the keyspace of the parameter `name`, if the request may use its series. Otherwise `done` gets the
 // problem.
@@ -27,7 +27,7 @@ void open_series(const AdminSources& sources, const CallPointer& call, Equivalen
                  std::function<void(KeyspaceId)> use);
 std::vector<Answer> series_answers(Answer success);
 
-// JSON has no strings but those of UTF-8. Other bytes are percent-encoded, under NAME_escaped.
+// Sets `object[name]`. JSON strings must be UTF-8, so other bytes go percent-encoded under NAME_escaped.
 void put_bytes_as(nlohmann::json& object, const std::string& name, std::string_view bytes);
 
 }  // namespace cairn::server

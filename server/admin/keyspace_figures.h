@@ -15,10 +15,10 @@ class NodeAdmin;
 struct KeyspaceFigures {
   std::string name;
   std::string_view consensus;
-  size_t replicas = 0;                                             // here
-  HistogramView latency;                                           // of the commands of this node's clients
-  uint64_t messages = 0, syncs = 0, repairs = 0, unavailable = 0;  // see KeyspaceMetrics
-  uint64_t lag_entries = 0;                                        // of the farthest follower of a range led here
+  size_t replicas = 0;    // The number of the keyspace's replicas on this node.
+  HistogramView latency;  // The latency of the commands that this node's clients have sent.
+  uint64_t messages = 0, syncs = 0, repairs = 0, unavailable = 0;  // KeyspaceMetrics explains these four.
+  uint64_t lag_entries = 0;  // How far the slowest follower is behind, among the ranges that this node leads.
 };
 
 // `default` comes first, then the others by age. On the range loop.

@@ -1,5 +1,5 @@
-// What the admin API needs of a node that can change while it runs and that keeps its slow commands. What is null is
-// not served.
+// What the admin API needs to change a running node's configuration, and to show its slow commands. A route whose
+// source is null is not served.
 #pragma once
 
 #include <functional>
@@ -13,7 +13,8 @@ namespace cairn::server {
 
 // Thread safety: called on the range loop.
 struct LiveSources {
-  std::function<Result<std::vector<ConfigChange>>(const ConfigValues&)> apply_config;  // as LiveConfig has it
+  // Changes the configuration as LiveConfig does.
+  std::function<Result<std::vector<ConfigChange>>(const ConfigValues&)> apply_config;
   const SlowLog* slow_log = nullptr;
 };
 

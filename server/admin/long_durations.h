@@ -8,8 +8,9 @@
 
 namespace cairn::server {
 
-// In ms. The units are ms, s, m, h, d, w and y, which is 365 days. None: it is malformed, or too large.
+// Returns milliseconds, or nothing if the text is malformed or too large. The units are ms, s, m, h, d, w and y, which
+// is 365 days.
 std::optional<uint64_t> parse_long_duration(std::string_view text);
-std::string long_duration_text(uint64_t ms);  // in the largest unit that is exact, up to days
+std::string long_duration_text(uint64_t ms);  // Uses the largest unit that is exact, up to days.
 
 }  // namespace cairn::server

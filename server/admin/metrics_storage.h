@@ -6,9 +6,9 @@
 
 namespace cairn::server {
 
-// Of the whole node.
+// Adds the storage metrics of the whole node.
 void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footprint& used);
-// Of one shard. `strategy`: that of the default keyspace.
+// Adds the storage metrics of one shard. `strategy` is the compaction strategy of the default keyspace.
 void add_store_metrics(MetricsText& page, const ShardFacts& shard, storage::StrategyKind strategy);
 
 }  // namespace cairn::server

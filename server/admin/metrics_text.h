@@ -14,13 +14,13 @@ enum class MetricsFormat : uint8_t { kPrometheus, kOpenMetrics };
 inline constexpr std::string_view kPrometheusType = "text/plain; version=0.0.4; charset=utf-8";
 inline constexpr std::string_view kOpenMetricsType = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-// The formats want all samples of a family together, behind its one HELP and TYPE; callers may come in any order.
-// `labels`: name="value", separated by commas, without braces.
 inline double number(uint64_t value) { return static_cast<double>(value); }
 
-// name="value", for any text as the value.
+// Returns name="value", with any text escaped as the value.
 std::string label(std::string_view name, std::string_view value);
 
+// Collects the samples of a metrics page. Both formats want all samples of a family together, behind one HELP and TYPE,
+// but callers may add them in any order. `labels` are name="value" pairs, separated by commas, without braces.
 class MetricsText {
  public:
   explicit MetricsText(MetricsFormat format) : open_(format == MetricsFormat::kOpenMetrics) {}
@@ -31,7 +31,7 @@ class MetricsText {
   void gauge(std::string_view name, std::string_view help, double value, std::string_view labels = "");
   void histogram(std::string_view name, std::string_view help, const HistogramView& h, std::string_view labels = "");
   void histogram(std::string_view name, std::string_view help, const CountHistogram& h);
-  // Every following sample gets it; empty: none.
+  // Every later sample gets this label too. An empty text ends that.
   void set_common_label(std::string label) { common_label_ = std::move(label); }
   std::string take() const;
 
@@ -41,8 +41,8 @@ class MetricsText {
 
   const bool open_;
   std::string common_label_;
-  std::vector<std::string> families_;     // in the order of their first sample
-  std::map<std::string, size_t> places_;  // by name
+  std::vector<std::string> families_;     // The text of each family, in the order of their first samples.
+  std::map<std::string, size_t> places_;  // Maps the name of a family to its index in `families_`.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,5 @@
-// What the members' cards show beyond the cluster's own records: since when a node is down, and how this one fares.
+// What the API shows about members beyond the cluster's own records: since when a node is down, and how this node
+// fares.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +12,19 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop, but for start().
+// Thread safety: on the range loop, except for start().
 class NodeWatch : public std::enable_shared_from_this<NodeWatch> {
  public:
   static constexpr Duration kPeriod = 2 * kSecond;
 
   explicit NodeWatch(const AdminSources& sources) : s_(sources) {}
-  // Before the loops run, or on the admin thread. Looks again and again from then on.
+  // From now on the watch looks every kPeriod. Call this before the loops run, or on the admin thread.
   void start();
 
   void look(const HostFacts& host);
   const NodeFacts& own() const { return own_; }
-  // In ms since 1970, to a period; nullopt: it is reached, or has not been since this node started.
+  // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
+  // has not been since this node started.
   std::optional<uint64_t> down_since_ms(NodeId node) const;
 
  private:
@@ -30,7 +32,7 @@ class NodeWatch : public std::enable_shared_from_this<NodeWatch> {
   NodeFacts own_;
   Instant looked_at_ = 0;
   uint64_t commands_ = 0;
-  std::map<NodeId, uint64_t> reached_ms_;  // when a node last was
+  std::map<NodeId, uint64_t> reached_ms_;  // When each node was last reachable.
   std::map<NodeId, uint64_t> down_ms_;
 };
 

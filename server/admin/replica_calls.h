@@ -7,9 +7,9 @@
 
 namespace cairn::server {
 
-std::vector<Parameter> replica_parameters();  // ?range= and ?keyspace=
+std::vector<Parameter> replica_parameters();  // The query parameters `range` and `keyspace`.
 
-Problem no_keyspace(std::string_view field);  // 404; `field`: the parameter that names it
+Problem no_keyspace(std::string_view field);  // Returns a 404. `field` is the parameter that names the keyspace.
 
 // Calls `answer` with the replicas that the parameters choose; what is not here or does not exist is refused. `sources`
 // outlives the handler.

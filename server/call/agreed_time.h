@@ -12,11 +12,11 @@
 
 namespace cairn::server {
 
-// It keeps each clock as its distance from the monotonic clock here, which never steps. So a step of the own clock
-// shows at once, and the time can go on without it.
+// Keeps each wall clock as its distance from this node's monotonic clock, which never steps. So a step of the node's
+// own wall clock shows at once, and the time can go on without that clock.
 class AgreedTime {
  public:
-  static constexpr int64_t kToleranceMs = 2000;  // clocks that differ by no more agree
+  static constexpr int64_t kToleranceMs = 2000;  // Two clocks agree if they differ by no more than this.
 
   uint64_t time_ms(uint64_t wall_ms, Instant now) const {
     const bool follows = alone_ || !kept_ || agree(distance(wall_ms, now), *kept_);
@@ -26,7 +26,8 @@ class AgreedTime {
   bool confirmed() const { return confirmed_; }
 
   void heard(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now);
-  // `members`: of the cluster. Returns a line for the log if the node has left its clock, or has returned to it.
+  // `members` is the number of nodes in the cluster. Returns a line for the log if the node has left its own clock, or
+  // has returned to it.
   std::optional<std::string> tick(size_t members, uint64_t wall_ms, Instant now);
 
  private:
@@ -36,14 +37,14 @@ class AgreedTime {
   };
   static int64_t distance(uint64_t wall_ms, Instant now) { return static_cast<int64_t>(wall_ms - now / kMillisecond); }
   static bool agree(int64_t a, int64_t b) { return a <= b + kToleranceMs && b <= a + kToleranceMs; }
-  void judge(int64_t own, Instant now);
+  void compare_clocks(int64_t own, Instant now);
 
   std::map<NodeId, Report> reports_;
-  std::optional<int64_t> kept_;  // the distance of the time that this node goes by
+  std::optional<int64_t> kept_;  // The distance from the monotonic clock of the time that this node goes by.
   Instant contradicted_since_ = kNever;
   bool alone_ = false;
   bool confirmed_ = false, ever_confirmed_ = false;
-  bool told_ = false;  // that it does not follow its clock
+  bool told_ = false;  // The log has been told that the node does not follow its own clock.
 };
 
 }  // namespace cairn::server

@@ -7,12 +7,13 @@
 
 namespace cairn::server {
 
-// Those of a keyspace begin at their first use. `default` needs no search. Thread safety: none.
+// The figures of a keyspace are made at their first use. Finding those of `default` needs no search. Thread safety:
+// none.
 template <class Figures>
 class ByKeyspace {
  public:
   Figures& of(KeyspaceId keyspace) { return is_default(keyspace) ? default_ : others_[keyspace]; }
-  // Null: none so far.
+  // Returns null if the keyspace has no figures yet.
   const Figures* find(KeyspaceId keyspace) const {
     if (is_default(keyspace)) return &default_;
     const auto found = others_.find(keyspace);

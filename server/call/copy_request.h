@@ -1,4 +1,4 @@
-// WAIT and WAITAOF.
+// What WAIT and WAITAOF ask for.
 #pragma once
 
 #include <optional>
@@ -10,7 +10,8 @@
 
 namespace cairn::server {
 
-// Where a connection has written: in 64 stretches of the slots of `default`, and in other keyspaces.
+// Remembers where a connection has written: in which of 64 stretches of the slots of `default`, and in which other
+// keyspaces.
 class WrittenSlots {
  public:
   void add(KeyPlace place) {
@@ -21,7 +22,7 @@ class WrittenSlots {
     }
   }
   void add_all(KeyspaceId keyspace) { is_default(keyspace) ? void(stretches_ = ~uint64_t{0}) : add({keyspace, 0}); }
-  void add_early() { early_ = true; }  // a write that was answered before its commit
+  void add_early() { early_ = true; }  // Notes a write that was answered before its commit.
   bool early() const { return early_; }
   const std::set<KeyspaceId>& others() const { return others_; }
   // A connection that has written nothing asks about all slots.
@@ -38,11 +39,11 @@ class WrittenSlots {
 };
 
 struct CopyRequest {
-  bool with_local = false;  // WAITAOF
+  bool with_local = false;  // The command is WAITAOF, whose reply counts the local disk too.
   int64_t followers = 0;
   uint64_t timeout_ms = 0;
-  int64_t certain = 0;  // followers that have every acknowledged write
-  bool early = false;   // the writes may not be committed yet
+  int64_t certain = 0;  // So many followers are known to have every acknowledged write.
+  bool early = false;   // The connection's writes may not be committed yet.
   bool needs_local = false;
 
   // Returns the error, or nothing.

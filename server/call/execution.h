@@ -8,12 +8,13 @@ namespace cairn::server {
 
 enum class Execution : uint8_t {
   kOnLeader,
-  kOnAnyReplica,  // on a follower too, if the connection has sent READONLY
-  kInSession,     // on a follower that has all that the connection has seen
-  kAsItIs,        // on a follower, however old its rows are
+  kOnAnyReplica,  // On a follower too, if the connection has sent READONLY.
+  kInSession,     // On a follower too, if it has all that the connection has seen.
+  kAsItIs,        // On a follower too, however old its rows are.
 };
 
-// Internal commands need what only the leader has, but for transactions that read and watch nothing.
+// Whether a follower could run the call. Internal commands need what only the leader has, except for transactions that
+// only read and watch no key.
 inline bool only_reads_rows(const CommandCall& call) {
   if (call.spec == &kExecReadingCommand) return call.argv.size() > 2 && call.argv[1].empty();
   return (call.spec->flags & kReadOnly) != 0 && call.spec->evaluate != nullptr && call.spec->name.front() != '\x01';

@@ -1,4 +1,4 @@
-// Who answers SYNC (docs/internals/decisions/cut.md#exports).
+// The part of a node that answers SYNC (docs/internals/decisions/cut.md#exports).
 #pragma once
 
 #include "server/call/peers.h"
@@ -9,7 +9,7 @@ namespace cairn::server {
 class Exporter {
  public:
   virtual ~Exporter() = default;
-  // The file goes to the connection as fast as that takes it. `done` gets the last bytes, or an error.
+  // Sends the file to the connection, as fast as the client takes it. `done` gets the last bytes, or an error.
   virtual void begin(uint64_t session, ReplyDone done) = 0;
   virtual void output_sent(uint64_t session) = 0;
 };

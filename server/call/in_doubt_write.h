@@ -22,9 +22,11 @@ struct KnownLog {
 };
 
 struct InDoubtWrite {
-  Term term;             // no other leader can have run the write
-  LogIndex after;        // its entry lies behind this one
-  uint64_t request = 0;  // of the node that asks. 0: that node led, and asks for its entry directly behind `after`
+  Term term;       // Only the leader of this term can have run the write.
+  LogIndex after;  // The write's entry, if there is one, lies behind this index.
+  // The number that the asking node gave its request. 0 means that this node was the leader itself, and asks for its
+  // entry directly behind `after`.
+  uint64_t request = 0;
 
   std::string encode() const {
     std::string out;
@@ -40,13 +42,14 @@ struct InDoubtWrite {
 
 // The numbers are on the wire.
 enum class WriteStatus : uint8_t {
-  kNotApplied = 0,  // and it never will be
-  kNotYet = 1,      // it is still on its way, or the leader is a former one
+  kNotApplied = 0,  // The write was not applied, and never will be.
+  kNotYet = 1,      // The write is still on its way, or the asked leader is a former one.
   kCannotTell = 2,
   kApplied = 3,
 };
 
-// A blocked client has a ticket instead, because it keeps its place in line over many attempts.
+// Whether a lost reply of this command is settled by an InDoubtWrite. A blocked client has a BlockingTicket instead,
+// because it keeps its place in line over many attempts.
 inline bool may_be_doubted(const CommandSpec& spec) { return (spec.flags & kWrite) != 0 && !is_attempt(spec); }
 
 }  // namespace cairn::server

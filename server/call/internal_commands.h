@@ -17,27 +17,30 @@ namespace cairn::server {
 
 inline constexpr std::string_view kProbeRow = "\xff\xff\xff\xff\x01probe";
 
-extern const CommandSpec kCountKeysCommand;    // reply: integer, keys of the range
-extern const CommandSpec kRangeStatusCommand;  // reply: bulk, encoded RangeStatus, from the confirmed leader
-extern const CommandSpec kProbeCommand;        // writes one row outside the users' keys
-extern const CommandSpec kPutRowCommand;       // argv: name, key, value; of the system range
-extern const CommandSpec kSwapRowCommand;      // argv: name, key, hash64 of its value, next value; reply: OK, or 0
-extern const CommandSpec kReadIndexCommand;    // reply: bulk, encoded ReadIndex, from the confirmed leader
-// COUNT and FLUSHALL of a range that has split or merged. argv: name, generation. Reply: kReshaped if it has a higher
-// one.
+extern const CommandSpec kCountKeysCommand;    // Replies with the number of keys in the range.
+extern const CommandSpec kRangeStatusCommand;  // The confirmed leader replies with an encoded RangeStatus.
+extern const CommandSpec kProbeCommand;        // Writes one row outside of the users' keys.
+extern const CommandSpec kPutRowCommand;  // Writes a row of the system range. Its arguments are the key and the value.
+// Compares and swaps a row. Its arguments are the key, the hash64 of the present value, and the next value. It replies
+// OK, or 0 if the row has another value.
+extern const CommandSpec kSwapRowCommand;
+extern const CommandSpec kReadIndexCommand;  // The confirmed leader replies with an encoded ReadIndex.
+// These two count and flush the keys of a range that may have split or merged. Their argument is the range's
+// generation, and the reply is kReshaped if the range has a higher one.
 extern const CommandSpec kCountGenerationCommand;
 extern const CommandSpec kFlushGenerationCommand;
-extern const CommandSpec kRequestCommand;  // argv: name, an encoded OperatorRequest; of the system range
-// argv: name, an encoded InDoubtWrite. Reply: bulk, the reply of the write; or an integer, another WriteStatus.
+extern const CommandSpec kRequestCommand;  // Brings an encoded OperatorRequest to the system range.
+// Asks what became of the write that its argument, an encoded InDoubtWrite, names. It replies with the write's own
+// reply as a bulk string, or else with a WriteStatus as an integer.
 extern const CommandSpec kOutcomeCommand;
-// Any command or none of Redis' by name, then the internal ones.
+// Finds a command by name, among those of clients and then among the internal ones.
 const CommandSpec* find_any_command(std::string_view name);
 
 struct RangeStatus {
   consensus::Status consensus;
   storage::TabletStats tablet;
-  bool leading = false;        // accepts commands
-  std::string encode() const;  // the parts that /v1/ranges shows
+  bool leading = false;        // The replica accepts commands.
+  std::string encode() const;  // Encodes only the parts that /v1/ranges shows.
   static std::optional<RangeStatus> decode(std::string_view bytes);
 };
 

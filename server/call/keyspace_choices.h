@@ -20,10 +20,12 @@ struct Selection {
   uint8_t database = 0;
 };
 
-// A number from 1 to 15 is vacant while it has no keyspace. Its id never leaves the node, and no range has it.
-constexpr KeyspaceId vacancy_of(uint32_t number) { return {kDatabaseOfDefault | number}; }
+// A number from 1 to 15 is vacant while it has no keyspace. It then has a stand-in id, which never leaves the node, and
+// which no range has.
+constexpr KeyspaceId vacant_keyspace(uint32_t number) { return {kDatabaseOfDefault | number}; }
 constexpr bool is_vacant(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
 
+// What a node's sessions know of the cluster's keyspaces.
 struct KeyspaceChoices {
   struct Rule {
     std::string prefix;
@@ -36,11 +38,13 @@ struct KeyspaceChoices {
     bool unique = false;  // One of the fields is UNIQUE.
   };
   std::vector<Published> published;
-  std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;  // by the name of an index
-  std::map<uint32_t, KeyspaceId> by_number;                                               // without `default`
-  std::map<KeyspaceId, std::string> imports;                                              // that keyspaces follow
-  std::vector<Rule> rules;  // by prefix, so a longer one comes behind the one that it refines
-  bool known = true;        // false: the node has started, and has not read them yet
+  // The key prefixes of each index, by its keyspace and name.
+  std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;
+  std::map<uint32_t, KeyspaceId> by_number;  // The keyspace of each number that SELECT takes, without `default`.
+  // The id of the import that a keyspace follows, for each that follows one.
+  std::map<KeyspaceId, std::string> imports;
+  std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes behind the one that it refines.
+  bool known = true;        // False while a node that has started has not read its keyspaces yet.
 
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
     KeyspaceId keyspace = selected.keyspace;

@@ -16,15 +16,15 @@
 
 namespace cairn::server {
 
-// The daemon gives real ones, and the simulator its own. All outlive the loop.
+// What a Loop is made of. The daemon gives the real things, and the simulator its own. All outlive the loop.
 struct LoopEnvironment {
   const Clock* clock = nullptr;
   Random* random = nullptr;
   Executor* loop = nullptr;
   BackgroundExecutor* background = nullptr;
-  BackgroundExecutor* long_commands = nullptr;          // their slices take seconds; null: `background`
-  BackgroundExecutor* long_scripts = nullptr;           // likewise
-  std::function<void(LogLevel, std::string_view)> log;  // any loop
+  BackgroundExecutor* long_commands = nullptr;  // Runs commands that take seconds. If it is null, `background` does.
+  BackgroundExecutor* long_scripts = nullptr;   // Runs long scripts. If it is null, `background` does.
+  std::function<void(LogLevel, std::string_view)> log;  // Writes a log line. Any loop may call it.
   Coroutines* coroutines = nullptr;  // Without them a script across ranges runs again after each missing row.
 };
 
@@ -39,12 +39,13 @@ class Loop {
   ~Loop() { stop(); }
 
   Instant now() const { return env_.clock->now(); }
-  uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }  // as the nodes have agreed
+  // Returns the Unix time on which the nodes have agreed.
+  uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }
   bool time_is_confirmed() const { return time_.confirmed(); }
   const Clock& own_clock() const { return *env_.clock; }
   uint64_t random() const { return env_.random->next(); }
   void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
-  void note(LogLevel level, RangeId range, std::string_view text) const;  // behind "range N: "
+  void note(LogLevel level, RangeId range, std::string_view text) const;  // Puts "range N: " in front of the text.
 
   void run_later(Task task) const;
   TimerId run_after(Duration delay, Task task) const;
@@ -55,11 +56,12 @@ class Loop {
   void run_long_command(Task work, Task done) const;
   // Scripts have threads of their own, so that one that never ends holds up no command.
   void run_long_script(Task work, Task done) const;
-  Coroutines* coroutines() const { return env_.coroutines; }  // may be null
+  Coroutines* coroutines() const { return env_.coroutines; }  // Returns null if the environment has none.
 
   void stop() { *running_ = false; }
   bool stopped() const { return !*running_; }
-  // The result calls `callback` only while the loop runs. It is for those who answer later: disks and other nodes.
+  // Wraps `callback` so that it is called only while the loop runs. Use it for answers that come later, from disks and
+  // other nodes.
   template <class Callback>
   auto unless_stopped(Callback callback) const {
     return [running = running_, callback = std::move(callback)](auto&&... arguments) mutable {

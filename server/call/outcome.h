@@ -30,7 +30,7 @@ inline Outcome outcome_of(std::string_view reply) {
   return reply == kReshaped ? Outcome::kRangeChanged : Outcome::kDone;
 }
 
-// An outcome is unknown because too few nodes have answered, rather than because no leader can tell.
+// Whether an outcome is unknown because too few nodes have answered, rather than because no leader can tell.
 inline bool tells_of_silence(std::string_view reply) {
   return reply.contains("not answered in time") || reply.contains("too few replicas");
 }
@@ -41,7 +41,8 @@ inline bool is_indeterminate(Outcome outcome) {
 
 // ---- commands that run in several parts ----
 
-// Of two errors of parts, `next` tells the client more than `first`: only it says that the data may have changed.
+// Whether the error `next` of one part should replace the error `first` of another, because only `next` says that the
+// data may have changed.
 inline bool outweighs(std::string_view next, std::string_view first) {
   return is_indeterminate(outcome_of(next)) && !is_indeterminate(outcome_of(first));
 }
@@ -63,7 +64,8 @@ inline std::string error_of_parts(std::string_view error, bool changed) {
 
 // ---- how a node reads the replies to its own calls ----
 
-// The next element leaves `reply`, without its children. Its type is 0 if it is not whole.
+// Takes the next element, without its children, from the front of `reply`. The result's type is 0 if the element is
+// incomplete.
 inline ReplyHead take_head(std::string_view& reply) {
   ReplyHead head;
   if (read_reply_head(reply, head) != ReplyState::kComplete) return {};

@@ -30,7 +30,7 @@ constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
 struct KeyCount {
   uint64_t keys = 0, expiring = 0;
 };
-using KeyCounts = std::map<uint64_t, KeyCount>;  // by the number that SELECT takes
+using KeyCounts = std::map<uint64_t, KeyCount>;  // The key is the number that SELECT takes.
 
 // What the other nodes within reach have answered to a question.
 struct PeerAnswers {
@@ -43,11 +43,11 @@ class Peers {
  public:
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
-  virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
+  virtual uint32_t level() const { return kBuildLevel; }  // Returns the cluster's level.
   virtual const SubscriberCounts& audience() const = 0;
-  // This node has so many listeners now. The others are told.
+  // Tells the other nodes that this node now has so many listeners to a name.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
-  // Best effort, and in order. Node 0: all others.
+  // Sends a notice to a node, or to all others if `node` is 0. Notices arrive in order, but may be lost.
   virtual void tell(NodeId node, const Notice& notice) = 0;
   // A reply is about to leave for that node. The invalidations and counts of its command go first.
   virtual void before_reply(NodeId /*node*/) {}
@@ -58,19 +58,21 @@ class Peers {
   virtual void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) = 0;
   // `done` gets the keys of the whole cluster, 200 ms later at most, and perhaps in this call.
   virtual void count_keys(std::function<void(KeyCounts)> done) = 0;
-  virtual KeyCounts count_keys_here() const = 0;  // It asks only the replicas of this node.
+  // Counts keys as count_keys() does, but asks only the replicas of this node.
+  virtual KeyCounts count_keys_here() const = 0;
   // Gives a message the sender and the number by which a repetition is known.
   virtual void stamp(Notice& message, uint64_t session) = 0;
   // Ends the long scripts of all ranges. `done` gets their number, or an error.
   virtual void kill_scripts(ReplyDone done) = 0;
 };
 
-// Backups, as SAVE and its like see them. Thread safety: on the range loop.
+// Backups, as SAVE, BGSAVE and LASTSAVE see them. Thread safety: on the range loop.
 class SaveCommands {
  public:
   virtual ~SaveCommands() = default;
   virtual bool has_store() const = 0;
-  virtual void save(bool waits, ReplyDone done) = 0;  // `done` gets the reply of SAVE, or else of BGSAVE
+  // With `waits`, `done` gets the reply of SAVE, and otherwise that of BGSAVE.
+  virtual void save(bool waits, ReplyDone done) = 0;
   virtual uint64_t last_save_ms() const = 0;
 };
 
@@ -80,14 +82,15 @@ class SharedValues {
   enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
   enum class Currency : uint8_t {
     kCurrent,
-    kAsking,  // SessionHub::resume_postponed() is called when that is over
+    kAsking,  // The node is asking group 0. SessionHub::resume_postponed() is called when that is over.
     kUnknown,
   };
-  // Makes the next value of the present one, or an error for the client. It may be called several times.
+  // Computes the next value from the present one, or fails with an error for the client. It may be called several
+  // times.
   using Change = std::function<Result<std::string>(std::string_view present)>;
 
   virtual ~SharedValues() = default;
-  virtual Currency currency() = 0;  // whether the next two calls show every change that was acknowledged
+  virtual Currency currency() = 0;  // Tells whether value() and libraries() show every change that was acknowledged.
   virtual std::string_view value(Name name) const = 0;
   virtual const Libraries& libraries() = 0;
   // `done` gets +OK when no node shows the earlier value as current, or an error.
@@ -95,7 +98,7 @@ class SharedValues {
   // `done` gets +OK when SessionHub::keyspaces has all that existed at this call, or an error. The lease of currency()
   // cannot tell that: a node writes to a new keyspace as soon as it knows of it.
   virtual void learn_keyspaces(ReplyDone done) = 0;
-  // `done` gets +OK when SessionHub::keyspaces has one with this vacant number, or an error.
+  // Gives a vacant number a keyspace. `done` gets +OK when SessionHub::keyspaces has that keyspace, or an error.
   virtual void fill_vacancy(uint32_t number, ReplyDone done) = 0;
 };
 

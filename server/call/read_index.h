@@ -10,10 +10,10 @@
 
 namespace cairn::server {
 
-// Everything acknowledged before it was given is in the log up to `index`.
+// The leader's answer to a follower: every write that was acknowledged before this answer is in the log up to `index`.
 struct ReadIndex {
   LogIndex index;
-  uint64_t time_ms = 0;  // by which the leader judges expiry
+  uint64_t time_ms = 0;  // The time by which the leader decides what has expired.
   std::string encode() const;
   static std::optional<ReadIndex> decode(std::string_view bytes);
 };

@@ -14,13 +14,14 @@ class Replica;
 class RowSteps {
  public:
   virtual ~RowSteps() = default;
-  // False: rows are missing, and it has changed nothing.
+  // Runs a step. Returns false, and has changed nothing, if rows must first be read from disk.
   virtual bool run(uint64_t step, RowView& rows) = 0;
   // No effect is pending. Those of earlier steps that the tablet lacks now are lost.
   virtual void begins(Replica& replica) = 0;
 };
 
-// argv: name, the key that orders the steps, the id as u64. They are never sent to another node.
+// The commands that carry a step. Their arguments are the key that orders the steps, and the step's id as u64. They are
+// never sent to another node.
 extern const CommandSpec kReadingStepCommand;
 extern const CommandSpec kWritingStepCommand;
 

@@ -6,7 +6,8 @@
 
 namespace cairn::server {
 
-// None: `sent` is no CAIRN.ONCE, or no command follows its token.
+// Returns the command behind the token of a CAIRN.ONCE. Returns nothing if `sent` is another command, or no command
+// follows its token.
 inline std::optional<Invocation> behind_token(const Invocation& sent) {
   if (sent.spec == nullptr || !is_once(*sent.spec) || !sent.has_arity()) return std::nullopt;
   const Invocation command = look_up(sent.argv.subspan(2));
@@ -14,10 +15,11 @@ inline std::optional<Invocation> behind_token(const Invocation& sent) {
   return prefix ? std::nullopt : std::optional(command);
 }
 
-// Why the command cannot have this token. Empty: it can. Requires: the command has its arity.
+// Returns why the command cannot have this token, or an empty text if it can. Requires: the command has its arity.
 std::string token_objection(std::string_view token, const Invocation& command, bool in_transaction);
 
-// `commands` are as append_words() writes them, and the key points into them. None: they name no key.
+// Makes the token for `commands`, which are encoded by append_words(). The token's key points into them. Returns
+// nothing if they name no key.
 std::optional<Token> token_of(std::string_view name, Argv commands, bool bare);
 
 }  // namespace cairn::server

@@ -16,14 +16,14 @@ namespace cairn::server {
 inline constexpr Duration kLockLease = 2 * kSecond;  // from the arrival of a step; the origin renews it
 inline constexpr Duration kLockRenewal = 500 * kMillisecond;
 
-// The id of the transaction follows. The value is its PrepareRequest.
+// The prefix of a transaction's row. The id of the transaction follows it, and the value is a PrepareRequest.
 inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x06";
 
-// The arguments of every step are a key that finds the range, and these.
+// The arguments that every step has, behind its name and a key that finds the range.
 struct TransactionStep {
-  static constexpr size_t kWords = 5;  // before the keys
-  std::string_view id;                 // of one attempt; it begins with the origin's node as a varint
-  std::string_view token;              // names the locks that a leader has given; it ends with that leadership
+  static constexpr size_t kWords = 5;  // The number of words in front of the keys.
+  std::string_view id;     // Identifies one attempt of a transaction. It begins with the origin's node as a varint.
+  std::string_view token;  // Names the locks that a leader has given. It ends with that leadership.
   std::string_view body;
   Argv keys;
 
@@ -36,15 +36,16 @@ enum class LockMode : uint8_t { kShared = 0, kExclusive = 1, kWholeRange = 2 };
 // Asks the leader of a wholly locked range for the meta rows of the next keys.
 struct KeysRequest {
   std::string start_after;
-  uint64_t rows_max = 0;  // to look at
+  uint64_t rows_max = 0;  // The leader looks at no more rows than this.
   std::string pattern;
 };
 
+// What a kLockStep or kTryStep asks of a leader: how to lock its keys, and which rows to return.
 struct RowRequest {
   LockMode mode = LockMode::kShared;
-  bool watches = false;       // its keys
-  bool without_text = false;  // the meta rows of strings come without their payload
-  std::string marks = {};     // of watched keys, as in EXEC
+  bool watches = false;       // The transaction watches the keys of this step.
+  bool without_text = false;  // The meta rows of strings are to come without their payload.
+  std::string marks = {};     // The marks of watched keys, encoded as in EXEC.
   std::vector<std::string> rows = {};
   std::vector<storage::RowPage> pages = {};
   // These two need kSoleRangeLevel.
@@ -56,7 +57,8 @@ struct RowRequest {
 };
 std::string encode_page(const storage::RowPage& page);
 
-// A long answer has only the first rows and pages of its request.
+// The leader's answer to a RowRequest. If it would be too long, it has only the first rows and pages that were asked
+// for.
 struct RowAnswer {
   struct Page {
     std::vector<std::pair<std::string, std::string>> rows;
@@ -65,8 +67,8 @@ struct RowAnswer {
   std::string token;
   uint64_t version_counter = 0;
   uint64_t now_ms = 0;
-  RowView::Moment moment;  // since which its keys are watched
-  bool changed = false;    // a marked key
+  RowView::Moment moment;  // The keys of the step are watched from this moment on.
+  bool changed = false;    // A key with a mark has changed since that mark.
   std::vector<std::optional<std::string>> rows;
   std::vector<Page> pages;
   uint64_t script_time_us = 0;  // No script of the range has seen a later TIME.
@@ -74,17 +76,18 @@ struct RowAnswer {
   // It is empty if the range does not have the position.
   std::optional<Page> keys;
 
-  static std::string head(std::string_view token, uint64_t version_counter);  // the evaluation appends the rest
+  // Encodes the beginning of an answer. The evaluation appends the rest.
+  static std::string head(std::string_view token, uint64_t version_counter);
   static std::optional<RowAnswer> decode(std::string_view reply);
 };
 
 // What a transaction does in one range. The views point into the encoded bytes.
 struct PrepareRequest {
-  bool decides = false;  // the range is the anchor
-  uint64_t writer = 0;   // the connection, if there is only one
+  bool decides = false;  // This range is the anchor, whose entry decides the transaction.
+  uint64_t writer = 0;   // The connection that has sent the transaction, if there is only one.
   uint64_t last_version = 0;
-  std::string_view keys = {};    // as words
-  std::string_view others = {};  // as words: a key of the anchor; in the anchor, one of each other range
+  std::string_view keys = {};    // The transaction's keys in this range, encoded as words.
+  std::string_view others = {};  // Encoded as words: a key of the anchor, or in the anchor one key of each other range.
   std::string_view effects = {};
   std::string_view notices = {};
 
@@ -94,35 +97,41 @@ struct PrepareRequest {
 std::string resolution(bool commits, uint64_t writer = 0);
 uint64_t writer_of_step(Argv argv);
 
-// The words that follow the body of a share or a release, in the place of keys. Each is a varint.
+// The words that follow the body of a kShareStep or kReleaseStep, in the place of keys. Each is a varint.
 enum class StepWord : uint8_t {
-  kCatalogVersion = 0,  // of the indexes that the origin knows
-  kScriptTime = 1,      // the last TIME that a script has seen, in microseconds
+  kCatalogVersion = 0,  // The version of the catalog of indexes that the origin knows.
+  kScriptTime = 1,      // The last TIME that a script has seen, in microseconds.
 };
-uint64_t step_word(const TransactionStep& step, StepWord word);  // 0: the step does not have it
+uint64_t step_word(const TransactionStep& step, StepWord word);  // Returns 0 if the step does not have this word.
 
-// Body: a RowRequest. Reply: a RowAnswer. It takes all keys or none, and waits for them.
+// Locks all its keys or none, and waits for them. Its body is a RowRequest, and its reply a RowAnswer.
 extern const CommandSpec kLockStep;
-extern const CommandSpec kTryStep;   // the same, but it never waits for a key. With a token it adds to those locks
-extern const CommandSpec kRowsStep;  // what these two become in the leader once they have their locks
+// Locks as kLockStep does, but never waits for a key. With a token, it adds to the locks that the token names.
+extern const CommandSpec kTryStep;
+// kLockStep and kTryStep become this step in the leader once they have their locks.
+extern const CommandSpec kRowsStep;
 // Releases the locks. +OK says that they were held until now, and that the rows that were read are committed.
 extern const CommandSpec kReleaseStep;
-// A body says that a long script runs. With the token kAwaitsLocks it keeps the place of a kLockStep in its queue.
+// Renews the lease of the locks. A body says that a long script runs. With the token kAwaitsLocks it keeps the place of
+// a kLockStep in its queue.
 extern const CommandSpec kRenewStep;
 inline constexpr std::string_view kAwaitsLocks = "awaits";
 // Body: a PrepareRequest. The anchor applies it and records the decision. Any other range keeps it as an intent.
 extern const CommandSpec kShareStep;
-extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
-extern const CommandSpec kResolveStep;        // body: resolution()
-extern const CommandSpec kAskAnchorStep;      // reply: kCommitted, or kAborted, which is final
-extern const CommandSpec kForgetStep;         // the keys are the ids of decisions that every range has followed
+extern const CommandSpec kShareDeletingStep;  // A kShareStep that runs on a full disk too.
+extern const CommandSpec kResolveStep;        // Commits or aborts an intent. Its body is made by resolution().
+// Asks the anchor for its decision. The reply is kCommitted, or kAborted, which is final.
+extern const CommandSpec kAskAnchorStep;
+// Lets the anchor forget decisions that every range has followed. Its keys are their ids.
+extern const CommandSpec kForgetStep;
 // The id names a blocked client, and the body has marks. The reply comes when one of these keys may have changed. After
 // the reply kKeyReserved, other commands of that key wait for the client's next attempt, or for this step without
 // marks.
 extern const CommandSpec kListenStep;
 
 inline constexpr std::string_view kStepDone = "+OK\r\n", kCommitted = ":1\r\n", kAborted = ":0\r\n";
-inline constexpr std::string_view kKeysTaken = "-\x01TAKEN\r\n";  // or the range takes no transaction just now
+// The keys are locked by others, or the range takes no transaction just now.
+inline constexpr std::string_view kKeysTaken = "-\x01TAKEN\r\n";
 inline constexpr std::string_view kKeyReserved = "+RESERVED\r\n";
 inline constexpr std::string_view kLocksLost = "-\x01LOST\r\n";
 

@@ -1,4 +1,4 @@
-// What follows from the table of commands beside its help. Pure.
+// The manual page, the table in the documents and the shell completions, all made from the table of commands. Pure.
 #pragma once
 
 #include <string>

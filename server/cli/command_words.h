@@ -13,15 +13,15 @@
 namespace cairn::server {
 
 struct CommandWords {
-  std::vector<std::string> words;                             // all but the settings
+  std::vector<std::string> words;                             // All words that are no settings.
   std::vector<std::pair<std::string, std::string>> settings;  // "--a.b_c=value" or "--a.b_c value"
 };
 
-// `words`: without the program. `keys`: of the configuration.
+// `words` is the command line without the program's name. `keys` are the keys of the configuration.
 Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::string>& words,
                                 const std::vector<std::string_view>& keys);
 
-// The commands and groups directly in `group`; "": at the top.
+// Returns the commands and groups that are directly in `group`. An empty name means the top level.
 std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group);
 inline std::string_view last_word(std::string_view name) { return name.substr(name.rfind(' ') + 1); }
 inline bool is_option(const CliArgument& argument) { return argument.name.starts_with('-'); }

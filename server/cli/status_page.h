@@ -9,11 +9,11 @@ namespace cairn::server {
 struct ClusterAnswers {
   nlohmann::json cluster;    // GET /v1/cluster
   nlohmann::json nodes;      // GET /v1/nodes
-  nlohmann::json ranges;     // GET /v1/ranges, all pages; null: no answer in time
-  nlohmann::json jobs = {};  // GET /v1/jobs; likewise
+  nlohmann::json ranges;     // All pages of GET /v1/ranges, or null if they did not come in time.
+  nlohmann::json jobs = {};  // GET /v1/jobs, or null if it did not come in time.
 };
 
-// True: the cluster has nothing to complain of.
+// Whether the cluster has nothing to complain of.
 bool is_well(const ClusterAnswers& answers);
 // Lines of text for a terminal. Throws nlohmann::json::exception if the answers are not those of a node.
 std::string status_page(const ClusterAnswers& answers);

@@ -215,7 +215,7 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   if (input.has("--from") && !input.has("--scan")) return follow_source(input, job);
   if (input.has("--scan")) {
     CAIRN_TRY(transfer::Scanned scanned, transfer::scan_source(job.source, job.live(input).spool, job.clock));
-    CAIRN_TRY(const std::string warning, transfer::judge_functions(scanned, job.live(input).choices));
+    CAIRN_TRY(const std::string warning, transfer::check_functions(scanned, job.live(input).choices));
     if (!warning.empty()) fmt::print(stderr, "warning: {}\n", terminal_text(warning));
     job.file = std::move(scanned.file);
   }

@@ -6,13 +6,13 @@
 
 namespace cairn::server {
 
-// Exit code 2: an argument or the login is wrong. 1: any other error, or a difference.
 struct ClientAccess;
 
 // For all commands that connect to a client port. `option` names the addresses.
 void add_client_access_arguments(std::vector<CliArgument>& arguments);
 Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option);
 
+// The commands exit with 2 if an argument or the login is wrong, and with 1 after any other error or a difference.
 void add_transfer_commands(CliTable& table);
 
 }  // namespace cairn::server

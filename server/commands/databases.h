@@ -30,12 +30,13 @@ uint32_t number_of(const EvalContext& ctx);
 
 // Goes on with `ctx` in that database. Requires has_databases(ctx).
 Answered enter_database(EvalContext& ctx, uint8_t database);
-// The same by the number that a client has sent; without databases only the keyspace's own one is right.
+// Enters a database by the number that a client has sent. A keyspace without databases takes only its own number.
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
-bool is_fenced(const EvalContext& ctx, std::string_view key);  // a rule gives it to another keyspace
+// Whether a prefix rule gives the key to another keyspace.
+bool is_fenced(const EvalContext& ctx, std::string_view key);
 // Before a command of a client runs, also in a script or transaction. It is refused if a key is fenced.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
-Answered admit_write(EvalContext& ctx, std::string_view key);  // the same for one key
+Answered admit_write(EvalContext& ctx, std::string_view key);  // Does what admit() does, for the write of one key.
 
 Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
 // How every replica begins an evaluation.

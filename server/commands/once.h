@@ -47,7 +47,7 @@ extern const CommandSpec kTokenCommand;
 struct Token {
   std::string_view key;  // its row lies among those of this key
   std::string_view name;
-  uint64_t fingerprint = 0;  // of what the client has sent
+  uint64_t fingerprint = 0;  // A hash of the commands that the client has sent with the token.
   bool bare = false;         // the client has sent one command, and gets its reply without an array
   bool kept = true;          // false: it only looks for an earlier reply
   uint64_t owner = 0;        // See TokenRow::owner.

@@ -34,14 +34,15 @@ class RowOrder {
   std::vector<std::pair<uint64_t, size_t>> sorted_;
 };
 
-// Of `keys`, or of every `step`-th of them. With keyspace notifications they stay as they are: events show the order.
+// Returns the order in which the rows of `keys`, or of every `step`-th key, are stored. With keyspace notifications the
+// keys keep their order, because the events show it.
 inline RowOrder order_of_keys(const EvalContext& ctx, Argv keys, size_t step = 1) {
   return {ctx.rows.events != 0 ? 0 : keys.size() / step, [&](size_t i) {
             const std::string_view key = keys[i * step];
             return uint64_t{sharding::key_slot(key)} << 32 | sharding::key_hash(ctx.keyspace, key);
           }};
 }
-// The same of the fields of one hash.
+// Returns the order in which the rows of these fields of one hash are stored.
 inline RowOrder order_of_fields(Argv names, size_t step = 1) {
   return {names.size() / step, [&](size_t i) { return uint64_t{hash32(names[i * step])}; }};
 }

@@ -180,8 +180,8 @@ class MemoryTrimmer {
 };
 
 // A change of users was judged at the node that took it. What it means here depends on this node's configuration.
-void log_opened_doors(const acl::Doors& before, const acl::Doors& after) {
-  const auto remarks = acl::judge_change(before, after, {.may_open = true});
+void log_opened_access(const acl::AccessSettings& before, const acl::AccessSettings& after) {
+  const auto remarks = acl::check_access_change(before, after, {.may_open = true});
   if (!remarks)
     return log_line(LogLevel::kWarn, "users: this node would have refused the change: " + remarks.error().message);
   for (const std::string& remark : *remarks) log_line(LogLevel::kWarn, "users: " + remark);
@@ -354,7 +354,7 @@ class Daemon {
     records_.prepare(users);
     api_.adopt_users(users.table());
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
-      log_opened_doors({*last, locks}, {*table, locks});
+      log_opened_access({*last, locks}, {*table, locks});
       last = table;
       api_.adopt_users(table);
       records_.file.save(table);
@@ -390,7 +390,7 @@ class Daemon {
     options.patience = std::min(kLoadingPatience, config_.node.wait_for_leader);
     options.session.limits = limits.limits;
     options.session.local_address = config_.client_listen;
-    options.door = clients_.door();
+    options.tls_acceptor = clients_.door();
     options.tls_address = config_.client_tls_listen;
     options.requirepass = config_.node.requirepass;
     options.second_password = config_.sessions.second_password;
@@ -564,8 +564,9 @@ class Daemon {
   Result<void> admit(const config::NodeConfig& next, const ConfigValues& requested) {
     const Users& users = shard_.router().hub().users;
     const acl::NodeLocks locks = locks_of(next);
-    CAIRN_TRY(const std::vector<std::string> remarks,
-              acl::judge_change({*users.table(), users.locks}, {*users.table(), locks}, intent_of(next, requested)));
+    CAIRN_TRY(
+        const std::vector<std::string> remarks,
+        acl::check_access_change({*users.table(), users.locks}, {*users.table(), locks}, intent_of(next, requested)));
     const uint64_t plain = data_net_.metrics().plain_accepted.get() + link_net_.metrics().plain_accepted.get();
     CAIRN_TRY_VOID(credentials_.change(next, node_.admin(), plain));
     for (const std::string& remark : remarks) log_line(LogLevel::kWarn, "configuration: " + remark);

@@ -1,8 +1,8 @@
-// A configuration and a change of it, in the terms of acl::judge_change().
+// A configuration and a change of it, in the terms of acl::check_access_change().
 #pragma once
 
 #include "config/node_config.h"
-#include "server/commands/acl/doors.h"
+#include "server/commands/acl/access_change.h"
 #include "server/runtime/config_change.h"
 
 namespace cairn::server {

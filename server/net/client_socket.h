@@ -1,4 +1,4 @@
-// What every connection of a Redis client begins with.
+// The steps with which every connection of a Redis client begins.
 #pragma once
 
 #include <boost/asio/ip/tcp.hpp>
@@ -9,13 +9,14 @@
 
 namespace cairn::server {
 
-// Sets it up and gives its descriptor away; `session` gets the addresses. -1: the client has gone already. `keepalive`:
-// silence before its host is probed; 0: never.
+// Sets the socket up, and releases and returns its descriptor, or -1 if the client has gone already. `session` gets the
+// addresses. After `keepalive` of silence the client's host is probed; 0 means never.
 int prepare_client(boost::asio::ip::tcp::socket socket, Duration keepalive, SessionOptions& session);
-void refuse_client(boost::asio::ip::tcp::socket socket);  // there are too many
-void refuse_client(int fd, TlsStream* tls);               // the same; it closes `fd`
+// Both tell the client that there are too many connections, and close its socket.
+void refuse_client(boost::asio::ip::tcp::socket socket);
+void refuse_client(int fd, TlsStream* tls);
 
-// One read without waiting, through `tls` unless that is null. See receive_secured().
+// Reads once without waiting, through `tls` unless that is null. receive_secured() explains `hangup`.
 Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup);
 
 }  // namespace cairn::server

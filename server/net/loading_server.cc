@@ -69,7 +69,8 @@ Result<void> LoadingServer::start(int listening) {
   CAIRN_TRY_VOID(readiness_.open());
   if (listening >= 0) CAIRN_TRY_VOID(share(listening));
   tell_room();
-  if (options_.door != nullptr) options_.door->on_accepted([this] { loop_.post([this] { take_accepted(); }); });
+  if (options_.tls_acceptor != nullptr)
+    options_.tls_acceptor->on_accepted([this] { loop_.post([this] { take_accepted(); }); });
   patient_until_ = clock_.now() + options_.patience;
   loop_.run_after(options_.patience, [this] {
     const auto connections = connections_;
@@ -84,7 +85,7 @@ Result<void> LoadingServer::start(int listening) {
 
 std::vector<LoadedClient> LoadingServer::stop() {
   if (!thread_.joinable()) return {};
-  if (options_.door != nullptr) options_.door->on_accepted({});
+  if (options_.tls_acceptor != nullptr) options_.tls_acceptor->on_accepted({});
   // A client that was accepted on the way is added before the end.
   loop_.post([this] {
     ErrorCodeT ignored;
@@ -113,7 +114,7 @@ void LoadingServer::accept_next() {
 }
 
 void LoadingServer::take_accepted() {
-  for (AcceptedConnection& accepted : options_.door->take()) {
+  for (AcceptedConnection& accepted : options_.tls_acceptor->take()) {
     if (connections_.size() >= options_.clients_max) {
       refuse_client(accepted.fd, accepted.tls.get());
     } else if (auto socket = socket_of(loop_.context(), accepted.fd)) {
@@ -123,7 +124,7 @@ void LoadingServer::take_accepted() {
 }
 
 void LoadingServer::tell_room() {
-  if (options_.door != nullptr) options_.door->set_room(options_.clients_max - connections_.size());
+  if (options_.tls_acceptor != nullptr) options_.tls_acceptor->set_room(options_.clients_max - connections_.size());
 }
 
 void LoadingServer::add(tcp::socket socket, AcceptedConnection accepted) {

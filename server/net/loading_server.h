@@ -18,13 +18,13 @@
 
 namespace cairn::server {
 
-// A connection that ClientServer goes on with. Whoever has it closes `fd`.
+// A connection that the LoadingServer hands over to the ClientServer. Its holder must close `fd`.
 struct LoadedClient {
   int fd = -1;
-  uint64_t id = 0;  // of the session: the client may know it
+  uint64_t id = 0;  // The id of the session. It stays, because the client may know it.
   std::string peer_address;
   LoadingSession::Rest rest;
-  std::unique_ptr<TlsStream> tls = {};  // null: plain
+  std::unique_ptr<TlsStream> tls = {};  // Null for a plain connection.
   std::string certificate_name = {};
 };
 
@@ -33,22 +33,22 @@ class LoadingServer {
   struct Options {
     size_t clients_max = 10'000;
     Duration keepalive = 0;
-    Duration patience = 0;   // commands wait for so long: most starts take less
-    SessionOptions session;  // of every connection; addresses and descriptor are filled in
+    Duration patience = 0;   // Commands wait so long before they get LOADING, because most starts take less.
+    SessionOptions session;  // The options of every connection. The server fills in the addresses and the descriptor.
     std::string requirepass, second_password;
-    std::function<void(Users&)> prepare_users;      // may be null
-    std::map<std::string, std::string> parameters;  // CONFIG GET
-    LoadingSink::Progress progress;                 // called on this server's thread, as the next one
+    std::function<void(Users&)> prepare_users;      // This may be null.
+    std::map<std::string, std::string> parameters;  // What CONFIG GET answers.
+    LoadingSink::Progress progress;  // `progress` and `new_session_id` are called on this server's thread.
     std::function<uint64_t()> new_session_id;
-    TlsAcceptor* door = nullptr;  // null: there is no port for TLS
+    TlsAcceptor* tls_acceptor = nullptr;  // Null if there is no port for TLS.
     std::string tls_address;
   };
   LoadingServer(const Clock& clock, Options options);
   ~LoadingServer();
 
-  // Accepts on a socket that listens, beside whoever has it; -1: there is only the door.
+  // Accepts connections on a listening socket, which stays with its owner. With -1 it serves only the port for TLS.
   Result<void> start(int listening);
-  std::vector<LoadedClient> stop();  // its thread has ended
+  std::vector<LoadedClient> stop();  // Ends the server's thread, and returns the connections that are still open.
 
  private:
   struct Connection;
@@ -56,7 +56,7 @@ class LoadingServer {
   void accept_next();
   void take_accepted();
   void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
-  bool send(Connection& connection);  // false: the connection has failed
+  bool send(Connection& connection);  // Returns false if the connection has failed.
   void tell_room();
   void ready(const Readiness::Event& event);
   void serve(const std::shared_ptr<Connection>& connection);
@@ -64,9 +64,9 @@ class LoadingServer {
 
   const Clock& clock_;
   Options options_;
-  Instant patient_until_ = 0;  // nothing is read before
+  Instant patient_until_ = 0;  // No request is read before this time.
   LoadingSink sink_;
-  EventLoop loop_;  // its last tasks may hold sessions
+  EventLoop loop_;  // Its last tasks may still hold sessions.
   boost::asio::ip::tcp::acceptor acceptor_;
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;

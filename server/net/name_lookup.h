@@ -16,13 +16,14 @@ class NameLookup {
  public:
   using Endpoint = boost::asio::ip::tcp::endpoint;
   using Done = std::move_only_function<void(Result<Endpoint>)>;
-  using Resolver = std::function<Result<Endpoint>(const std::string& address)>;  // may block; runs on its own thread
+  // A Resolver may block. It runs on a thread of its own.
+  using Resolver = std::function<Result<Endpoint>(const std::string& address)>;
 
   // If a name was found before, its last address is used when the name server has not answered after this time.
   static constexpr Duration kPatience = 200 * kMillisecond;
 
   explicit NameLookup(EventLoop& loop, Resolver resolver = {});
-  ~NameLookup();  // lookups under way are forgotten
+  ~NameLookup();  // Forgets the lookups that are under way.
 
   // `address`: "HOST:PORT". `done` runs within this call if HOST is a number, else later on the loop.
   void find(const std::string& address, Done done);

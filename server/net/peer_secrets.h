@@ -12,13 +12,13 @@ namespace cairn::server {
 // Copies share the secrets, so a change reaches whoever has one. Thread safety: any thread.
 class PeerSecrets {
  public:
-  // Implicit: most of those who connect have one secret, for good.
+  // The constructors are implicit, because most callers have one secret that never changes.
   PeerSecrets(std::string secret, std::string second = {}) : state_(std::make_shared<State>()) {
     set(std::move(secret), std::move(second));
   }
   PeerSecrets(const char* secret) : PeerSecrets(std::string(secret)) {}
 
-  // Connections that exist stay. `second` empty: there is none.
+  // Changes the secrets, without ending any connection. An empty `second` means that there is only one.
   void set(std::string secret, std::string second) {
     std::vector<std::string> all{std::move(secret)};
     if (!second.empty() && second != all.front()) all.push_back(std::move(second));
@@ -26,7 +26,8 @@ class PeerSecrets {
     state_->all = std::move(all);
   }
 
-  // One or two. All are accepted. A connection is tried with the first, and with the other one if that is refused.
+  // Returns one or two secrets, and a peer may prove either. A node dials with the first, and with the second if that
+  // is refused.
   std::vector<std::string> all() const {
     const std::lock_guard lock(state_->mutex);
     return state_->all;

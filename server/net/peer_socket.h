@@ -10,8 +10,8 @@ namespace cairn::server {
 
 using PeerSocket = TlsLayer<boost::asio::ip::tcp::socket>;
 
-// What a proof of peer.secret covers. With TLS it holds on this connection alone, so nobody in the middle can pass it
-// on.
+// Returns the bytes that a proof of peer.secret covers. With TLS they are bound to this connection, so nobody in the
+// middle can pass the proof on.
 inline std::string bound_nonce(const std::string& nonce, const PeerSocket& socket) {
   return socket.tls() != nullptr ? nonce + socket.tls()->exported_key() : nonce;
 }

@@ -14,10 +14,11 @@ namespace cairn::server {
 class Refusals {
  public:
   static constexpr Duration kPause = 60 * kSecond;
-  static constexpr size_t kKnownMax = 1000;  // hosts and reasons; more of them share one pause
+  // So many pairs of host and reason are remembered. Further pairs share one pause.
+  static constexpr size_t kKnownMax = 1000;
 
-  // Notes that `host` was refused for `reason`. The number of times since the last line, this one included, if there
-  // should be a line; nullopt: not yet.
+  // Notes that `host` was refused for `reason`. If a log line is due, it returns the number of such refusals since the
+  // last line, this one included.
   std::optional<uint64_t> note(const std::string& host, const std::string& reason, Instant now) {
     std::pair key(host, reason);
     if (!known_.contains(key) && known_.size() >= kKnownMax) {
@@ -32,7 +33,7 @@ class Refusals {
     return std::exchange(known.times, 0);
   }
 
-  // The same as a line for the log. `what`: "a peer connection".
+  // Notes a refusal, and returns the log line if one is due. `what` is, for example, "a peer connection".
   std::optional<std::string> line(const std::string& what, const std::string& host, const std::string& reason,
                                   Instant now) {
     const auto times = note(host, reason, now);

@@ -17,7 +17,7 @@ using boost::asio::ip::tcp;
 
 class TlsAcceptor::Inside {
  public:
-  Inside(TlsAcceptor& door, const NodeTls& tls, NodeTls::Log log) : door_(door), tls_(tls), log_(std::move(log)) {}
+  Inside(TlsAcceptor& owner, const NodeTls& tls, NodeTls::Log log) : owner_(owner), tls_(tls), log_(std::move(log)) {}
   ~Inside() {
     worker_.stop();
     for (const AcceptedConnection& accepted : ready_) ::close(accepted.fd);
@@ -50,14 +50,14 @@ class TlsAcceptor::Inside {
 
   void shrink() {
     worker_.loop().post([this] {
-      while (!shaking_.empty() && door_.waiting() > door_.room_.load(std::memory_order_relaxed))
+      while (!shaking_.empty() && owner_.waiting() > owner_.room_.load(std::memory_order_relaxed))
         refuse(ShakePointer(shaking_.begin()->second), kFull);
     });
   }
 
   std::vector<AcceptedConnection> take() {
     const std::lock_guard lock(mutex_);
-    door_.waiting_ -= ready_.size();
+    owner_.waiting_ -= ready_.size();
     return std::exchange(ready_, {});
   }
 
@@ -88,7 +88,7 @@ class TlsAcceptor::Inside {
   void begin(tcp::socket socket, bool cluster_port, bool may_be_plain) {
     const auto shake = std::make_shared<Shake>(std::move(socket));
     shake->host = remote_host(shake->socket.next());
-    if (door_.waiting() >= door_.room_.load(std::memory_order_relaxed)) {
+    if (owner_.waiting() >= owner_.room_.load(std::memory_order_relaxed)) {
       if (shaking_.empty()) return note(*shake, kFull);
       refuse(ShakePointer(shaking_.begin()->second), kFull);
     }
@@ -97,7 +97,7 @@ class TlsAcceptor::Inside {
     shake->cluster_port = cluster_port;
     shake->may_be_plain = may_be_plain;
     shaking_.emplace(shake->number = ++begun_, shake);
-    ++door_.waiting_;
+    ++owner_.waiting_;
     shake->limit = worker_.loop().run_after(kLimit, [this, shake] {
       if (shake->may_be_plain && shake->first == 0) return let_in(shake);
       refuse(shake, "its handshake took longer than 5 s");
@@ -141,7 +141,7 @@ class TlsAcceptor::Inside {
 
   void drop(const ShakePointer& shake) {
     leave(shake);
-    --door_.waiting_;
+    --owner_.waiting_;
     Error ignored;
     shake->socket.next().close(ignored);
   }
@@ -173,7 +173,7 @@ class TlsAcceptor::Inside {
     if (wake_ && ready_.size() == 1) wake_();
   }
 
-  TlsAcceptor& door_;
+  TlsAcceptor& owner_;
   const NodeTls& tls_;
   const NodeTls::Log log_;
   WorkerLoop worker_{"cairn-tls"};

@@ -15,10 +15,10 @@
 
 namespace cairn::server {
 
-// Whoever has it closes `fd`.
+// A connection that is ready for commands. Its holder must close `fd`.
 struct AcceptedConnection {
   int fd = -1;
-  std::unique_ptr<TlsStream> tls;  // null: it has come to a port of both kinds, and is a plain one
+  std::unique_ptr<TlsStream> tls;  // Null for a plain connection to a port that takes both kinds.
   std::string certificate_name = {};
   bool cluster_port = false;
 };
@@ -26,23 +26,26 @@ struct AcceptedConnection {
 // Thread safety: any thread.
 class TlsAcceptor {
  public:
-  static constexpr Duration kLimit = 5 * kSecond;  // for a handshake, from the connection on
+  static constexpr Duration kLimit = 5 * kSecond;  // A handshake must end so long after its connection was made.
 
   TlsAcceptor(const NodeTls& tls, NodeTls::Log log);
   ~TlsAcceptor();
 
-  Result<void> listen(const std::string& address);  // kInUse. Once, before all else
+  // Call this once, before all else. Fails with kInUse if the address is taken.
+  Result<void> listen(const std::string& address);
   void stop_accepting();
-  // A connection of the cluster port. `may_be_plain`: it is, if its first byte is not that of TLS, or none comes in
-  // time.
+  // Takes a connection that has come to the cluster port. With `may_be_plain` it counts as plain if its first byte is
+  // not that of TLS, or if none comes in time.
   void add_from_cluster_port(int fd, bool may_be_plain);
 
-  // How many more connections the node can have. A further one replaces the one that has been here longest, so silent
-  // connections lock nobody out.
+  // Says how many more connections the node can have. A connection beyond that number replaces the one that has been in
+  // its handshake longest, so silent connections lock nobody out.
   void set_room(size_t room);
-  size_t waiting() const { return waiting_.load(std::memory_order_relaxed); }  // in a handshake, or for take()
+  // Returns the number of connections that are in a handshake or wait for take().
+  size_t waiting() const { return waiting_.load(std::memory_order_relaxed); }
 
-  // `wake` is called, on any thread, when take() has something; never after the next call of this. May be empty.
+  // `wake` is called, on any thread, when take() has something. It is never called after the next on_accepted(), and
+  // may be empty.
   void on_accepted(std::function<void()> wake);
   std::vector<AcceptedConnection> take();
 

@@ -33,7 +33,7 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
   const auto found = known.find(static_cast<uint32_t>(number));
   if (found != known.end()) return Selection{found->first, found->second};
   if (number >= kDatabases || !has_lazy_keyspaces(sink)) return std::nullopt;
-  return Selection{static_cast<uint32_t>(number), vacancy_of(static_cast<uint32_t>(number))};
+  return Selection{static_cast<uint32_t>(number), vacant_keyspace(static_cast<uint32_t>(number))};
 }
 
 Result<void> FixedParameters::set(const Changes& changes) {

@@ -56,7 +56,7 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
   Users& users = sink_.hub().users;
   if (users.store == nullptr) return {};
   if (!users.in_doubt()) {
-    client_.login.provisional = false;  // There were no users, so a later first one is no reason to judge it again.
+    client_.login.provisional = false;  // There were no users, so a later first one is no reason to check it again.
     return {};
   }
   // A node that knows of no users answers what concerns only itself.
@@ -81,7 +81,7 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
 }
 
 std::string LoginCheck::denial_of(const Invocation& sent) {
-  const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
+  const std::optional<acl::Denial> denial = guard_of(client_, sink_).authorize(sent);
   if (!denial) return {};
   if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->reply();
   sink_.hub().note_denial({std::string(denial->reason_name()),

@@ -170,7 +170,7 @@ bool Session::run_held() {
 // Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
 std::string_view Session::await_keyspace(const Invocation& command, bool has_token) {
   if (!objection(command).empty() || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return {};
-  if (client_.login.restricted && guard_of(client_, sink_).judge(look_up(parser_.argv()))) return {};
+  if (client_.login.restricted && guard_of(client_, sink_).authorize(look_up(parser_.argv()))) return {};
   lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // It has had its QUEUED.
     transactions_.queue(queued);

@@ -97,7 +97,7 @@ void Comparison::expect(const Reply& wanted, std::string_view what, std::initial
               wanted.bytes.size(), what, std::move(Request().add(words, more)));
 }
 
-void Comparison::expect_that(Judge is_right, size_t reply_bytes, std::string_view what, Request request) {
+void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request) {
   if (!outcome_ || subject_->reported) return;
   request.reply_bytes = reply_bytes;
   request.done = [this, subject = subject_, is_right = std::move(is_right), what](std::string_view reply,

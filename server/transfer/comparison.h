@@ -31,8 +31,8 @@ class Comparison final : public Sink {
 
  private:
   class Reply;
-  using Judge = std::function<bool(std::string_view reply)>;
-  void expect_that(Judge is_right, size_t reply_bytes, std::string_view what, Request request);
+  using ReplyCheck = std::function<bool(std::string_view reply)>;
+  void expect_that(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request);
   void compare_string(const std::string& key, const std::string& value);
   void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
               std::span<const std::string> more = {});

@@ -98,7 +98,7 @@ void add_tls_findings(json& warnings, json& notes, const TlsFindings& findings) 
         status_note("certificate_unfit", text, "Put a new one in its place; the node takes it within 10 s."));
 }
 
-// Only a password that leaves the door open is a warning. A node beyond loopback must have one, used or not.
+// Only a password that lets anybody in is a warning. A node beyond loopback must have one, used or not.
 void add_idle_settings(json& warnings, json& notes, const Users& users) {
   for (const acl::IdleSetting& idle : acl::idle_settings({*users.table(), users.locks})) {
     if (idle.key == "requirepass" && acl::lets_anybody_in(*users.table(), true)) {

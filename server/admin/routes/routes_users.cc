@@ -39,8 +39,8 @@ std::optional<Problem> refuse_anybody(const AdminSources& s, const RouteCall& ca
                  .hint = "Set admin.token, and send it as the bearer token."};
 }
 
-// `edit` gives the body of the reply, whose `notes` get the remarks of the judge. The audit log gets `change` once all
-// nodes have it.
+// `edit` gives the body of the reply, whose `notes` get the remarks of acl::check_access_change(). The audit log gets
+// `change` once all nodes have it.
 struct UserReply {
   json body;
   unsigned status = 200;
@@ -49,12 +49,12 @@ using UserEdit = std::function<Result<UserReply>(acl::UserTable&)>;
 void change_users(const AdminSources& s, const CallPointer& call, const AdminDone& done, const std::string& change,
                   const acl::Intent& intent, const UserEdit& edit) {
   const auto outcome = std::make_shared<Result<AdminReply>>();
-  // The store judges every edit too. A dry run does not reach the store, and the store's reply has no remarks.
+  // The store checks every edit too. A dry run does not reach the store, and the store's reply has no remarks.
   const auto judged = [&s, edit, intent](acl::UserTable& table) -> Result<AdminReply> {
     const acl::UserTable before = table;
     const acl::NodeLocks& locks = s.node->users().locks;
     CAIRN_TRY(UserReply reply, edit(table));
-    CAIRN_TRY(const acl::Words remarks, acl::judge_change({before, locks}, {table, locks}, intent));
+    CAIRN_TRY(const acl::Words remarks, acl::check_access_change({before, locks}, {table, locks}, intent));
     for (const std::string& remark : remarks) reply.body["notes"].push_back(remark);
     return json_reply(reply.body, reply.status);
   };

@@ -58,7 +58,7 @@ void Backups::stop() {
   threads_.reset();
 }
 
-// The first thread gets less of the processors, and takes the errands. Listings need not wait for them.
+// The first thread gets less of the processors, and runs the BackupTasks. Listings need not wait for them.
 BackgroundPool& Backups::threads() {
   if (!threads_) threads_ = std::make_unique<BackgroundPool>(2, 0);
   return *threads_;

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-// Until a signal. A plain demo also ends with its last node. Gives the exit code.
+// Runs until a signal comes, and returns the exit code. A demo without a lab also ends with its last node.
 int run_demo(const DemoOptions& options);
 
 }  // namespace cairn::server

@@ -12,14 +12,14 @@ namespace cairn::server {
 // Thread safety: on the rig's loop, which must not run after this is gone while a request is under way.
 class LabServer {
  public:
-  using Say = std::function<void(const std::string&)>;  // gets what each switch has done
+  using Say = std::function<void(const std::string&)>;  // Gets a line on what each switch has done.
   LabServer(Rig& rig, const DemoFiles& files, const Say& say);
   ~LabServer();
   LabServer(const LabServer&) = delete;
   LabServer& operator=(const LabServer&) = delete;
 
-  Result<void> listen(const std::string& address);  // kInUse
-  void close();                                     // connections that are open get 503 from now on
+  Result<void> listen(const std::string& address);  // Fails with kInUse if the address is taken.
+  void close();                                     // From now on, requests on open connections get 503.
 
  private:
   struct Parts;

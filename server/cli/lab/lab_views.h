@@ -25,7 +25,7 @@ class NodeViews {
   void answered();
 
   Rig& rig_;
-  std::vector<Done> waiting_;  // at most one for each connection
+  std::vector<Done> waiting_;  // The callers that wait, at most one for each connection.
   std::map<uint64_t, nlohmann::json> views_;
   size_t open_ = 0;
 };

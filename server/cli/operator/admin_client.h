@@ -17,10 +17,10 @@ namespace cairn::server {
 struct AdminClient {
   std::string address;
   std::string token = {};
-  std::string unreadable = {};  // see ServiceEnvironment
-  int timeout_s = 15;           // a node gives up after 10
+  std::string unreadable = {};  // The service's environment file, if this user may not read it.
+  int timeout_s = 15;           // This is longer than the 10 s after which a node gives up.
   HttpTls tls = {};
-  std::string login = {};  // see HttpCall
+  std::string login = {};  // USER:PASSWORD, which is sent in place of the token.
 
   // The node of `address` if that is not empty; else that of --config, of CAIRN_ADDRESS, of /etc/cairn/cairn.yaml, or
   // at the default address.
@@ -34,25 +34,28 @@ struct AdminClient {
   Result<nlohmann::json> call(const std::string& method, const std::string& path,
                               const nlohmann::json& body = nullptr) const;
   Result<nlohmann::json> get(const std::string& path) const { return call("GET", path); }
-  Result<nlohmann::json> get_pages(std::string path) const;  // all of them, as one list
+  Result<nlohmann::json> get_pages(std::string path) const;  // Fetches all pages, and returns them as one list.
 };
 
 struct ClusterMember {
   uint64_t id = 0;
-  Result<AdminClient> client;  // an error: it does not answer at its admin address, or another node does
+  Result<AdminClient> client;  // An error if the member does not answer at its admin address, or another node does.
 };
-// The members that may still run, or the one of this id.
+// Returns the members that may still run, or only the member with the id `only`.
 Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only = 0);
 
-Result<std::string> text_of_file(const std::string& path);  // "-" is standard input; at most as much as a request takes
-Result<std::string> password_of_file(const std::string& path);   // its first line
-Result<std::string> admin_address(std::string_view text);        // HOST:PORT of that, or of a URL
-std::string url_text(std::string_view text);                     // as a part of a path, or as a value in a query
-Result<std::string> password_of_options(const CliInput& input);  // --password-file or CAIRN_PASSWORD; --user needs one
-// By --cacert, --cert and --key. Without the first it trusts `bundle` and the authorities of the machine.
+// "-" is standard input. The text may be as long as the body of a request.
+Result<std::string> text_of_file(const std::string& path);
+Result<std::string> password_of_file(const std::string& path);  // Returns the first line of the file.
+Result<std::string> admin_address(std::string_view text);       // Takes HOST:PORT or a URL, and returns HOST:PORT.
+std::string url_text(std::string_view text);  // Encodes `text` for a part of a path, or for a value in a query.
+// Takes the password from --password-file or CAIRN_PASSWORD. With --user there must be one.
+Result<std::string> password_of_options(const CliInput& input);
+// Makes a context from --cacert, --cert and --key. Without --cacert it trusts `bundle` and the authorities of the
+// machine.
 Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, const std::string& bundle = {});
-// The reason and the advice in an answer that is an error, in one line and with commands for routes; empty: it has
-// none.
+// Returns the reason and the advice of an error answer in one line, with commands of cairnd in place of routes. It is
+// empty if the answer has none.
 std::string problem_text(const std::string& body);
 
 }  // namespace cairn::server

@@ -16,18 +16,20 @@ struct OperatorCall {
   const CliInput& input;
   AdminClient client;
 
-  // Of an argument whose value is shown as N, NODE, RANGE or SECONDS: such ones are checked.
+  // Returns the value of an argument that help shows as N, NODE, RANGE or SECONDS. Such values have been checked.
   uint64_t number(std::string_view name, uint64_t otherwise = 0) const;
   // `path` with a parameter for each of these options that was given: "--dry-run" makes "dry_run=true".
   std::string with_query(std::string path, std::initializer_list<std::string_view> options) const;
 
-  void show(const nlohmann::json& answer, const JsonView& view) const;  // or as it is, with --json
-  void tell(std::string_view line) const;                               // for people: with --json on standard error
+  // Prints the answer through `view`, or as it is with --json.
+  void show(const nlohmann::json& answer, const JsonView& view) const;
+  void tell(std::string_view line) const;  // Prints a line for people. With --json it goes to standard error.
   Result<void> list(const std::string& path, const JsonView& view) const;
 
-  // Passes with --yes. Else it needs a terminal, and a yes to `what` there.
+  // Succeeds at once with --yes. Otherwise it needs a terminal, and asks `what` there.
   Result<void> confirm(std::string_view what) const;
-  // A request that knows dry runs, and its effect. Null: it was a dry run. `destroys`: it asks first.
+  // Sends a request that knows dry runs, and shows its effect. Returns null after a dry run. With `destroys` it asks
+  // for confirmation first.
   Result<nlohmann::json> order(const std::string& method, const std::string& path, bool destroys = false) const;
 
   // Shows what `work` gives at the asked node, or at those of --node. It goes on after a node has failed, but not after
@@ -44,13 +46,14 @@ inline const CliArgument kTimeoutOption{"--timeout", "SECONDS", "stop waiting af
 inline const CliArgument kNodesOption{"--node", "NODE|all", "go to that node, or to all; default: the asked one"};
 std::vector<CliArgument> connection_options();  // --address, --config, those of the login and of TLS, --json
 
-// With connection_options(). Exit code 2: the command line or the token is wrong. 1: any other error.
-// A value that is shown as NAME must have the form of a keyspace's name.
+// operator_command() adds connection_options() to the arguments. The command exits with 2 if the command line or the
+// token is wrong, and with 1 after any other error. A value that help shows as NAME must have the form of a keyspace's
+// name.
 using OperatorRun = std::function<Result<void>(const OperatorCall&)>;
 CliCommand operator_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
                             OperatorRun run);
 
 Result<void> check_numbers(const std::vector<CliArgument>& arguments, const CliInput& input);
-int exit_code_of(const Error& error);  // and prints it
+int exit_code_of(const Error& error);  // Prints the error, and returns the exit code for it.
 
 }  // namespace cairn::server

@@ -11,24 +11,26 @@ namespace cairn::server {
 
 using JsonView = std::function<std::string(const nlohmann::json&)>;
 
-// Of one value. Only tables and lines make them safe for a terminal.
+// Each of these shows one value. The results become safe for a terminal only in tables and lines.
 std::string value_cell(const nlohmann::json& value);   // "-" for what is empty, "yes" and "no", lists with commas
-std::string escaped_cell(const nlohmann::json& text);  // the bytes that it has percent-encoded
+std::string escaped_cell(const nlohmann::json& text);  // Returns the bytes that `text` has in percent-encoding.
 std::string size_cell(const nlohmann::json& bytes);
 std::string time_cell(const nlohmann::json& milliseconds);  // UTC
-std::string seconds_cell(const nlohmann::json& seconds);    // since 1970
+std::string seconds_cell(const nlohmann::json& seconds);    // Shows a Unix time in seconds.
 
 struct ViewColumn {
   const char* head;
-  const char* pointer;  // into an item; "": the item itself. The cell is "-" where it leads to nothing
+  // A JSON pointer into an item; "" is the item itself. The cell is "-" where the pointer leads to nothing.
+  const char* pointer;
   JsonView cell = value_cell;
 };
-// Of a list. `if_empty` stands in place of a table without rows.
+// Shows a list as a table. `if_empty` stands in place of a table without rows.
 JsonView table_view(std::vector<ViewColumn> columns, std::string if_empty = "none");
-// Of an object: a line for each value, however deep it lies.
+// Shows an object with a line for each value, however deep it lies.
 std::string fields_view(const nlohmann::json& object);
 std::string jobs_view(const nlohmann::json& jobs);
-// Of GET /v1/ranges/{id}/events: where each replica stands, and the events of all by their time.
+// Shows the answer to GET /v1/ranges/{id}/events: where each replica stands, and the events of all replicas by their
+// time.
 std::string events_view(const nlohmann::json& answer);
 
 std::string json_text(const nlohmann::json& value);  // in ASCII, with a line end

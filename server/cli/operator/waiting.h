@@ -20,7 +20,7 @@ struct WorkLeft {
 class ProgressLine {
  public:
   explicit ProgressLine(std::string what) : what_(std::move(what)) {}
-  ~ProgressLine();  // takes the bar away
+  ~ProgressLine();  // Erases the bar.
   ProgressLine(const ProgressLine&) = delete;
   ProgressLine& operator=(const ProgressLine&) = delete;
 
@@ -28,7 +28,7 @@ class ProgressLine {
 
  private:
   const std::string what_;
-  std::string line_, blocked_by_;  // as last shown
+  std::string line_, blocked_by_;  // What was shown last.
   std::chrono::steady_clock::time_point line_at_ = std::chrono::steady_clock::now();
 };
 
@@ -38,18 +38,19 @@ using WorkLook = std::function<Result<std::optional<WorkLeft>>()>;
 Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look,
                            uint64_t limit_s = 0);
 
-// Until `node` lists no job that `wanted` takes. A move is as far as its snapshot.
+// Waits until `node` lists no job that `wanted` accepts. The progress of a move is that of its snapshot.
 Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
                            const std::function<bool(const nlohmann::json&)>& wanted);
-// The same for the jobs of one order of a range. It is an error if one of them was taken back.
+// Waits as wait_for_jobs() does, for the jobs of one order of a range. It fails if one of them was taken back.
 Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
                             const std::function<bool(const nlohmann::json&)>& wanted);
-// An error if a decision that `node` still lists has taken one of these jobs back.
+// Fails if a decision that `node` still lists has taken one of these jobs back.
 Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs);
-// Shows how it has ended; an error if it has failed.
+// Waits for a backup job and shows how it has ended. It fails if the job has failed.
 Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id);
-// Until the node has left. It watches from a node that stays.
+// Waits until the node has left its cluster. `watcher` must be a node that stays.
 Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node);
-Result<AdminClient> other_than(const AdminClient& asked, uint64_t node);  // `asked`, unless it is that node
+// Returns `asked`, or another member if `asked` is `node` itself.
+Result<AdminClient> other_than(const AdminClient& asked, uint64_t node);
 
 }  // namespace cairn::server

@@ -12,17 +12,17 @@ namespace cairn::server {
 class TlsContext;
 
 struct HttpTls {
-  std::shared_ptr<const TlsContext> context = {};  // null: plain HTTP
+  std::shared_ptr<const TlsContext> context = {};  // Null means plain HTTP.
   std::vector<std::string> more_names = {};        // The certificate may have one of these in place of the host.
 };
 
 struct HttpCall {
   std::string address;  // HOST:PORT
   std::string method = "GET";
-  std::string path;        // with its query, encoded
-  std::string token = {};  // empty: none is sent
+  std::string path;        // The path with its query, already encoded.
+  std::string token = {};  // If this is empty, no token is sent.
   std::string body = {};
-  int timeout_s = 2;  // of the connection, and of each wait for bytes
+  int timeout_s = 2;  // This limits the connecting, and each wait for bytes.
   HttpTls tls = {};
   std::string_view body_type = "application/json";
   std::string login = {};  // USER:PASSWORD, in place of the token
@@ -33,8 +33,8 @@ struct HttpAnswer {
   Failure failure = Failure::kNone;
   int status = 0;          // 0 after a failure
   std::string head;        // the lines of the header
-  std::string body;        // after kNotHttp: what came instead; after kTls: why
-  bool timed_out = false;  // after kSilent: the connection was still open
+  std::string body;        // After kNotHttp this is what came instead, and after kTls the reason.
+  bool timed_out = false;  // After kSilent, this says that the connection was still open.
 };
 
 inline constexpr size_t kHttpAnswerMax = size_t{256} << 20U;

@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-// The last line of a terminal, until this ends.
+// Draws a bar in the last line of a terminal, and erases it when it is destroyed.
 class ProgressBar {
  public:
   explicit ProgressBar(std::string_view work) : work_(work) {}

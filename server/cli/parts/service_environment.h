@@ -21,7 +21,8 @@ struct ServiceEnvironment {
   Variables variables;
   std::string unreadable;  // the environment file, if it is there and this user may not read it
 };
-// `own` and, for names that it lacks, those of cairn.env in the folder of `config_file`. A missing file is none.
+// Returns the variables in `own`, and those of cairn.env in the folder of `config_file` whose names `own` lacks. A
+// missing file counts as empty.
 ServiceEnvironment service_environment(Variables own, const std::string& config_file);
 
 }  // namespace cairn::server

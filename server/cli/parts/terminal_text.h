@@ -8,8 +8,8 @@
 
 namespace cairn::server {
 
-// With \xNN for each byte of what could steer a terminal or mislead its reader: control characters, marks that turn the
-// direction of writing, and all that is no UTF-8.
+// Writes \xNN for each byte that could steer a terminal or mislead its reader: control characters, marks that turn the
+// direction of writing, and all that is not UTF-8.
 std::string terminal_text(std::string_view text);
 
 using TextRows = std::vector<std::vector<std::string>>;

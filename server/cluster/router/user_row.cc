@@ -67,7 +67,7 @@ void UserRow::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
     if (const Result<void> edited = edit(table); !edited) return edited.error();
     table.follow_keyspaces(hub_.keyspaces.by_number);
     const acl::NodeLocks& locks = hub_.users.locks;
-    if (const auto judged = acl::judge_change({before, locks}, {table, locks}, intent); !judged)
+    if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
       return Error{judged.error().code, "ERR " + judged.error().message};
     std::string next = table.encode();
     if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {

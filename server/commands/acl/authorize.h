@@ -11,7 +11,7 @@
 namespace cairn::server::acl {
 
 struct Denial {
-  // Of the denials of several selectors the one with the latest reason is told.
+  // If several selectors deny a command, the client is told the reason that comes last in this list.
   enum class Reason : uint8_t {
     kCommand,
     kDatabase,
@@ -19,7 +19,7 @@ struct Denial {
     kChannel,
     kSortPattern,   // `object` is BY or GET
     kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
-    kLogin,         // judge() never gives it
+    kLogin,         // A login has failed. authorize() never gives this reason.
   };
   Reason reason = Reason::kCommand;
   std::string object;  // the name of the command, the key, and so on

@@ -14,7 +14,7 @@ namespace cairn::server::acl {
 // Copies share their users, which never change. The message of an error is the text of its reply.
 class UserTable {
  public:
-  static constexpr size_t kBytesMax = 1U << 20;  // of the row
+  static constexpr size_t kBytesMax = 1U << 20;  // The limit on the row that stores the whole table.
   static constexpr size_t kNameBytesMax = 1024;
   using Pointer = std::shared_ptr<const User>;
   using Users = std::map<std::string, Pointer, std::less<>>;

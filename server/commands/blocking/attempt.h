@@ -58,7 +58,7 @@ inline std::string verdict_text(Verdict verdict) { return {static_cast<char>(ver
 
 // Arguments: the ticket, then the words of the client's command.
 extern const CommandSpec kAttemptCommand;
-// The same, of the leader itself: it looks at one key for a client that waits.
+// An attempt that the leader makes by itself: it looks at one key for a client that waits.
 extern const CommandSpec kWakeCommand;
 
 // Views into the arguments of either command.

@@ -33,8 +33,9 @@ class Call {
   // See WorkBudget. False: the command has to leave the loop.
   [[gnu::always_inline]] bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
   bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
-  bool hold(size_t bytes);  // of one more element that the command keeps in memory; returns ok()
-  void wrote_row();         // refuses the effects when they become too large
+  // Accounts for one more element of this size that the command keeps in memory. Returns ok().
+  bool hold(size_t bytes);
+  void wrote_row();  // refuses the effects when they become too large
   EvalStatus finish();
 
   // Answers an error, and returns false.

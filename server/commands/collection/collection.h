@@ -74,7 +74,7 @@ class Collection {
   void drop(bool keep_expiry = false);
   // Deletes all rows at once, for a type that then puts back what stays. Expiry and encoding stay too.
   void start_over();
-  // Of a new collection that is certainly going to be saved with so many elements: many are not gathered in memory
+  // Says that a new collection is certain to be saved with so many elements. A large one is then not gathered in memory
   // first.
   void reserve(uint64_t elements);
   // Writes the meta row, or deletes the key if it is empty and no stream. Only the next two are used afterwards.
@@ -83,12 +83,12 @@ class Collection {
   void announce(std::string_view event) const {
     if (call_.ctx.rows.events != 0) send_events(event, false);
   }
-  // The same where the collection has replaced the key: an empty result is only a deletion.
+  // Announces a collection that has replaced the key's earlier value. An empty result counts only as a deletion.
   void announce_stored(std::string_view event) const {
     if (call_.ctx.rows.events != 0) send_events(event, true);
   }
 
-  uint64_t count = 0;     // of elements; the type maintains it
+  uint64_t count = 0;     // The number of elements. The code of each type keeps it current.
   bool outgrown = false;  // Redis would have given up its compact encoding
   uint64_t expire_ms = 0;
   bool existed = false;  // before the command, with any type; otherwise save() sends `new`
@@ -115,7 +115,8 @@ class Collection {
   std::string_view header_;
   uint64_t version_ = 0;
   std::pmr::monotonic_buffer_resource memory_;
-  std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};  // of any size, until save()
+  // Until save(), these rows may be of any size.
+  std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};
 };
 
 }  // namespace cairn::server

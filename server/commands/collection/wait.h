@@ -12,7 +12,7 @@ namespace cairn::server {
 struct Wait {
   Argv keys;
   ValueType type = ValueType::kList;
-  std::optional<std::string_view> group;  // of XREADGROUP
+  std::optional<std::string_view> group;  // The consumer group, if the command is XREADGROUP.
   uint64_t timeout_ms = 0;                // 0: none
 
   bool takes() const { return type != ValueType::kStream || group; }  // false for XREAD: all its clients get an entry
@@ -20,7 +20,7 @@ struct Wait {
 
 // Without a value the command does not block, or its evaluator answers an error.
 std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv);
-// The same command for only one of the keys that it waits for.
+// Returns the words of a blocking command, narrowed to one of the keys that it waits for.
 std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key);
 
 // These return the error, or nothing.

@@ -16,25 +16,27 @@ struct Dialect {
   enum class FieldExpiries : uint8_t { kRedis, kValkey, kNone };
   std::string_view name = {};
   FieldExpiries field_expiries = FieldExpiries::kRedis;
-  bool active_times = false;        // of consumers
+  bool active_times = false;        // The format has the time at which each consumer was last active.
   bool short_back_lengths = false;  // see back_length_bytes()
 
-  std::string head(bool has_field_expiries) const;  // of a file, with the oldest version that holds its data
+  // Returns the header of a file, with the oldest RDB version that can hold its data.
+  std::string head(bool has_field_expiries) const;
 };
 const Dialect* find_dialect(std::string_view name);  // null: none. The empty name is that of DUMP
 
 struct DumpForm {
   const Dialect& dialect;
-  size_t bytes_max = 0;  // of the output; it stops at the first item behind them
+  size_t bytes_max = 0;  // The output stops at the first item beyond so many bytes.
   bool record = false;   // as in a file: with expiry and name
 };
 
 struct DumpPlace {
   enum class Stage : uint8_t { kStart, kItems, kCounting, kGroup, kPending, kConsumer, kHeld };
   Stage stage = Stage::kStart;
-  uint64_t number = 0;            // of a stream's nodes, then of its group; the earliest expiry in a hash
+  // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry.
+  uint64_t number = 0;
   uint64_t ms = 0, sequence = 0;  // the next id
-  std::string name = {};          // of the next item or consumer
+  std::string name = {};          // The name of the next item or consumer.
 };
 
 // Appends more of the key. True: that was all, or the call has failed. It writes no rows, and leaves out what is due.

@@ -16,6 +16,7 @@ bool read_zipmap(std::string_view bytes, const ItemSink& add);
 bool read_intset(std::string_view bytes, const ItemSink& add);
 
 bool expand_lzf(std::string_view bytes, size_t length, std::string& out);
-std::string signed_text(std::string_view little_endian);  // of at most 8 bytes
+// Returns the decimal text of a signed integer that has at most 8 bytes.
+std::string signed_text(std::string_view little_endian);
 
 }  // namespace cairn::server::rdb

@@ -32,7 +32,7 @@ enum class Type : uint8_t {
   kStream = 19,
   kSetListpack = 20,
   kStream72 = 21,
-  kExpiringHashEarly = 22,  // of Redis 7.4 before its release, or Valkey's own form
+  kExpiringHashEarly = 22,  // Written by Redis 7.4 before its release. Valkey uses this number for a form of its own.
   kExpiringListpackEarly = 23,
   kExpiringHash = 24,
   kExpiringListpack = 25,
@@ -45,7 +45,8 @@ inline constexpr uint8_t kStreamEnd = 201;  // Cairn's own, in front of a payloa
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kValkeyVersions = 80;  // and above
 inline constexpr uint8_t kLibrary = 245;         // in front of each text of FUNCTION DUMP
-inline constexpr uint8_t kNoteRecord = 250, kExpiryRecord = 252, kDatabaseRecord = 254, kEndRecord = 255;  // of a file
+// The first bytes of the records in a file that are no keys.
+inline constexpr uint8_t kNoteRecord = 250, kExpiryRecord = 252, kDatabaseRecord = 254, kEndRecord = 255;
 inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
 
 uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // goes on from `crc`

@@ -37,7 +37,7 @@ class Input {
   uint64_t long_texts() const { return long_texts_; }
   size_t text_bytes_max = kStringBytesMax;
 
-  uint64_t checksum();  // of all that has been read
+  uint64_t checksum();  // Returns the checksum of all bytes that have been read.
   // Keeps what is read from here on, behind `first`. kept() ends that, and is empty if it was more than `bytes_max`.
   void keep(char first, size_t bytes_max);
   std::string_view kept();
@@ -54,7 +54,8 @@ class Input {
   void settle();
 
   More more_;
-  std::string_view rest_, unsettled_;  // of the present bytes; the second begins where checksum_ and kept_ end
+  // Views of the current input: what is unread, and what `checksum_` and `kept_` do not cover yet.
+  std::string_view rest_, unsettled_;
   uint64_t received_ = 0, checksum_ = 0, long_texts_ = 0;
   std::string joined_, kept_, fault_;
   size_t kept_max_ = 0;

@@ -23,15 +23,16 @@ struct StreamGroup {
 
 struct Value {
   ValueType type = ValueType::kString;
-  std::vector<std::string> items;  // of hashes and streams: fields and values in turns
-  std::vector<double> scores;      // of a sorted set's items
-  std::vector<uint64_t> expiries;  // of a hash's fields, or empty; 0: none
+  std::vector<std::string> items;  // For hashes and streams, fields and values alternate here.
+  std::vector<double> scores;      // For a sorted set, the score of each item.
+  // For a hash, the expiry of each field, with 0 for none. It may be empty if no field has one.
+  std::vector<uint64_t> expiries;
 
   std::vector<std::pair<StreamId, size_t>> entries;  // each has the next so many items
   StreamId last_id, highest_deleted;
   uint64_t added = 0;
   bool miscounted = false;     // the stream states another length than it has
-  bool had_producers = false;  // of XADD IDMP; they are dropped
+  bool had_producers = false;  // The stream had producers of XADD IDMP, which are dropped.
   std::map<std::string, StreamGroup> groups;
 
   series::Dumped series;  // series::check_dumped() reads it

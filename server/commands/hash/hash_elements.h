@@ -37,7 +37,8 @@ struct HashRows {
 
   std::string key_prefix;
   MetaRow meta;
-  std::map<uint64_t, std::string_view> texts;  // of long values, by version, once somebody has asked
+  // The texts of long values by their version, once somebody has asked for them.
+  std::map<uint64_t, std::string_view> texts;
 };
 enum class Values : uint8_t { kSkip, kRead };
 

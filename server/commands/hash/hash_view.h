@@ -51,7 +51,7 @@ class HashView {
     set_expiry(name, 0);
     persisted_ = true;
   }
-  // Of a field that exists. False: the time has passed, and the field is deleted.
+  // Sets the expiry of a field that exists. If that time has passed, it deletes the field and returns false.
   bool expire(std::string_view name, uint64_t ms) {
     const bool lives = ms > call_.ctx.rows.expired_by_ms();
     if (lives && !key_.exploded()) set({}, {.explode = true});

@@ -13,7 +13,7 @@ struct Catalog {
   std::vector<search::Definition> indexes = {};  // by id
 
   const search::Definition* find(uint32_t id) const;  // null: there is none
-  const search::Definition* of_labels() const;        // likewise
+  const search::Definition* of_labels() const;        // Returns the index of the labels of time series, or null.
   // A higher id belongs to an index that this catalog does not know yet.
   bool has_dropped(uint32_t id) const { return id <= last_id && find(id) == nullptr; }
   bool has(search::Scope scope) const;

@@ -40,7 +40,7 @@ std::string record_key(std::string_view key_prefix, Part part, uint32_t index);
 // The global postings of a term lie under a key that has no value, so they follow its slot and take its locks.
 std::string term_key(uint32_t index, std::string_view term);
 inline constexpr std::string_view kTermKey = "\x01term:";  // Such keys begin so.
-// Of a record or of a global posting: its index. None: it is another row.
+// Returns the index to which a record or a global posting belongs, or nothing for any other row.
 std::optional<uint32_t> index_of_row(std::string_view row_key);
 
 std::string prefix_of_key(KeyspaceId keyspace, std::string_view key);
@@ -77,7 +77,7 @@ std::string_view position_in_posting(std::string_view rest);
 // A *pass* goes through the keys of a segment once, after the catalog has changed.
 struct Head {
   uint32_t built = 0;    // indexes up to this id have all their rows
-  uint64_t version = 0;  // of the catalog, for the present pass
+  uint64_t version = 0;  // The version of the catalog for which the present pass runs.
   std::string cursor;    // a position, with the rest of a row key. Empty: the pass has ended
 
   std::string encode() const;

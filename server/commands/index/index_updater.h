@@ -22,7 +22,8 @@ class IndexUpdater {
   EvalStatus finish_across_ranges(RespWriter& reply, size_t reply_start);
   void forget() { keys_.clear(); }
 
-  bool take_left_work() { return std::exchange(left_work_, false); }  // for the tending of the range
+  // Tells, once, that work is left for the range's IndexMaintenance.
+  bool take_left_work() { return std::exchange(left_work_, false); }
 
  private:
   struct Key {

@@ -22,24 +22,24 @@ std::string next_row_of_pass(std::string_view row_key) {
   return index_of_row(row_key) ? "" : sharding::meta_row_behind(row_key);
 }
 
-class Tending {
+class IndexMaintainer {
  public:
-  explicit Tending(EvalContext& ctx) : ctx_(ctx), rows_(ctx.rows), start_(ctx.rows.written()) {}
+  explicit IndexMaintainer(EvalContext& ctx) : ctx_(ctx), rows_(ctx.rows), start_(ctx.rows.written()) {}
 
-  template <bool (Tending::*kInSegment)(const Segment&)>
+  template <bool (IndexMaintainer::*kInSegment)(const Segment&)>
   static EvalStatus evaluate(EvalContext& ctx, Argv argv) {
-    Tending tending(ctx);
+    IndexMaintainer maintainer(ctx);
     const sharding::RangeDescriptor& range = *ctx.rows.range;
-    std::string& next = tending.step_.next;
+    std::string& next = maintainer.step_.next;
     next = std::max(std::string(argv.back()), position_of_slot(range.first_slot));
     bool through = true;
     while (through && ctx.rows.catalog != nullptr && slot_at(next) <= range.last_slot) {
       const Segment segment(ctx.keyspace, range, slot_at(next));
-      through = (tending.*kInSegment)(segment);
+      through = (maintainer.*kInSegment)(segment);
       if (through) next = position_of_slot(segment.end_slot());
     }
     if (through) next.clear();
-    return tending.complete_ ? answer(ctx, tending.step_.encode()) : EvalStatus::kNeedsRows;
+    return maintainer.complete_ ? answer(ctx, maintainer.step_.encode()) : EvalStatus::kNeedsRows;
   }
 
   // These return whether the segment is done.
@@ -238,9 +238,9 @@ void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered) 
   drop_at(ordered.last_slot + 1, ordered.last_slot);
 }
 
-const CommandSpec kIndexPassCommand =
-    internal_command("\x01INDEXPASS", 2, kWrite | kDenyOom | kForRange, &Tending::evaluate<&Tending::pass>);
-const CommandSpec kIndexDrainCommand =
-    internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange, &Tending::evaluate<&Tending::drain>);
+const CommandSpec kIndexPassCommand = internal_command("\x01INDEXPASS", 2, kWrite | kDenyOom | kForRange,
+                                                       &IndexMaintainer::evaluate<&IndexMaintainer::pass>);
+const CommandSpec kIndexDrainCommand = internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange,
+                                                        &IndexMaintainer::evaluate<&IndexMaintainer::drain>);
 
 }  // namespace cairn::server::indexing

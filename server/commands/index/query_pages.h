@@ -14,10 +14,10 @@ std::string encode_question(const search::Definition& index, Argv argv);
 
 struct QueryPage {
   std::string next;   // the position at which the next page begins
-  uint64_t keys = 0;  // of those that were named: so many are done
+  uint64_t keys = 0;  // So many of the keys that the request has named are done.
   uint64_t range = 0, documents = 0;
   bool by_scan = false;
-  std::string result = {};  // of a search::PageMaker
+  std::string result = {};  // What a search::PageMaker has made of the page's documents.
 
   std::string encode() const;
   static std::optional<QueryPage> decode(std::string_view bytes);

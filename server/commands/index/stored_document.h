@@ -49,7 +49,7 @@ class StoredDocument final : public search::Document {
   State state_ = State::kRead;
   bool found_ = false, reads_long_values_ = true;
   MetaRow meta_;
-  std::vector<HashField> fields_;  // of an inline hash
+  std::vector<HashField> fields_;  // The fields of the hash, if it is stored inline.
 };
 
 std::string label_term(std::string_view name, std::string_view value);

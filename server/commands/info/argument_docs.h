@@ -25,11 +25,11 @@ struct ArgumentDoc {
   std::string_view type;  // as COMMAND DOCS names it
   std::string_view token;
   std::string_view since;
-  int key_spec = 0;  // of a key
+  int key_spec = 0;  // For a key, the index of its key specification.
   bool optional = false;
   bool multiple = false;
   bool multiple_token = false;
-  std::vector<ArgumentDoc> arguments;  // of "oneof" and "block"
+  std::vector<ArgumentDoc> arguments;  // The nested arguments of a "oneof" or a "block".
 };
 
 // Views into `text`. A malformed text ends the process: only tables are parsed.

@@ -44,7 +44,7 @@ class SubscriberCounts {
 
   mutable std::mutex mutex_;  // around changes of names_, and around reads of other threads
   std::array<Names, kTopics> names_;
-  std::atomic<uint32_t> topics_ = 0;  // those that have listeners
+  std::atomic<uint32_t> topics_ = 0;  // A bit for each topic that has listeners.
   std::atomic<uint32_t> events_ = 0;
 };
 

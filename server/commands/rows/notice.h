@@ -26,7 +26,7 @@ struct Notice {
   // The numbers are on the wire (docs/internals/formats/peer.md).
   enum class Kind : uint8_t {
     kMessage = 1,       // `data` for the channel `name`; `sender` and `number` tell a repetition, unless they are 0
-    kShardMessage = 2,  // the same, of SPUBLISH
+    kShardMessage = 2,  // As kMessage, but sent by SPUBLISH.
     kChanged = 3,       // the key `name` was written by the connection `sender`
     kAllChanged = 4,    // any key may have been
     kCommand = 5,       // a script ran the words in `data`, in the database `number`
@@ -55,7 +55,7 @@ struct Notice {
   std::string data = {};
   uint64_t sender = 0;
   uint64_t number = 0;
-  uint16_t slot = kNoSlot;  // of the key that a keyspace notification is about
+  uint16_t slot = kNoSlot;  // For a keyspace notification, the slot of its key.
 
   size_t bytes() const { return sizeof(Notice) + name.size() + data.size(); }
 

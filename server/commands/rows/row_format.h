@@ -55,7 +55,7 @@ inline constexpr uint64_t kDeletedAtMs = 1;  // its expiry, if the key is delete
 
 // A hash is kept inline up to these; it never becomes inline again.
 inline constexpr size_t kInlineFieldsMax = 128;
-inline constexpr size_t kInlineItemBytesMax = 64;       // of a field and of a value
+inline constexpr size_t kInlineItemBytesMax = 64;       // The limit on each field name and each value.
 inline constexpr size_t kInlinePayloadBytesMax = 2048;  // encoded
 inline constexpr size_t kStringBytesMax = 32 * 1024 * 1024;
 

@@ -76,8 +76,9 @@ class RowView : public RowLimits {
   virtual RowState scan(std::string_view prefix,
                         const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
 
-  // The same for a stretch of rows. Besides kFound: `end.complete` says that the prefix has no more rows, otherwise
-  // they were looked at up to `end.reached`. Beyond the page's bounds at most what is not committed yet is visited.
+  // A page is a scan of a limited stretch of rows. After kFound, `end.complete` says that the prefix has no more rows;
+  // otherwise they were looked at up to `end.reached`. Beyond the page's bounds, only rows that are not committed yet
+  // may be visited.
   struct PageEnd {
     bool complete = false;
     std::string reached;
@@ -121,7 +122,7 @@ class RowView : public RowLimits {
   virtual bool writes_bulk() const { return false; }
   // `to`, the prefix of a fresh version, gets the rows under `from` as this evaluation has left them.
   virtual void copy_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
-  // The same, and the rows under `from` are deleted.
+  // Copies as copy_bulk() does, and deletes the rows under `from`.
   virtual void move_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
   // True: the changes under this prefix of a version are too many for one entry, and should move to a fresh one.
   virtual bool outgrows_entry(std::string_view /*prefix*/) { return false; }
@@ -203,7 +204,7 @@ class RowView : public RowLimits {
   bool has_all_keys = false;
   // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
   bool crossed_slots = false;
-  uint32_t level = kBuildLevel;                // of the cluster
+  uint32_t level = kBuildLevel;                // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
   RowSteps* steps = nullptr;                   // in a convergent range
 
@@ -218,7 +219,7 @@ class RowView : public RowLimits {
 
   const SubscriberCounts* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                         // see notify()
-  Notices notices;                             // of this evaluation; they leave when its reply may
+  Notices notices;  // The notices that this evaluation has made. They are sent when its reply may leave.
 
  private:
   LazyQueue<std::string, 16> kept_;

@@ -19,7 +19,7 @@ struct StoredLibrary {
 
 class Libraries {
  public:
-  static constexpr size_t kBytesMax = 8u << 20;  // of the row
+  static constexpr size_t kBytesMax = 8u << 20;  // The limit on the row that stores all libraries.
 
   static Libraries decode(std::string_view row);  // as far as it can be read
   std::string encode() const;

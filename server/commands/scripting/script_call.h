@@ -32,7 +32,7 @@ struct ScriptCall {
   lua::Program program;
   std::string_view prefixes = {};  // each behind its length
   Argv keys = {}, arguments = {};
-  // Of a user who may not do everything.
+  // The rights of the calling user, if that user is restricted.
   struct Rights {
     std::string_view user = {}, selectors = {};  // as acl::encode_selectors() writes them
     uint64_t session = 0;
@@ -40,7 +40,7 @@ struct ScriptCall {
   Rights rights = {};
 
   bool may_use(std::string_view key) const;
-  uint64_t identity() const;  // of its program; calls with a {tag} have one of their own
+  uint64_t identity() const;  // Identifies the call's program. Calls with a {tag} have an identity of their own.
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
   std::string header() const;

@@ -21,7 +21,7 @@ class ScriptCalls {
   };
 
   struct Denials {
-    static constexpr size_t kMax = 16;  // of one script; later ones are only counted as errors
+    static constexpr size_t kMax = 16;  // One script reports so many denials. Later ones are only counted as errors.
     std::string user;
     uint64_t session = 0;
     std::vector<std::pair<std::string, std::string>> each;  // reason and object, as in ACL LOG

@@ -34,7 +34,8 @@ struct Definition {
   uint32_t id = 0;        // from 1; a keyspace never gives it again
   std::string name = {};  // empty: it is the index of the labels of time series, which has no fields
   Scope scope = Scope::kLocal;
-  std::vector<std::string> prefixes = {};                   // of its keys; none: all
+  // The index covers the keys with these prefixes, or all keys if there are none.
+  std::vector<std::string> prefixes = {};
   std::optional<std::vector<std::string>> stop_words = {};  // sorted; none: the usual ones
   std::vector<Field> fields = {};
 

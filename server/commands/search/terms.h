@@ -10,9 +10,10 @@
 
 namespace cairn::server::search {
 
-inline constexpr size_t kTermsMax = 10'000;                  // of one document
-inline constexpr size_t kTermBytesMax = 272;                 // A longer one is cut, and ends with a hash of the whole.
-inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;  // of the indexed values of one document together
+inline constexpr size_t kTermsMax = 10'000;   // The limit on the terms of one document.
+inline constexpr size_t kTermBytesMax = 272;  // A longer one is cut, and ends with a hash of the whole.
+// The limit on all indexed values of one document together.
+inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
@@ -34,8 +35,8 @@ struct Lookup {
     kAll,
     kTerm,      // `from`
     kInterval,  // the terms from `from` to below `to`
-    kEither,    // those of all `parts` together; without parts, no document
-    kEach,      // those of any one of the `parts` will do
+    kEither,    // The documents of all `parts` together. Without parts, no document.
+    kEach,      // A document must be found by each of the `parts`, so looking up any one of them will do.
   };
   Kind kind = Kind::kAll;
   std::string from = {}, to = {};
@@ -43,7 +44,7 @@ struct Lookup {
 };
 
 std::string missing_term(size_t field);
-std::string piece_term(size_t field, std::string_view piece);  // of a tag or word
+std::string piece_term(size_t field, std::string_view piece);  // Returns the term for a tag or a word.
 std::string number_term(size_t field, double number);
 Lookup prefix_lookup(size_t field, std::string_view prefix);
 Lookup circle_lookup(size_t field, GeoPoint center, double meters);

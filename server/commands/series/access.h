@@ -33,7 +33,7 @@ void select(Call& call, std::string_view key, const Query& query,
 
 struct Stored {
   size_t refused = 0;
-  std::string_view error;  // of the first refused sample; a constant
+  std::string_view error;  // Why the first refused sample was refused. The text is a constant.
 };
 // Adds samples in any order, with the policy LAST, and sends the events of TS.ADD. A missing series is made with these
 // labels, whose values may have any bytes, and keeps that policy. A key of another type refuses all samples.

@@ -18,7 +18,7 @@ class BlockRows {
  public:
   struct Name {
     uint64_t end_ms = 0;
-    uint64_t death_ms = 0;  // of its row; 0: never, or the row is new
+    uint64_t death_ms = 0;  // When the block's row expires. It is 0 if the row never does, or is new.
   };
   struct Block {
     Name name;

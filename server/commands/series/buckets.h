@@ -11,7 +11,7 @@
 namespace cairn::server::series {
 
 inline constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
-inline constexpr uint64_t kEmptyBucketsMax = 5'000'000;  // of one query
+inline constexpr uint64_t kEmptyBucketsMax = 5'000'000;  // The limit on the empty buckets that one query reports.
 
 struct Bucket {
   uint64_t start_ms = 0;
@@ -65,7 +65,7 @@ class Bucketer {
   const Aggregator aggregator_;
   const uint64_t wanted_from_ms_;
   const Emit emit_;
-  uint64_t left_;  // of COUNT
+  uint64_t left_;  // So many more buckets are allowed by COUNT.
   uint64_t empty_left_ = kEmptyBucketsMax;
   bool too_many_empty_ = false;
   std::optional<Bucket> bucket_;

@@ -49,7 +49,7 @@ class Series {
   std::optional<Sample> newest() const;
   // Visits the stored samples of an interval, also those that RETENTION hides. The times rise within each piece.
   void scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
-  Samples open_samples();  // those of no sealed block
+  Samples open_samples();  // Returns the samples that are in no sealed block.
 
   std::string_view refusal_of(uint64_t ms) const;      // empty: a sample may have this time
   std::string_view put(Sample sample, Policy policy);  // requires: no refusal_of(); returns the error of the policy

@@ -45,8 +45,8 @@ struct Head {
 
   // The open block has the samples between the sealed ones and the newest.
   GorillaEncoder open;
-  uint64_t earlier_bytes = 0;  // of its stream, in a row of their own
-  std::string tail;            // the other bytes
+  uint64_t earlier_bytes = 0;  // So many bytes of the open block's stream are in a row of their own.
+  std::string tail;            // The rest of the open block's stream.
   std::optional<Sample> newest;
 
   void encode(std::string& out) const;
@@ -71,7 +71,7 @@ struct Rule {
   bool is_cut_at(uint64_t ms) const { return seen_from_ms(ms) < ms; }
 };
 
-inline constexpr size_t kRulesMax = 64;  // of one source
+inline constexpr size_t kRulesMax = 64;  // The limit on the compaction rules of one source series.
 inline constexpr uint64_t kChunkSizeDefault = 4096;
 inline bool is_chunk_size(uint64_t bytes) { return bytes >= 48 && bytes <= 1024 * 1024 && bytes % 8 == 0; }
 bool within_limits(const Labels& labels);

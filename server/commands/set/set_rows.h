@@ -8,7 +8,7 @@ namespace cairn::server {
 
 // False: the set was so already.
 bool set_membership(Collection& set, std::string_view member, bool wanted);
-// Of a new set. The members are distinct.
+// Fills a new set. Requires: the members are distinct.
 void fill_set(Collection& set, std::span<const std::string> members);
 std::string member_at(Collection& set, uint64_t place);
 // Takes out so many random members, fewer than all, and shows each to `see`.

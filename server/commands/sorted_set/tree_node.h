@@ -130,7 +130,7 @@ class TreeNode {
       return {width, in.raw(size * width).data()};
     }
     static size_t width_for(uint64_t highest) { return highest <= UINT16_MAX ? 2 : highest <= UINT32_MAX ? 4 : 8; }
-    // Those from `from` to `to`, each higher by `more`.
+    // Writes the numbers from index `from` to `to`, each raised by `more`.
     template <class Narrow>
     char* write_raised(char* out, size_t from, size_t to, uint64_t more) const {
       using Several [[gnu::vector_size(16)]] = Narrow;

@@ -69,7 +69,7 @@ class Group {
   uint64_t remove_consumer(std::string_view name);  // returns how many deliveries it had
   void advance(StreamId id);                        // the group has read this entry
   void deliver(const std::optional<Delivery>& before, const Delivery& now);
-  void note_activity(std::string_view name);  // of a consumer that exists
+  void note_activity(std::string_view name);  // Requires: the consumer exists.
   // For RESTORE: without events, and a delivery does not count as seeing its consumer.
   void restore_consumer(std::string_view name, const Consumer& times);
   void add_delivery(const Delivery& delivery);  // its consumer exists

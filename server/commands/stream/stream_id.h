@@ -23,7 +23,7 @@ inline constexpr std::string_view kInvalidId = "ERR Invalid stream ID specified 
 
 // "MS-SEQUENCE", or "MS" with the given sequence.
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence = 0);
-// The same, or "-" and "+".
+// Parses an id as parse_stream_id() does, and also takes "-" and "+".
 std::optional<StreamId> parse_stream_place(std::string_view text, uint64_t sequence = 0);
 
 // With false, these have answered an error.

@@ -25,8 +25,8 @@ class Stream {
   bool usable() { return rows.usable(); }
   bool exists() const { return rows.exists(); }
   uint64_t size() const { return rows.count; }
-  StreamId first_id() const { return first_; }  // of an entry; kLowestId without entries
-  StreamId last_id() const { return last_; }    // its entry may be gone
+  StreamId first_id() const { return first_; }  // Returns the id of the first entry, or kLowestId if there is none.
+  StreamId last_id() const { return last_; }    // Returns the last id that the stream has given. Its entry may be gone.
   std::optional<StreamId> newest_entry();
   std::optional<std::string_view> fields(StreamId id);
   std::vector<StreamId> ids(StreamId low, StreamId high, uint64_t limit);  // both ends are included

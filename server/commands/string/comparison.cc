@@ -20,7 +20,7 @@ std::optional<Comparison> Comparison::parse(std::string_view word, std::string_v
   return std::nullopt;
 }
 
-Answered Comparison::judge(EvalContext& ctx, KeyAccess& key, bool& holds) const {
+Answered Comparison::evaluate(EvalContext& ctx, KeyAccess& key, bool& holds) const {
   holds = !wants_equal;
   if (!key.found() || (!of_digest && key.text_size() != operand.size())) return std::nullopt;
   if (of_digest && operand.size() != kDigestLetters) return fail(ctx, "ERR must be exactly 16 hexadecimal characters");

@@ -21,7 +21,7 @@ struct Comparison {
     return of_digest == other.of_digest && wants_equal == other.wants_equal;
   }
   // The key is a loaded string, or absent and so equal to nothing. The command goes on with the result in `holds`.
-  Answered judge(EvalContext& ctx, KeyAccess& key, bool& holds) const;
+  Answered evaluate(EvalContext& ctx, KeyAccess& key, bool& holds) const;
 };
 
 }  // namespace cairn::server

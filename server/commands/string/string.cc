@@ -170,7 +170,7 @@ void put_pairs(EvalContext& ctx, Argv pairs, const RowOrder& order, uint64_t exp
 // The key is a loaded string, or absent.
 EvalStatus delete_if(EvalContext& ctx, KeyAccess& key, const Comparison& comparison) {
   bool holds = false;
-  if (const Answered answered = comparison.judge(ctx, key, holds)) return *answered;
+  if (const Answered answered = comparison.evaluate(ctx, key, holds)) return *answered;
   const bool deletes = holds && key.found();
   if (deletes) key.erase();
   return answer(ctx, deletes ? 1 : 0);
@@ -286,7 +286,7 @@ EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
     return *answered;
   }
   bool sets = key.found() ? !options.nx : !options.xx;
-  if (const Answered answered = options.comparison ? options.comparison->judge(ctx, key, sets) : Answered())
+  if (const Answered answered = options.comparison ? options.comparison->evaluate(ctx, key, sets) : Answered())
     return *answered;
   if (options.get) {
     answer(ctx, string_of(key));

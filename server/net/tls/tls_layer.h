@@ -30,11 +30,12 @@ class TlsLayer {
 
   executor_type get_executor() { return next_.get_executor(); }
   Next& next() { return next_; }
-  TlsStream* tls() const { return tls_.get(); }  // null: plain
+  TlsStream* tls() const { return tls_.get(); }  // Returns null for a plain connection.
   std::unique_ptr<TlsStream> take_tls() { return std::move(tls_); }
   std::string failure() const { return tls_ ? tls_->failure() : std::string(); }
 
-  // The handshake. `stream` has been fed what was read of it already. It computes on `worker`, or here if that is null.
+  // Makes the handshake. `stream` must have been fed the bytes that were read already. The computing is done on
+  // `worker`, or on this loop if that is null.
   void start_tls(std::unique_ptr<TlsStream> stream, Executor* worker, Shaken done) {
     tls_ = std::move(stream);
     compute(worker, std::move(done));

@@ -25,7 +25,7 @@ class WorkerLoop {
   WorkerLoop& operator=(const WorkerLoop&) = delete;
 
   EventLoop& loop() { return loop_; }
-  void stop() {  // and waits for it
+  void stop() {  // Stops the loop, and waits for its thread.
     loop_.stop();
     if (thread_.joinable()) thread_.join();
   }

@@ -67,7 +67,7 @@ void acl_dryrun(const ConnectionCall& call) {
   const Invocation asked = look_up(call.argv.subspan(3));
   if (!asked.known()) return call.reply.error(quoted_error("ERR Command '", call.argv[3], "' not found"));
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
-  const auto denial = guard_of(call.client, call.sink).judge(*user, asked, call.client.selected);
+  const auto denial = guard_of(call.client, call.sink).authorize(*user, asked, call.client.selected);
   if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
   call.reply.bulk(denial->dry_run_reply());
 }
@@ -121,7 +121,8 @@ void acl_log(const ConnectionCall& call) {
   }
 }
 
-// `reply` is what the client gets in place of +OK. `may_open` says that the command names what opens a door.
+// `reply` is what the client gets in place of +OK. `may_open` says that the command plainly asks to let people in
+// without a login.
 void edit_users(const ConnectionCall& call, UserStore::Edit edit, bool may_open,
                 std::shared_ptr<std::string> reply = nullptr) {
   UserStore* store = call.hub.users.store;

@@ -54,8 +54,8 @@ class ConnectionContext final : public acl::AccessContext {
 
 }  // namespace
 
-std::optional<acl::Denial> judge_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
-                                       const Invocation& command, const Selection& selected) {
+std::optional<acl::Denial> authorize_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
+                                           const Invocation& command, const Selection& selected) {
   return acl::authorize(selectors, command, ConnectionContext(keyspaces, selected));
 }
 
@@ -111,15 +111,15 @@ void AccessGuard::confirm() {
   login.provisional = false;
 }
 
-std::optional<acl::Denial> AccessGuard::judge(const acl::User& user, const Invocation& command,
-                                              const Selection& selected) const {
-  return judge_among(keyspaces_, user.selectors, command, selected);
+std::optional<acl::Denial> AccessGuard::authorize(const acl::User& user, const Invocation& command,
+                                                  const Selection& selected) const {
+  return authorize_among(keyspaces_, user.selectors, command, selected);
 }
 
-std::optional<acl::Denial> AccessGuard::judge(const Invocation& command) const {
+std::optional<acl::Denial> AccessGuard::authorize(const Invocation& command) const {
   const acl::User& user = *client_.login.user;
   const Transaction& transaction = client_.transaction;
-  std::optional<acl::Denial> denial = judge(user, command, transaction.selected().value_or(client_.selected));
+  std::optional<acl::Denial> denial = authorize(user, command, transaction.selected().value_or(client_.selected));
   if (denial || !transaction.open()) return denial;
   Invocation inner = command;
   while (inner.spec != nullptr && inner.spec->session == SessionCommand::kWith && inner.argv.size() > 2)
@@ -128,7 +128,7 @@ std::optional<acl::Denial> AccessGuard::judge(const Invocation& command) const {
   std::vector<std::string_view> words;
   for (const QueuedCommand& queued : transaction.commands()) {
     if (!denial && read_words(queued.words, words))
-      denial = judge(user, {queued.spec, queued.subcommand, words}, queued.selected);
+      denial = authorize(user, {queued.spec, queued.subcommand, words}, queued.selected);
   }
   return denial;
 }

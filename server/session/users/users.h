@@ -9,7 +9,7 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "server/call/peers.h"
-#include "server/commands/acl/doors.h"
+#include "server/commands/acl/access_change.h"
 #include "server/session/users/denial_log.h"
 
 namespace cairn::server {
@@ -43,7 +43,7 @@ class UserStore {
   // Whether the table is known to be current. Unlike standing(), this never asks group 0.
   virtual bool has_lease() const = 0;
   // Applies all of the edit or nothing. `done` gets an error, or +OK once no node begins a command under the earlier
-  // table. The edited table must pass acl::judge_change().
+  // table. The edited table must pass acl::check_access_change().
   virtual void edit(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
 };
 

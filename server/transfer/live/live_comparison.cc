@@ -39,7 +39,7 @@ class LiveComparison {
     CAIRN_TRY(Scanned scanned, scan_source(job_.source, job_.spool, job_.clock));
     if (!scanned.exact_expiries)
       job_.tell("warning: expiries are not compared, for the source is older than Redis 7.0");
-    CAIRN_TRY(const std::string warning, judge_functions(scanned, job_.choices));
+    CAIRN_TRY(const std::string warning, check_functions(scanned, job_.choices));
     if (!warning.empty()) job_.tell("warning: " + warning);
     CAIRN_TRY_VOID(compare(scanned, nullptr));
     std::map<KeyName, int> quiet;

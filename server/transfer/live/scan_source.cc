@@ -152,7 +152,7 @@ Result<Scanned> scan_into(const std::string& path, const SourceAccess& access, c
 }
 }  // namespace
 
-Result<std::string> judge_functions(const Scanned& scanned, const Choices& choices) {
+Result<std::string> check_functions(const Scanned& scanned, const Choices& choices) {
   if (scanned.functions_refused.empty()) return std::string();
   if (!scanned.has_functions) return "left out: functions, if there are any; " + scanned.functions_refused;
   if (choices.skip_unsupported) return "left out: the functions; " + scanned.functions_refused;

@@ -19,13 +19,13 @@ namespace cairn::server {
 inline constexpr Duration kBenchPatience = 60 * kSecond;
 
 struct BenchLayout {
-  unsigned nodes = 3;  // the fourth is in the site of the first
-  bool cuts = false;   // links will be cut
+  unsigned nodes = 3;  // A fourth node is in the site of the first.
+  bool cuts = false;   // The benchmark will cut links.
   uint32_t delay_ms = 0;
   std::span<const BenchKeyspace> keyspaces;
 };
 
-// Its end kills the nodes and removes the directory. After SIGINT or SIGTERM every call soon fails.
+// The destructor kills the nodes and removes the directory. After SIGINT or SIGTERM every call soon fails.
 class BenchCluster {
  public:
   Result<void> start(const BenchLayout& layout);
@@ -35,10 +35,10 @@ class BenchCluster {
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
   Rig& rig() { return *rig_; }
-  unsigned number_of(std::string_view keyspace) const;  // for SELECT
+  unsigned number_of(std::string_view keyspace) const;  // Returns the number that SELECT takes for the keyspace.
   // A range that `node` owns, and leads if it has a leader. Each of its replicas is in another site.
   Result<BenchRange> range_of(std::string_view keyspace, const RigNode& node) const;
-  Result<std::string> metrics();  // the pages of all nodes
+  Result<std::string> metrics();  // Returns the metrics pages of all nodes together.
 
  private:
   Result<void> start_nodes();
@@ -50,7 +50,7 @@ class BenchCluster {
   BenchLayout layout_;
   std::unique_ptr<DemoFiles> files_;
   std::unique_ptr<Rig> rig_;
-  std::vector<BenchRange> ranges_;  // as restore() has found them
+  std::vector<BenchRange> ranges_;  // The ranges as restore() has found them.
   std::string last_answer_;
 };
 

@@ -16,7 +16,8 @@ class io_context;
 
 namespace cairn::server {
 
-// Its first command selects the keyspace. No callback runs after its end.
+// An asynchronous client for many connections on one loop. Its first command selects the keyspace. No callback runs
+// after it is destroyed.
 class BenchConnection {
  public:
   // If the connection breaks, each open command gets an error, and failure() tells why.
@@ -27,11 +28,12 @@ class BenchConnection {
   BenchConnection& operator=(const BenchConnection&) = delete;
 
   bool selecting() const;
-  const std::string& failure() const;  // not empty: it takes no more commands, and starts no task
+  // Once this is not empty, the connection takes no more commands and starts no task.
+  const std::string& failure() const;
 
-  // For commands whose reply has no parts, and at most 64 KiB.
+  // The reply must be no array, and have at most 64 KiB.
   void send(std::initializer_list<std::string_view> words, OnReply on_reply);
-  void after(Duration delay, std::function<void()> task);  // one at a time
+  void after(Duration delay, std::function<void()> task);  // Only one such task may wait at a time.
 
   struct Socket;
 

@@ -12,14 +12,14 @@ struct BenchRange {
   std::string keyspace;
   uint32_t first_slot = 0, last_slot = 0;
   uint64_t owner = 0;
-  std::vector<uint64_t> nodes;  // of its replicas
-  bool at_rest = false;         // all replicas are well, and its owner leads it if it has a leader
+  std::vector<uint64_t> nodes;  // The nodes that have a replica of the range.
+  bool at_rest = false;         // All replicas are well, and the owner leads the range if it has a leader.
 };
 
-// Those with slots, from the body of GET /v1/ranges. None if that is something else.
+// Returns the ranges that have slots, from the body of GET /v1/ranges. A malformed body yields none.
 std::vector<BenchRange> bench_ranges(std::string_view body);
 
-// "{N}": keys that begin so lie in the range.
+// Returns a hash tag "{N}" such that keys which begin with it lie in the range.
 std::string hash_tag_in(const BenchRange& range);
 
 // The sum of all series of a metric on a page of /metrics.

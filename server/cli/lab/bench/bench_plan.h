@@ -14,10 +14,10 @@ namespace cairn::server {
 
 struct BenchKeyspace {
   std::string_view name;
-  std::string_view choices;  // as POST /v1/keyspaces takes them
+  std::string_view choices;  // The body for POST /v1/keyspaces, without the name.
   // These tell what to count and what to wait for, never a result.
-  bool commits_first = false;  // a reply waits for a round of the log
-  bool needs_all = false;      // nobody waits for its writes while a replica is missing
+  bool commits_first = false;  // A reply waits for a round of the log.
+  bool needs_all = false;  // Writes need every replica, so the benchmark does not wait for them while one is missing.
 };
 
 inline constexpr auto kBenchKeyspaces = std::to_array<BenchKeyspace>({
@@ -41,13 +41,13 @@ inline constexpr unsigned kBenchClients = 64, kBenchValueBytes = 64;
 struct BenchPlan {
   std::vector<std::string_view> parts;
   std::vector<BenchKeyspace> keyspaces;
-  uint32_t delay_ms = 0;  // between sites, each way
-  Duration round = 0;     // of one keyspace
+  uint32_t delay_ms = 0;  // The delay between sites, in each direction.
+  Duration round = 0;     // How long one keyspace is measured in one round.
   unsigned rounds = 0, faults = 0;
 };
 
-using KeyspaceScores = std::map<std::string, double>;            // by field
-using BenchScores = std::map<std::string_view, KeyspaceScores>;  // by keyspace
+using KeyspaceScores = std::map<std::string, double>;            // Maps the name of a figure to its value.
+using BenchScores = std::map<std::string_view, KeyspaceScores>;  // Maps the name of a keyspace to its figures.
 
 inline double in_ms(Duration time) { return static_cast<double>(time) / kMillisecond; }
 

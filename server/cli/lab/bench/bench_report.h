@@ -14,7 +14,7 @@ struct BenchReport {
 
 struct BenchMachine {
   unsigned cores = 0;
-  bool in_memory = false;  // the nodes' files are
+  bool in_memory = false;  // The nodes' files are on a file system in memory.
 };
 
 BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine, const BenchScores& scores);

@@ -18,16 +18,16 @@ class FaultProbes {
     const RigNode* struck = nullptr;
     const RigNode* spared = nullptr;
     unsigned keyspace = 0;
-    std::string prefix;  // of the keys; it keeps them in one range, and no earlier key has it
+    std::string prefix;  // The prefix of the keys. It keeps them in one range, and no earlier key has it.
   };
   FaultProbes(Rig& rig, Places places);
 
   bool connecting() const;
-  std::string failure() const;  // of a connection to the spared node; empty: none
+  std::string failure() const;  // Says why a connection to the spared node has failed, or is empty.
   void start();
   // A further writer on the spared side, for the moment of the fault: the first one may be in the middle of a write.
   void add_writer() { write(FaultSide::kSpared, latecomer_); }
-  void stop() { stopped_ = true; }  // what is under way still enters the history
+  void stop() { stopped_ = true; }  // Commands that are under way still enter the history.
 
   // After stop(), and when all is well again: asks all replicas for each acknowledged write, until they answer.
   void audit();
@@ -39,7 +39,7 @@ class FaultProbes {
   struct Side {
     Side(Rig& rig, const RigNode& node, unsigned keyspace);
     BenchConnection writer, reader;
-    std::optional<size_t> unread;  // the newest write of the other side
+    std::optional<size_t> unread;  // The newest write of the other side that this side has not read yet.
     bool reading = false;
   };
   Side& at(FaultSide side) { return side == FaultSide::kStruck ? struck_ : spared_; }
@@ -54,7 +54,7 @@ class FaultProbes {
   BenchConnection latecomer_, auditor_;
   ClientHistory history_;
   std::vector<size_t> to_audit_again_;
-  size_t unanswered_ = 0;  // writes and audits
+  size_t unanswered_ = 0;  // The number of writes and audits that are under way.
   bool stopped_ = false;
 };
 

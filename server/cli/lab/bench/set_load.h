@@ -13,7 +13,7 @@ namespace cairn::server {
 
 struct SetFigures {
   double sets = 0, errors = 0;
-  double per_second = 0, p50_ms = 0, p99_ms = 0;  // of the SETs that were answered OK
+  double per_second = 0, p50_ms = 0, p99_ms = 0;  // These count only the SETs that were answered OK.
 };
 
 class SetLoad {
@@ -24,7 +24,7 @@ class SetLoad {
   // Each client sends its next SET when the last one is answered. With a `rate`, in SETs a second, it also waits until
   // that SET is due; its time then counts from that moment, so a node that stands still is not spared.
   void start(Duration time, double rate = 0);
-  Result<SetFigures> finish();  // waits for the last reply
+  Result<SetFigures> finish();  // Waits for the last reply.
 
  private:
   struct Client {
@@ -44,7 +44,7 @@ class SetLoad {
   SeededRandom random_;
   std::deque<Client> clients_;
   Instant began_ = 0, end_ = 0;
-  Duration interval_ = 0;  // of one client; 0: no rate
+  Duration interval_ = 0;  // The time between two SETs of one client, or 0 if no rate is set.
   std::vector<double> times_ms_;
   uint64_t errors_ = 0;
   std::string last_error_;

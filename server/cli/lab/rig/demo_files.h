@@ -14,41 +14,42 @@ namespace cairn::server {
 inline constexpr unsigned kDemoPort = 6379;
 // Distances from the first client port. A node takes its cluster port 3000 above its own.
 inline constexpr unsigned kDemoPeerPorts = 1000, kDemoAdminPorts = 2000;
-inline constexpr unsigned kDemoLabPorts = 4000;  // the lab's page, and behind it where the relays find the nodes
+// The lab's page has this distance. Behind it come the ports at which the relays find the nodes.
+inline constexpr unsigned kDemoLabPorts = 4000;
 inline constexpr unsigned kLabNodesMax = 9;
 
 struct DemoOptions {
   std::optional<unsigned> nodes;        // default 3
   std::optional<unsigned> port;         // default kDemoPort
   std::optional<std::string> sharding;  // default hash
-  std::vector<std::string> sites;       // the nodes take them in turn
+  std::vector<std::string> sites;       // The nodes take these sites in turn.
   std::string dir = "cairn-demo";
   bool ephemeral = false;
   bool tls = false;
-  bool lab = false;                                           // peer connections go through relays
-  std::vector<std::pair<std::string, std::string>> settings;  // into every node's file
+  bool lab = false;                                           // In a lab, peer connections go through relays.
+  std::vector<std::pair<std::string, std::string>> settings;  // These go into every node's configuration file.
 };
 
 struct DemoNode {
   std::string file, log, data_dir, site;
   std::string client, peer, admin;  // HOST:PORT
-  std::string behind_relay;         // where it listens in a lab, for its relay takes `peer`
-  bool tls = false;                 // of `client`
+  std::string behind_relay;  // In a lab the node listens for peers here, because its relay takes the address `peer`.
+  bool tls = false;          // The address `client` needs TLS.
 };
 
 std::string on_loopback(unsigned port);
-// The first port on which another process listens, of those that such a demo takes.
+// Returns the first port that such a demo would take and on which another process listens.
 std::optional<unsigned> taken_demo_port(unsigned first, unsigned nodes, bool lab);
 
 class DemoFiles {
  public:
   explicit DemoFiles(DemoOptions options)
       : options_(std::move(options)), dir_(std::filesystem::absolute(options_.dir)) {}
-  ~DemoFiles();  // removes an ephemeral directory
+  ~DemoFiles();  // Removes the directory if it is ephemeral.
   DemoFiles(const DemoFiles&) = delete;
   DemoFiles& operator=(const DemoFiles&) = delete;
 
-  Result<void> prepare();  // kInUse: a port is taken; kInvalidArgument
+  Result<void> prepare();  // Fails with kInUse if a port is taken, and with kInvalidArgument for wrong options.
 
   const DemoOptions& options() const { return options_; }
   const std::filesystem::path& dir() const { return dir_; }
@@ -57,7 +58,7 @@ class DemoFiles {
   const std::vector<DemoNode>& nodes() const { return nodes_; }
   const std::string& token() const { return token_; }      // admin.token
   const std::string& hosts() const { return hosts_; }      // admin.hosts
-  const std::string& ca_file() const { return ca_file_; }  // empty: clients need no TLS
+  const std::string& ca_file() const { return ca_file_; }  // Empty if clients need no TLS.
 
  private:
   std::filesystem::path file(unsigned i) const;

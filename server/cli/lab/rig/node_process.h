@@ -15,27 +15,27 @@ class NodeProcess {
  public:
   enum class State : uint8_t { kRunning, kPaused, kDead };
 
-  // `last_signal`: it gets this one if its parent is killed.
+  // The child gets `last_signal` if this process is killed.
   Result<void> start(std::vector<std::string> arguments, int last_signal);
   void kill();
   void pause();
   void resume();
-  void terminate();  // asks it to end, also if it is paused
-  // Notices what has happened to it, whoever did it. True, once: it has ended.
+  void terminate();  // Asks the child to end, also if it is paused.
+  // Notices what has happened to the child, whoever did it. Returns true once, when the child has ended.
   bool look();
   void wait_for_end();
 
   State state() const { return state_; }
-  bool exists() const { return exists_; }  // a killed process does for a moment
+  bool exists() const { return exists_; }  // A killed process still exists for a moment.
   pid_t pid() const { return pid_; }
-  int exit_code() const;       // 0 after a signal
+  int exit_code() const;       // Returns 0 if a signal has ended the child.
   std::string ending() const;  // "signal 9", "exit code 2"
 
  private:
   void signal(int number) const;
 
   pid_t pid_ = 0;
-  int status_ = 0;  // as of waitpid()
+  int status_ = 0;  // The status that waitpid() has given.
   State state_ = State::kDead;
   bool exists_ = false;
 };

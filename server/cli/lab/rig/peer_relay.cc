@@ -145,8 +145,8 @@ class Passage : public std::enable_shared_from_this<Passage> {
 
 }  // namespace
 
-struct PeerRelay::Door : std::enable_shared_from_this<Door> {
-  Door(boost::asio::io_context& context, const Clock& time, LinkFrom rule)
+struct PeerRelay::Listener : std::enable_shared_from_this<Listener> {
+  Listener(boost::asio::io_context& context, const Clock& time, LinkFrom rule)
       : clock(time), link_from(std::move(rule)), acceptor(context), pause(context) {}
 
   void accept() {
@@ -179,7 +179,7 @@ struct PeerRelay::Door : std::enable_shared_from_this<Door> {
 };
 
 PeerRelay::PeerRelay(boost::asio::io_context& context, const Clock& clock, LinkFrom link_from)
-    : door_(std::make_shared<Door>(context, clock, std::move(link_from))) {}
+    : listener_(std::make_shared<Listener>(context, clock, std::move(link_from))) {}
 
 PeerRelay::~PeerRelay() { close(); }
 
@@ -187,27 +187,27 @@ Result<void> PeerRelay::open(const std::string& address, const std::string& node
   close();
   const auto node = numeric_endpoint(node_address);
   if (!node) return Error{ErrorCode::kInvalidArgument, node_address + " is not an address"};
-  door_->node = *node;
-  CAIRN_TRY_VOID(listen_on(door_->acceptor, address));
-  door_->accept();
+  listener_->node = *node;
+  CAIRN_TRY_VOID(listen_on(listener_->acceptor, address));
+  listener_->accept();
   return {};
 }
 
 void PeerRelay::close() {
-  ++door_->lives;
+  ++listener_->lives;
   RelayError ignored;
-  door_->acceptor.close(ignored);
-  for (const auto& passage : std::exchange(door_->passages, {})) passage->close();
+  listener_->acceptor.close(ignored);
+  for (const auto& passage : std::exchange(listener_->passages, {})) passage->close();
 }
 
 void PeerRelay::drop_from(uint64_t dialler) {
-  for (const auto& passage : door_->passages) {
+  for (const auto& passage : listener_->passages) {
     if (passage->is_from(dialler)) passage->close();
   }
 }
 
 void PeerRelay::links_changed() {
-  for (const auto& passage : door_->passages) passage->link_changed();
+  for (const auto& passage : listener_->passages) passage->link_changed();
 }
 
 }  // namespace cairn::server

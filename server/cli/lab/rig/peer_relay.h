@@ -28,16 +28,17 @@ class PeerRelay {
   PeerRelay(const PeerRelay&) = delete;
   PeerRelay& operator=(const PeerRelay&) = delete;
 
-  Result<void> open(const std::string& address, const std::string& node_address);  // kInUse
+  // Fails with kInUse if the address is taken.
+  Result<void> open(const std::string& address, const std::string& node_address);
   // What was on its way is lost. The address refuses connections, as that of a dead node does.
   void close();
-  void drop_from(uint64_t dialler);  // that node is dead, and what it had on its way is lost
+  void drop_from(uint64_t dialler);  // Call this when a node has died. What it had on its way is lost.
   void links_changed();
 
-  struct Door;
+  struct Listener;
 
  private:
-  std::shared_ptr<Door> door_;
+  std::shared_ptr<Listener> listener_;
 };
 
 }  // namespace cairn::server

@@ -18,9 +18,9 @@ class EventLoop;
 
 struct RigNode {
   DemoNode place;
-  uint64_t number = 0;  // in its cluster
+  uint64_t number = 0;  // The node's id in its cluster.
   NodeProcess process = {};
-  std::unique_ptr<PeerRelay> relay = {};  // null: this is no lab
+  std::unique_ptr<PeerRelay> relay = {};  // Null unless the rig is a lab.
 };
 
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
@@ -33,21 +33,22 @@ class Rig {
   using Tell = std::function<void(const RigNode&)>;
   // `files` are prepared, and outlive it. From now on SIGINT and SIGTERM only set interrupted().
   explicit Rig(const DemoFiles& files, Tell ended = {});
-  ~Rig();  // kills the nodes that are left
+  ~Rig();  // Kills the nodes that are left.
   Rig(const Rig&) = delete;
   Rig& operator=(const Rig&) = delete;
 
-  // One after the other joins, so that the first one is node 1 of the cluster, and so on. It stops early at a signal,
-  // or if a node ends.
+  // Starts the nodes one after the other, so that the first becomes node 1 of the cluster, and so on. It stops early at
+  // a signal, or if a node ends.
   Result<void> start(const Tell& started = {});
   void stop();  // asks all nodes to end, and waits some seconds for that
 
-  // False: the limit has passed, or a signal has come.
+  // Both return false if a signal has come, and run_until() also if its limit has passed.
   bool run_until(const std::function<bool()>& condition, Duration limit = kNever);
   bool run_for(Duration time);
   static bool interrupted();
 
-  // These tell what they have done. kNotFound: no such node; kUnavailable: not in its present state.
+  // Both return a line on what they have done. They fail with kNotFound if there is no such node, and with kUnavailable
+  // if its present state does not allow the change.
   Result<std::string> switch_node(NodeSwitch what, uint64_t number);
   Result<std::string> change_links(const LinkChange& change);
 
@@ -56,7 +57,7 @@ class Rig {
   HttpAnswer ask(const RigNode& node, HttpCall call);
 
   const std::vector<RigNode>& nodes() const { return nodes_; }
-  const RigNode* first_dead() const;  // of those that were started; null: none
+  const RigNode* first_dead() const;  // Returns the first node that was started and has died, or null.
   const LinkRules& links() const { return links_; }
   Instant now() const;
   EventLoop& loop();

@@ -10,28 +10,28 @@
 
 namespace cairn::server {
 
-// Of a fault: a client talks to the node that it strikes, or to one that it spares.
+// Whether a client talks to the node that a fault strikes, or to one that it spares.
 enum class FaultSide : uint8_t { kStruck, kSpared };
 
 struct HistoryCounts {
-  uint64_t writes = 0;  // that were answered OK
-  uint64_t reads = 0;   // that were answered
-  uint64_t lost = 0;    // of the writes: missing at the end
-  uint64_t stale = 0;   // of the reads: they missed a write that was answered before they began, and is not lost
+  uint64_t writes = 0;  // Writes that were answered OK.
+  uint64_t reads = 0;   // Reads that were answered.
+  uint64_t lost = 0;    // Acknowledged writes that are missing at the end.
+  uint64_t stale = 0;   // Reads that missed a write which was answered before they began, and which is not lost.
 };
 
 // The writes that began within some time, and were answered OK within it.
 struct TakenWrites {
   uint64_t count = 0;
-  std::optional<Duration> first_after;  // from the beginning of that time to the first answer
+  std::optional<Duration> first_after;  // The time from the beginning of the period to the first answer.
 };
 
 class ClientHistory {
  public:
-  size_t begin_write(FaultSide side, Instant now);  // its number, from 0
+  size_t begin_write(FaultSide side, Instant now);  // Returns the write's number, counted from 0.
   void acknowledge(size_t write, Instant now) { writes_.at(write).answered = now; }
   void read(size_t write, Instant began, bool found) { reads_.push_back({write, began, found}); }
-  // After all faults have ended, a read of all replicas has not found it.
+  // Notes that a read of all replicas has not found this write, after all faults had ended.
   void miss_at_end(size_t write) { writes_.at(write).missing = true; }
 
   std::vector<size_t> acknowledged() const;

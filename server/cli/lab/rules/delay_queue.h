@@ -17,12 +17,12 @@ class DelayQueue {
   static constexpr size_t kPieceOverhead = 64;
 
   void push(Instant now, std::string_view bytes);
-  void end(Instant now) { ended_at_ = now; }  // the sender has closed; that travels like bytes
+  void end(Instant now) { ended_at_ = now; }  // The sender has closed. That news is delayed as bytes are.
   bool full() const { return bytes_ >= kBytesMax; }
 
-  std::string take(Instant now, Duration delay);    // all that is due
-  bool is_over(Instant now, Duration delay) const;  // all is taken, and the end is due
-  Instant next_due(Duration delay) const;           // kNever: nothing waits
+  std::string take(Instant now, Duration delay);    // Returns all bytes that are due.
+  bool is_over(Instant now, Duration delay) const;  // Whether all bytes are taken, and the end is due too.
+  Instant next_due(Duration delay) const;           // Returns kNever if nothing waits.
 
  private:
   struct Piece {

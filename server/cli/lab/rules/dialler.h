@@ -9,8 +9,8 @@
 
 namespace cairn::server {
 
-// `sent`: the first bytes from the dialler. nullopt: too few yet. 0: no member, or no hello. The proof is left to the
-// node that gets the connection.
+// `sent` are the first bytes from the dialler. Returns nothing while they are too few, and 0 if they are no hello of a
+// member. Checking the proof is left to the node that gets the connection.
 inline std::optional<uint64_t> dialler_of(std::string_view sent) {
   constexpr size_t kUpToTheNode = 4 + 4 + 17 + 10;  // every hello is longer
   if (sent.size() < kUpToTheNode) return std::nullopt;

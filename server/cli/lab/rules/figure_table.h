@@ -11,7 +11,7 @@ namespace cairn::server {
 
 struct FigureColumn {
   std::string_view field, heading;
-  int digits = 0;  // behind the point
+  int digits = 0;  // The number of digits behind the decimal point.
 };
 
 // An aligned table that is Markdown too. `rows` is an array of objects. A column that no row has is left out, and so

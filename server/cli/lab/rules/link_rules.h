@@ -31,17 +31,18 @@ struct LinkChange {
 
 class LinkRules {
  public:
-  void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }  // empty: it is in no site
+  // An empty `site` means that the node is in none.
+  void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }
   // A node that the lab has not started reaches all others at once.
   LabLink between(uint64_t one, uint64_t other) const;
-  // Tells what it has done. After an error nothing has changed.
+  // Returns a line on what it has done. After an error nothing has changed.
   Result<std::string> apply(const LinkChange& change);
 
  private:
-  using Pair = std::pair<uint64_t, uint64_t>;  // the lower node first
+  using Pair = std::pair<uint64_t, uint64_t>;  // The lower node comes first.
   struct Side {
     std::vector<uint64_t> nodes;
-    std::string name;  // for people
+    std::string name;  // What messages call this side.
   };
   Result<Side> side(std::string_view word, bool site_only) const;
   Side others(const Side& side) const;
@@ -49,7 +50,7 @@ class LinkRules {
   std::vector<Pair> all_pairs(bool across_sites) const;
   void change_links(const std::vector<Pair>& pairs, const LinkChange& change);
 
-  std::map<uint64_t, std::string> sites_;  // by node
+  std::map<uint64_t, std::string> sites_;  // The site of each node.
   std::map<Pair, LabLink> links_;
 };
 

@@ -14,7 +14,7 @@ class ExactSum {
   void add(double number);
   void add_square(double number);
   long double value() const;
-  // Of `count` numbers: count * (sum of their squares) - (their sum)^2.
+  // Returns count * (the sum of the squares) - (the sum)^2 for `count` numbers.
   static long double spread(uint64_t count, const ExactSum& sum, const ExactSum& squares);
 
   void write(std::string& out) const;

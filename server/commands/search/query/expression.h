@@ -16,7 +16,7 @@ struct Expression {
   struct Operation {
     enum class Kind : uint8_t { kCall, kSlot, kConstant, kParameter };
     Kind kind;
-    size_t number = 0;  // of the arguments, or of the slot
+    size_t number = 0;  // For kCall the number of arguments, and for kSlot the slot.
     const Function* function = nullptr;
     Value constant = {};  // or the name of the parameter
   };

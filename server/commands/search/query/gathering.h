@@ -39,7 +39,7 @@ class Gathering {
   size_t bytes_ = 0;
   RankedRows rows_;
   std::map<std::string, Group, std::less<>> groups_;
-  std::string rank_;  // of the last row
+  std::string rank_;  // The rank of the last row.
   Row stack_;
 };
 

@@ -21,7 +21,7 @@ struct Source {
   };  // the last: names and values, as a list
   Kind kind = Kind::kKey;
   size_t slot = 0;
-  std::optional<size_t> field = {};  // of the index. Without it, `name` is one of the hash.
+  std::optional<size_t> field = {};  // A field of the index. Without one, `name` is a field of the hash.
   std::string name = {};
   bool early = false;  // The first stage needs it. The others are read only for the rows that it keeps.
 };
@@ -52,7 +52,8 @@ struct Column {
 
 struct Plan {
   enum class Form : uint8_t { kSearch, kAggregate, kTagValues };
-  static constexpr size_t kKeySlot = 0, kSortSlot = 1;  // of FT.SEARCH
+  // The slots in which FT.SEARCH keeps the key and the value to sort by.
+  static constexpr size_t kKeySlot = 0, kSortSlot = 1;
 
   Form form = Form::kSearch;
   Clause query;
@@ -63,7 +64,7 @@ struct Plan {
   std::vector<Source> sources;
   std::vector<Stage> stages;  // The first runs in the ranges.
 
-  size_t width = 0;  // of the rows of the reply
+  size_t width = 0;  // The number of slots in each row of the reply.
   std::vector<Column> columns;
   std::optional<size_t> all_fields;  // the slot
   bool grouped = false, with_content = true, with_sort_keys = false;

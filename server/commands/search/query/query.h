@@ -12,8 +12,8 @@ inline constexpr size_t kQueryBytesMax = 64U << 10, kClausesMax = 4096, kNesting
 
 struct Clause {
   enum class Kind : uint8_t {
-    kEach,    // of `parts`; without any, every document
-    kEither,  // of `parts`; without any, no document
+    kEach,    // Matches if all `parts` do. Without parts it matches every document.
+    kEither,  // Matches if any of `parts` does. Without parts it matches no document.
     kNot,     // its one part
     kMissing,
     kExact,  // This and the next three compare `text` with each tag or word.

@@ -14,7 +14,7 @@ class QueryMatcher {
 
   // False for a document that the index leaves out. True also if `work` has run out on another.
   bool accepts(Document& document, Work& work);
-  // Of the last document.
+  // Returns the value of a field in the document that accepts() has seen last.
   std::optional<std::string_view> value(size_t field);
 
  private:

@@ -29,10 +29,10 @@ struct Reducer {
   Kind kind = Kind::kCount;
   size_t slot = 0;
   double quantile = 0;
-  std::vector<SortKey> by = {};  // of FIRST_VALUE
+  std::vector<SortKey> by = {};  // The order by which FIRST_VALUE chooses.
 };
 
-// Of one reducer in one group.
+// The running state of one reducer in one group.
 class Reduction {
  public:
   static std::unique_ptr<Reduction> of(Reducer::Kind kind);
@@ -42,7 +42,7 @@ class Reduction {
   virtual void write(std::string& out) const = 0;
   virtual void merge(Decoder& in) = 0;
   virtual Value result(const Reducer& reducer) = 0;
-  virtual size_t bytes() const = 0;  // of memory, roughly
+  virtual size_t bytes() const = 0;  // Estimates the memory that this state takes.
 };
 
 }  // namespace cairn::server::search

@@ -16,7 +16,7 @@ class PageMaker {
   virtual ~PageMaker() = default;
   // The index covers its key. It may match or not. Returns the work that it took, in units of 0.1 us.
   virtual uint64_t offer(Document& document) = 0;
-  virtual size_t bytes() const = 0;  // of the page so far, roughly
+  virtual size_t bytes() const = 0;  // Estimates the size of the page so far.
   virtual Result<std::string> finish() = 0;
 };
 
@@ -41,7 +41,8 @@ class SearchRequest {
 
   virtual const Definition& index() const = 0;
   virtual const Lookup& lookup() const = 0;
-  virtual const std::optional<std::vector<std::string>>& keys() const = 0;  // of INKEYS, each once
+  // Returns the keys that INKEYS names, each once.
+  virtual const std::optional<std::vector<std::string>>& keys() const = 0;
   virtual bool by_scan() const = 0;
   virtual uint64_t timeout_ms() const = 0;  // 0: none
   virtual std::string explain() const = 0;  // the tree of the query, as lines that each end with \n

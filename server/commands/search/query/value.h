@@ -13,7 +13,7 @@ struct Value {
   enum class Kind : uint8_t { kNumber = 1, kText, kList, kMissing = 0xFF };  // the first byte of its encoding
   Kind kind = Kind::kMissing;
   double number = 0;
-  std::string text = {};  // of a list: the encodings of its items, which are numbers and texts
+  std::string text = {};  // For a list, this has the encodings of its items, which are numbers and texts.
 
   static Value of_number(double number) { return {Kind::kNumber, number == 0 ? 0 : number}; }  // never -0
   static Value of_text(std::string_view text) { return {Kind::kText, 0, std::string(text)}; }

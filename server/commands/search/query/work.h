@@ -19,7 +19,7 @@ struct Work {
     if (done > limit && ok()) failure = "ERR the query takes too much work; use fewer clauses or steps on large values";
     return ok();
   }
-  // Of what has a bound of its own.
+  // Counts work that has a bound of its own, and so does not use up the limit.
   void add_free(uint64_t units, uint64_t bytes = 0) {
     limit += units + bytes / 32;
     add(units, bytes);

@@ -20,7 +20,7 @@ class GorillaEncoder {
 
   // Requires: `tail` ends with the last byte of the stream, and the sample is later than the last one.
   void append(std::string& tail, Sample sample);
-  void put(BitWriter& out, Sample sample);  // the same, for a stream that is written at once
+  void put(BitWriter& out, Sample sample);  // Adds a sample as append() does, to a stream that is written at once.
   uint32_t count() const { return count_; }
   Sample last() const { return {last_ms_, std::bit_cast<double>(last_bits_)}; }  // requires: count() > 0
 
@@ -35,7 +35,7 @@ class GorillaEncoder {
   uint64_t last_bits_ = 0;
   uint32_t count_ = 0;
   uint8_t leading_ = 0;    // zeros before the window of the XOR
-  uint8_t width_ = 0;      // of that window; 0: there is none yet
+  uint8_t width_ = 0;      // The width of the XOR's window, or 0 if there is no window yet.
   uint8_t free_bits_ = 0;  // in the last byte
 };
 

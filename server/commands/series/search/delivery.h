@@ -20,7 +20,7 @@ struct SampleBatch {
 // These samples will never be stored.
 struct Refusals {
   uint64_t samples = 0;
-  std::string why;  // of the first
+  std::string why;  // Why the first of these samples was refused.
 
   void add(uint64_t count, std::string_view reason);
   std::string encode() const;

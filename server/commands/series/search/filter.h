@@ -18,7 +18,7 @@ class RE2;
 namespace cairn::server::series {
 
 inline constexpr size_t kMatchersMax = 256;
-inline constexpr size_t kSearchBytesMax = size_t{256} << 10;  // of all its words together
+inline constexpr size_t kSearchBytesMax = size_t{256} << 10;  // The limit on all arguments of one query together.
 inline constexpr std::string_view kSearchTooLarge =
     "ERR TSDB: a query takes at most 256 filters, and 262144 bytes of arguments";
 
@@ -44,7 +44,7 @@ class Filter {
   // or a pattern is.
   static std::shared_ptr<const Filter> of(std::string_view encoded);
 
-  uint64_t cost(const Labels& labels) const;  // of passes(), in units of a WorkBudget
+  uint64_t cost(const Labels& labels) const;  // Returns what passes() costs for these labels, in units of a WorkBudget.
   bool passes(const Labels& labels) const;
   const search::Lookup& lookup() const { return lookup_; }  // in the index of labels
 

@@ -18,7 +18,7 @@ struct Plot {
   struct Column {
     uint64_t first_ms = 0, last_ms = 0;
     uint64_t finite = 0, nans = 0, above = 0, below = 0;  // The last two count infinities.
-    double min = 0, avg = 0, max = 0;                     // of the finite values
+    double min = 0, avg = 0, max = 0;                     // These three take only finite values into account.
   };
   Labels labels;
   uint64_t bucket_ms = 0;  // The buckets divide the time from the first sample to the last one.

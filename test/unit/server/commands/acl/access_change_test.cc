@@ -1,5 +1,5 @@
 // The judge of changes to users and configuration. test/process/run_doors.py takes every way that leads to it.
-#include "server/commands/acl/doors.h"
+#include "server/commands/acl/access_change.h"
 
 #include <catch2/catch.hpp>
 
@@ -22,8 +22,8 @@ UserTable with_role(UserTable table, std::string_view name, Role role, std::vect
 }
 
 // "refused: WHY", or the remarks.
-std::string verdict_on(const Doors& before, const Doors& after, const Intent& intent = {}) {
-  const auto judged = judge_change(before, after, intent);
+std::string verdict_on(const AccessSettings& before, const AccessSettings& after, const Intent& intent = {}) {
+  const auto judged = check_access_change(before, after, intent);
   return judged ? joined(*judged) : "refused: " + judged.error().message;
 }
 

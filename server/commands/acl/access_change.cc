@@ -1,4 +1,4 @@
-#include "server/commands/acl/doors.h"
+#include "server/commands/acl/access_change.h"
 
 #include <fmt/format.h>
 
@@ -11,19 +11,21 @@ namespace {
 
 Error refused_change(std::string why) { return {ErrorCode::kInUse, std::move(why)}; }
 
-bool clients_need_no_login(const Doors& doors) { return lets_anybody_in(doors.users, !doors.node.requirepass.empty()); }
+bool clients_need_no_login(const AccessSettings& access) {
+  return lets_anybody_in(access.users, !access.node.requirepass.empty());
+}
 
-bool admin_api_is_open(const Doors& doors) { return !doors.node.admin_token && !has_roles(doors.users); }
+bool admin_api_is_open(const AccessSettings& access) { return !access.node.admin_token && !has_roles(access.users); }
 
 // A token that expires does not count, because it only puts the lockout off.
-bool has_working_admin(const Doors& doors) {
+bool has_working_admin(const AccessSettings& access) {
   const auto can_log_in = [&](const auto& entry) {
     const User& user = *entry.second;
     return user.role == Role::kAdmin && user.enabled &&
-           (!user.password_hashes.empty() || doors.node.admin_certificates ||
+           (!user.password_hashes.empty() || access.node.admin_certificates ||
             std::ranges::count(user.tokens, uint64_t{0}, &Token::expires_ms) != 0);
   };
-  return doors.node.admin_token || !has_roles(doors.users) || std::ranges::any_of(doors.users.users(), can_log_in);
+  return access.node.admin_token || !has_roles(access.users) || std::ranges::any_of(access.users.users(), can_log_in);
 }
 
 Result<void> check_graded_locks(const NodeLocks& before, const NodeLocks& after) {
@@ -38,7 +40,8 @@ Result<void> check_graded_locks(const NodeLocks& before, const NodeLocks& after)
 }
 
 // The author is told of an idle setting when it becomes idle, and when a password that is idle gets another value.
-Result<void> check_idle_settings(const Doors& before, const Doors& after, const Intent& intent, Words& remarks) {
+Result<void> check_idle_settings(const AccessSettings& before, const AccessSettings& after, const Intent& intent,
+                                 Words& remarks) {
   const std::vector<IdleSetting> known = idle_settings(before);
   const bool new_password = before.node.requirepass != after.node.requirepass ||
                             before.node.requirepass_second != after.node.requirepass_second;
@@ -62,13 +65,13 @@ bool has_roles(const UserTable& users) {
   return std::ranges::any_of(users.users(), [](const auto& entry) { return entry.second->role != Role::kNone; });
 }
 
-std::vector<IdleSetting> idle_settings(const Doors& doors) {
+std::vector<IdleSetting> idle_settings(const AccessSettings& access) {
   std::vector<IdleSetting> all;
   const auto add = [&](std::string_view key, bool is_idle, std::string_view why) {
     if (is_idle) all.push_back({key, fmt::format("`{}` has no effect: {}", key, why)});
   };
-  const NodeLocks& node = doors.node;
-  const bool stored_only = !doors.users.default_user()->node_passwords;
+  const NodeLocks& node = access.node;
+  const bool stored_only = !access.users.default_user()->node_passwords;
   constexpr std::string_view kStoredOnly =
       "the user 'default' has only stored passwords since its nopass, resetpass, reset or import; change them with ACL "
       "SETUSER default resetpass >password";
@@ -80,7 +83,8 @@ std::vector<IdleSetting> idle_settings(const Doors& doors) {
   return all;
 }
 
-Result<std::vector<std::string>> judge_change(const Doors& before, const Doors& after, const Intent& intent) {
+Result<std::vector<std::string>> check_access_change(const AccessSettings& before, const AccessSettings& after,
+                                                     const Intent& intent) {
   Words remarks;
   if (clients_need_no_login(after) && !clients_need_no_login(before)) {
     if (!intent.may_open) {

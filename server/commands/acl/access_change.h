@@ -1,5 +1,6 @@
-// The one judge of changes to users and configuration. It compares the states before and after a change, so it needs
-// to know nothing of the way by which the change came (docs/operating/security.md#changes-that-are-refused). Pure.
+// Checks every change of users and configuration for what it does to the protection of a node. It compares the states
+// before and after the change, so it needs to know nothing of the way by which the change came
+// (docs/operating/security.md#changes-that-are-refused). Pure.
 #pragma once
 
 #include <string>
@@ -28,7 +29,8 @@ struct NodeLocks {
   std::vector<Graded> graded = {};  // Every configuration has the same keys here, in the same order.
 };
 
-struct Doors {
+// All that decides who gets in at one node.
+struct AccessSettings {
   const UserTable& users;
   const NodeLocks& node;
 };
@@ -45,12 +47,14 @@ struct IdleSetting {
   std::string text;
 };
 
-bool lets_anybody_in(const UserTable& users, bool node_has_password);  // at the ports of clients
+bool lets_anybody_in(const UserTable& users, bool node_has_password);  // Whether the client ports need no login.
 bool has_roles(const UserTable& users);
-std::vector<IdleSetting> idle_settings(const Doors& doors);
+std::vector<IdleSetting> idle_settings(const AccessSettings& access);
 
-// An error says why the change is refused: it opens a door without the intent, leaves no admin who can log in, or sets
-// a key that has no effect. Otherwise the result is what the author should know, one sentence each.
-Result<std::vector<std::string>> judge_change(const Doors& before, const Doors& after, const Intent& intent);
+// An error says why the change is refused: it lets people in without a login and does not say so in `intent`, leaves no
+// admin who can log in, or sets a key that has no effect. Otherwise the result is what the author should know, one
+// sentence each.
+Result<std::vector<std::string>> check_access_change(const AccessSettings& before, const AccessSettings& after,
+                                                     const Intent& intent);
 
 }  // namespace cairn::server::acl
