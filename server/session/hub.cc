@@ -60,6 +60,7 @@ void SessionHub::add(Session& session) { sessions_.emplace(session.id(), &sessio
 
 void SessionHub::remove(uint64_t id) {
   sessions_.erase(id);
+  local_owners_.erase(id);
   listeners.forget(id);
 }
 
@@ -67,7 +68,7 @@ void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply,
   Session* session = find(id);
   if (session == nullptr) return;
   session->deliver(sequence, reply, at);
-  session->notify_owner();
+  notify_owner(id);
 }
 
 Session* SessionHub::find(uint64_t id) const {
@@ -91,7 +92,7 @@ void SessionHub::script_has_run(std::string_view calls) {
 
 void SessionHub::follow_users() {
   for (Session* session : in_order()) {
-    if (session->follow_users()) session->notify_owner();
+    if (session->follow_users()) notify_owner(session->id());
   }
 }
 
@@ -135,7 +136,7 @@ void SessionHub::resume_postponed() {
   for (Session* session : in_order()) {
     if (!session->postponed()) continue;
     session->resume();
-    session->notify_owner();
+    notify_owner(session->id());
   }
 }
 

@@ -108,6 +108,13 @@ class SessionHub {
 
   void add(Session& session);
   void remove(uint64_t id);
+  // Until remove(), notify_owner() calls `wake` for this session, in place of `output_ready`.
+  void set_local_owner(uint64_t id, std::function<void()> wake) { local_owners_[id] = std::move(wake); }
+  // Tells the owner of a session that the session may have new output, more to run, or wants to close.
+  void notify_owner(uint64_t id) const {
+    if (!local_owners_.empty() && local_owners_.contains(id)) return local_owners_.at(id)();
+    if (output_ready) output_ready(id);
+  }
   const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
   Session* find(uint64_t id) const;
   void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
@@ -135,6 +142,7 @@ class SessionHub {
   mutable FixedParameters fixed_;
   Parameters* parameters_ = &fixed_;
   std::unordered_map<uint64_t, Session*> sessions_;
+  std::map<uint64_t, std::function<void()>> local_owners_;
   PauseMode pause_ = PauseMode::kNone;
   uint64_t pause_number_ = 0;  // tells a timer whether its pause is still the one
 };

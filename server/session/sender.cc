@@ -9,7 +9,6 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
 #include "server/session/connection_commands.h"
-#include "server/session/session.h"
 
 namespace cairn::server {
 
@@ -25,7 +24,7 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
                                                                    Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // its owner closes it
-    session_.notify_owner();
+    hub_.notify_owner(client_.id);
     return false;
   }
   if (barrier_.kind < Barrier::Kind::kBlocked || barrier_.sequence != sequence)

@@ -89,7 +89,7 @@ void Session::push(std::string_view bytes, bool behind_replies, const SharedByte
     output_.tail().append(bytes);
     output_.set_aside();
   }
-  notify_owner();
+  hub_.notify_owner(client_.id);
 }
 
 void Session::push_behind(uint64_t sequence, std::string_view bytes) {
@@ -239,7 +239,7 @@ void Session::watch_upload() {
   if (silent == nullptr || now - std::min(now, silent->last_input()) < kSilentUpload) return;
   hub_.limits.query_buffer.add();
   silent->kill();
-  silent->notify_owner();
+  hub_.notify_owner(silent->id());
 }
 
 }  // namespace cairn::server

@@ -45,7 +45,6 @@ struct SessionOptions {
   CommandStats* stats = nullptr;  // may be null; outlives the session
   bool tls = false;
   std::string certificate_name = {};  // with client.tls_user: cn, the common name of the client's verified certificate
-  std::function<void()> output_ready = {};  // If set, it is called in place of SessionHub::output_ready.
 };
 
 // Thread safety: none; everything happens on the connection's loop, deliver() too. Lifetime: `sink` outlives
@@ -78,11 +77,6 @@ class Session {
   OutputBuffer& output() { return output_; }
   const OutputBuffer& output() const { return output_; }
   void on_output_sent();
-  // Tells the owner that the session may have new output, more to run, or wants to close.
-  void notify_owner() const {
-    if (options_.output_ready) return options_.output_ready();
-    if (hub_.output_ready) hub_.output_ready(id());
-  }
   // True: there is more to run, and other connections come first. The owner calls go_on() in his next turn.
   bool yields() const { return yields_; }
   void go_on();

@@ -183,7 +183,7 @@ std::string_view Session::await_keyspace(const Invocation& command, bool has_tok
         Session* session = hub.find(id);
         if (session == nullptr) return;
         session->resume();
-        session->notify_owner();
+        hub.notify_owner(id);
       });
   postponed_ = !refusal;
   return refusal.value_or("");

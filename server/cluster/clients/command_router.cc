@@ -52,7 +52,7 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
         Session* found = hub_.find(session);
         if (found == nullptr) return;
         found->room_granted(bytes);
-        found->notify_owner();  // its owner reads on
+        hub_.notify_owner(session);  // its owner reads on
       }) {
   hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
     for (const auto& [id, record] : node_.directory.nodes()) {

@@ -18,9 +18,9 @@ LocalSession::~LocalSession() {
 
 Session& LocalSession::open(SessionOptions options) {
   CAIRN_ASSERT(!session_);
-  options.output_ready = [this] { schedule_turn(); };
   session_ = std::make_unique<Session>(router_.new_session_id(), router_, std::move(options));
   router_.add_session(*session_);
+  router_.hub().set_local_owner(session_->id(), [this] { schedule_turn(); });
   return *session_;
 }
 

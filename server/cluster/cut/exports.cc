@@ -81,7 +81,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
     loop_.note(LogLevel::kInfo, "an export has failed: " + error.substr(error.find(' ') + 1));
     if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !page_request_.survey) {
       session->kill();
-      session->notify_owner();
+      all_.hub_.notify_owner(session_);
     }
     end(error_reply(error));
   }

@@ -176,7 +176,7 @@ int64_t kill_clients(SessionHub& hub, const KillFilter& filter, ClientState* ask
       asking->closing = true;  // behind this reply
     } else {
       session->kill();
-      session->notify_owner();
+      hub.notify_owner(session->id());
     }
   }
   return killed;
