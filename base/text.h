@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -33,6 +34,12 @@ inline std::string hex_escaped(std::string_view bytes, std::string_view special)
   for (const char& c : bytes)
     text += c >= ' ' && c <= '~' && !special.contains(c) ? std::string(1, c) : "\\x" + to_hex(std::string_view(&c, 1));
   return text;
+}
+
+// Whether all of `text` is one decimal number that fits into `number`. It takes no blanks, and no plus sign.
+bool parse_whole_text(std::string_view text, auto& number) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return error == std::errc() && end == text.data() + text.size();
 }
 
 inline std::string_view trimmed(std::string_view text, std::string_view blanks = " \t\r") {

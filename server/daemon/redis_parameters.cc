@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "base/ascii.h"
+#include "base/text.h"
 #include "server/commands/command.h"
 #include "server/session/answers/info_reply.h"
 #include "server/tls/node_tls.h"
@@ -99,8 +100,7 @@ Result<std::string> number_for(const KeySpec& key, const RedisParameter& paramet
     if (!parse_memory(value, number)) return bad_parameter("argument must be a memory value");
   } else {
     int64_t parsed = 0;
-    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
-    if (error != std::errc{} || end != value.data() + value.size()) {
+    if (!parse_whole_text(value, parsed)) {
       return bad_parameter("argument couldn't be parsed into an integer");
     }
     if (parsed == -1 && kept_for_never(parameter.form)) {

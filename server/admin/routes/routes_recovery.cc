@@ -1,9 +1,9 @@
 // Going on after most copies of some ranges are lost for good.
 #include <fmt/format.h>
 
-#include <charconv>
 #include <ranges>
 
+#include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
@@ -19,8 +19,7 @@ std::set<NodeId> parse_nodes(std::string_view text) {
   std::set<NodeId> nodes;
   for (const auto& part : std::views::split(text, ',')) {
     NodeId node;
-    const auto [end, error] = std::from_chars(part.begin(), part.end(), node.value);
-    if (error != std::errc() || end != part.end()) return {};
+    if (!parse_whole_text(std::string_view(part), node.value)) return {};
     nodes.insert(node);
   }
   return nodes;

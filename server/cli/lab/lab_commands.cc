@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <cstdio>
 #include <ranges>
 
+#include "base/text.h"
 #include "server/cli/lab/demo.h"
 #include "server/cli/lab/lab_client.h"
 #include "server/daemon/daemon.h"
@@ -16,9 +16,7 @@ namespace {
 bool read_number(const CliInput& input, const char* name, std::optional<unsigned>& number) {
   if (!input.has(name)) return true;
   const std::string text = input.text(name);
-  const char* last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number.emplace());
-  if (error == std::errc() && end == last) return true;
+  if (parse_whole_text(text, number.emplace())) return true;
   fmt::print(stderr, "cairnd: {} takes a number, not '{}'\n", name, text);
   return false;
 }

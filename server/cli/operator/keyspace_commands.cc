@@ -2,8 +2,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/text.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
@@ -57,9 +57,7 @@ json option_value(const CliArgument& argument, const CliInput& input) {
   const std::string text = input.text(argument.name);
   if (text == "default") return nullptr;
   uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const bool counts = argument.value.starts_with('N') && error == std::errc() && end == text.data() + text.size();
-  return counts ? json(number) : json(text);
+  return argument.value.starts_with('N') && parse_whole_text(text, number) ? json(number) : json(text);
 }
 
 json keyspace_body(const CliInput& input) {

@@ -5,9 +5,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstdio>
 
+#include "base/text.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/daemon/daemon.h"
@@ -21,8 +21,7 @@ constexpr uint64_t kArgumentMax = (uint64_t{1} << 53U) - 1;  // as in the API
 
 std::optional<uint64_t> whole_number(std::string_view text) {
   uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-  return error == std::errc() && end == text.end() && number <= kArgumentMax ? std::optional(number) : std::nullopt;
+  return parse_whole_text(text, number) && number <= kArgumentMax ? std::optional(number) : std::nullopt;
 }
 
 std::string effect_view(const json& grant) {

@@ -2,11 +2,11 @@
 
 #include <arpa/inet.h>
 #include <fmt/format.h>
-#include <openssl/evp.h>
 
 #include <array>
 #include <charconv>
 
+#include "server/backup/cipher.h"
 #include "server/client/blocking_stream.h"
 #include "server/http/http_guard.h"
 
@@ -15,10 +15,7 @@ namespace {
 
 std::string authorization_line(const HttpCall& call) {
   if (call.login.empty()) return call.token.empty() ? "" : "Authorization: Bearer " + call.token + "\r\n";
-  const std::vector<unsigned char> in(call.login.begin(), call.login.end());
-  std::vector<unsigned char> out((in.size() + 2) / 3 * 4 + 1);
-  const int size = EVP_EncodeBlock(out.data(), in.data(), static_cast<int>(in.size()));
-  return "Authorization: Basic " + std::string(out.begin(), out.begin() + size) + "\r\n";
+  return "Authorization: Basic " + backup::base64_of(call.login) + "\r\n";
 }
 
 // Every node accepts an IP address and "localhost". It refuses other names unless its configuration lists them, which

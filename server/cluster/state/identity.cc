@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <map>
 #include <sstream>
 
@@ -21,10 +20,7 @@ std::optional<uint64_t> number(const std::map<std::string, std::string>& fields,
   const auto found = fields.find(name);
   if (found == fields.end()) return std::nullopt;
   uint64_t value = 0;
-  const auto& text = found->second;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return value;
+  return parse_whole_text(found->second, value) ? std::optional(value) : std::nullopt;
 }
 
 constexpr size_t kMarkAt = 12;  // the rest of a cluster's id says that it is marked

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/command.h"
 #include "server/commands/search/text.h"
 #include "server/commands/search/words.h"
 
@@ -19,7 +20,7 @@ constexpr bool Field::*kStoredFlags[] = {&Field::case_sensitive, &Field::sortabl
 bool begins_field(Words words) {
   size_t at = 1;
   while (at < words.size() && !keyword_among(words[at], {"TAG", "NUMERIC", "GEO", "TEXT"}).empty()) ++at;
-  if (at < words.size() && is_keyword(words[at], "AS")) ++at;
+  if (at < words.size() && equals_ignoring_case(words[at], "AS")) ++at;
   return at % 2 == 0;
 }
 

@@ -96,8 +96,7 @@ void raise_case(std::span<char> text) {
 std::optional<double> number_in(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   double number = 0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-  return error == std::errc() && end == text.end() && !std::isnan(number) ? std::optional(number) : std::nullopt;
+  return parse_whole_text(text, number) && !std::isnan(number) ? std::optional(number) : std::nullopt;
 }
 
 std::string number_text(double number) {

@@ -2,18 +2,15 @@
 
 #include <algorithm>
 
+#include "server/commands/command.h"
 #include "server/commands/search/text.h"
 #include "server/resp/number.h"
 
 namespace cairn::server::search {
 
-bool is_keyword(std::string_view word, std::string_view keyword) {
-  return std::ranges::equal(word, keyword, [](char a, char b) { return (a >= 'a' && a <= 'z' ? a - 32 : a) == b; });
-}
-
 std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords) {
   for (const std::string_view keyword : keywords)
-    if (is_keyword(word, keyword)) return keyword;
+    if (equals_ignoring_case(word, keyword)) return keyword;
   return {};
 }
 
@@ -49,7 +46,7 @@ WordReader::WordReader(Words words, Failure& failure) : words_(words), failure_(
 }
 
 bool WordReader::take(std::string_view keyword) {
-  if (!more() || !is_keyword(words_[at_], keyword)) return false;
+  if (!more() || !equals_ignoring_case(words_[at_], keyword)) return false;
   ++at_;
   return true;
 }

@@ -9,7 +9,6 @@ namespace cairn::server::search {
 
 inline constexpr size_t kCommandBytesMax = size_t{1} << 20, kCommandWordsMax = 16'384;
 
-bool is_keyword(std::string_view word, std::string_view keyword);  // in any case; `keyword` is in upper case
 // The keyword that `word` is. Empty: none of them.
 std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords);
 // A user's text for a message: in quotes, cut short, and without control characters.

@@ -5,6 +5,8 @@
 #include <charconv>
 #include <cmath>
 
+#include "base/text.h"
+
 namespace cairn::server::series {
 namespace {
 constexpr size_t kFilterTimesMax = 128;
@@ -136,12 +138,6 @@ class SampleText {
   size_t size_ = 0;
 };
 
-template <class Number>
-bool parse_whole_text(std::string_view text, Number& number) {
-  const char* const end = std::to_address(text.end());
-  const auto [stop, error] = std::from_chars(std::to_address(text.begin()), end, number);
-  return error == std::errc() && stop == end;
-}
 }  // namespace
 
 bool parse_time(std::string_view text, uint64_t& ms) { return parse_whole_text(text, ms) && ms <= kTimeMax; }

@@ -1,13 +1,12 @@
 #include "server/commands/stream/stream_id.h"
 
-#include <charconv>
+#include "base/text.h"
 
 namespace cairn::server {
 namespace {
 bool parse_id_part(std::string_view text, uint64_t& number) {
   if (text.starts_with('+')) text.remove_prefix(1);
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-  return error == std::errc() && end == text.end();
+  return parse_whole_text(text, number);
 }
 }  // namespace
 

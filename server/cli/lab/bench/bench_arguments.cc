@@ -3,10 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 #include <ranges>
 #include <span>
+
+#include "base/text.h"
 
 namespace cairn::server {
 namespace {
@@ -19,8 +20,7 @@ Result<Number> bench_number(const CliInput& input, std::string_view option, Numb
   if (!input.has(option)) return usual;
   const std::string text = input.text(option);
   Number number{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size() && number >= low && number <= high) return number;
+  if (parse_whole_text(text, number) && number >= low && number <= high) return number;
   return Error{ErrorCode::kInvalidArgument,
                fmt::format("{} takes a number from {} to {}, not '{}'", option, low, high, text)};
 }

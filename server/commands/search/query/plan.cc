@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/ascii.h"
+#include "server/commands/command.h"
 #include "server/commands/search/text.h"
 
 namespace cairn::server::search {
@@ -23,10 +24,10 @@ class PlanParser {
     const std::string_view command = in_.word();
     in_.word();
     const std::string_view text = in_.word();
-    if (is_keyword(command, "FT.TAGVALS")) {
+    if (equals_ignoring_case(command, "FT.TAGVALS")) {
       tag_values(text);
     } else {
-      is_keyword(command, "FT.AGGREGATE") ? aggregate() : search();
+      equals_ignoring_case(command, "FT.AGGREGATE") ? aggregate() : search();
       plan_.query = parse_query(index_, text, options_, failure_);
     }
     if (failure_.failed()) return failure_.error();
@@ -308,7 +309,7 @@ class PlanParser {
                                                                      {"QUANTILE", kQuantile},
                                                                      {"FIRST_VALUE", kFirstValue}};
     const auto* known =
-        std::ranges::find_if(kKnown, [&](const auto& each) { return is_keyword(function, each.first); });
+        std::ranges::find_if(kKnown, [&](const auto& each) { return equals_ignoring_case(function, each.first); });
     if (known == std::end(kKnown)) {
       WordReader({&function, 1}, failure_).reject({"RANDOM_SAMPLE", "COLLECT", "HLL", "HLL_SUM"});
       return {};

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "server/commands/command.h"
 #include "server/commands/search/query/query.h"
 #include "server/commands/search/query/scanner.h"
 
@@ -281,7 +282,7 @@ class QueryParser {
       arguments.push_back(argument());
       if (!keyword_among(arguments[0], {"WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"}).empty())
         failure_.refuse("GEOSHAPE queries");
-      if (is_keyword(arguments[0], "VECTOR_RANGE")) failure_.refuse("VECTOR_RANGE");
+      if (equals_ignoring_case(arguments[0], "VECTOR_RANGE")) failure_.refuse("VECTOR_RANGE");
       in_.take(",");
     } while (!in_.take("]") && arguments.size() <= 4 && !failure_.failed());
     return arguments;
