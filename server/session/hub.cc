@@ -33,7 +33,7 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
   const auto found = known.find(static_cast<uint32_t>(number));
   if (found != known.end()) return Selection{found->first, found->second};
   if (number >= kDatabases || !has_lazy_keyspaces(sink)) return std::nullopt;
-  return Selection{static_cast<uint32_t>(number), vacancy_of(static_cast<uint32_t>(number))};
+  return Selection{static_cast<uint32_t>(number), vacant_keyspace(static_cast<uint32_t>(number))};
 }
 
 Result<void> FixedParameters::set(const Changes& changes) {
@@ -60,6 +60,7 @@ void SessionHub::add(Session& session) { sessions_.emplace(session.id(), &sessio
 
 void SessionHub::remove(uint64_t id) {
   sessions_.erase(id);
+  local_owners_.erase(id);
   listeners.forget(id);
 }
 
@@ -67,7 +68,7 @@ void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply,
   Session* session = find(id);
   if (session == nullptr) return;
   session->deliver(sequence, reply, at);
-  if (output_ready) output_ready(id);
+  notify_owner(id);
 }
 
 Session* SessionHub::find(uint64_t id) const {
@@ -91,7 +92,7 @@ void SessionHub::script_has_run(std::string_view calls) {
 
 void SessionHub::follow_users() {
   for (Session* session : in_order()) {
-    if (session->follow_users() && output_ready) output_ready(session->id());
+    if (session->follow_users()) notify_owner(session->id());
   }
 }
 
@@ -135,7 +136,7 @@ void SessionHub::resume_postponed() {
   for (Session* session : in_order()) {
     if (!session->postponed()) continue;
     session->resume();
-    if (output_ready) output_ready(session->id());
+    notify_owner(session->id());
   }
 }
 

@@ -24,7 +24,7 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
                                                                    Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // its owner closes it
-    if (hub_.output_ready) hub_.output_ready(client_.id);
+    hub_.notify_owner(client_.id);
     return false;
   }
   if (barrier_.kind < Barrier::Kind::kBlocked || barrier_.sequence != sequence)

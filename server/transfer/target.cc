@@ -6,19 +6,22 @@
 #include <ranges>
 
 #include "config/node_config.h"
+#include "server/client/retry.h"
+#include "server/resp/messages.h"
 #include "server/resp/reply_parser.h"
-#include "server/resp/writer.h"
 #include "server/transfer/piece.h"
 
 namespace cairn::server::transfer {
 
 Request& Request::add(std::initializer_list<std::string_view> words, std::span<const std::string> more) {
-  RespWriter out(bytes, 2);
-  out.array(words.size() + more.size());
-  for (const std::string_view word : words) out.bulk(word);
-  for (const std::string& word : more) out.bulk(word);
+  append_command(bytes, words, more);
   ++commands;
   return *this;
+}
+
+bool Request::must_repeat(std::string_view reply) {
+  repeated = repeated || may_have_run(reply);
+  return is_passing(reply);
 }
 
 Result<std::string> Target::call(uint64_t database, Request request) {
@@ -35,12 +38,6 @@ Result<std::string> Target::call(uint64_t database, Request request) {
 
 Result<std::string> Target::call(uint64_t database, std::initializer_list<std::string_view> words) {
   return call(database, std::move(Request().add(words)));
-}
-
-bool is_passing(std::string_view reply) {
-  constexpr std::array kPassing{"-BUSY ", "-TRYAGAIN", "-CLUSTERDOWN", "-INDETERMINATE", "-LOADING"};
-  return reply.starts_with('-') &&
-         std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
 }
 
 Result<std::vector<std::string>> leaves_of(std::string_view reply) {

@@ -8,6 +8,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
+#include "server/resp/messages.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -80,11 +81,9 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
     loop_.note(LogLevel::kInfo, "an export has failed: " + error.substr(error.find(' ') + 1));
     if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !page_request_.survey) {
       session->kill();
-      if (all_.hub_.output_ready) all_.hub_.output_ready(session_);
+      all_.hub_.notify_owner(session_);
     }
-    std::string reply;
-    RespWriter(reply, 2).error(error);
-    end(reply);
+    end(error_reply(error));
   }
 
  private:

@@ -6,6 +6,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/key_access.h"
+#include "server/resp/messages.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
@@ -56,7 +57,7 @@ void UserRow::mend_databases() {
 
 void UserRow::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
-  if (node_.level() < kUsersLevel) return done("-" + needs_level("a change of users") + "\r\n");
+  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users")));
   const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     acl::UserTable table = before;
@@ -66,7 +67,7 @@ void UserRow::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
     if (const Result<void> edited = edit(table); !edited) return edited.error();
     table.follow_keyspaces(hub_.keyspaces.by_number);
     const acl::NodeLocks& locks = hub_.users.locks;
-    if (const auto judged = acl::judge_change({before, locks}, {table, locks}, intent); !judged)
+    if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
       return Error{judged.error().code, "ERR " + judged.error().message};
     std::string next = table.encode();
     if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {

@@ -1,0 +1,68 @@
+// A connection may select a number from 1 to 15 that has no keyspace (docs/internals/decisions/vacant-numbers.md).
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/call/peers.h"
+#include "server/session/parts/client_state.h"
+
+namespace cairn::server {
+
+// A number from 1 to 15 gets its keyspace with the first write. Until then the number is called vacant. This class
+// holds a command on a vacant number back until group 0 has made the keyspace, or has confirmed that there was none
+// after the command arrived. So a read never misses a write that has just made the keyspace through another node.
+// Thread safety: none; part of its session.
+class LazyKeyspaces {
+ public:
+  // Where a command stands in its connection's input. Both offsets count all bytes that the connection has received.
+  struct Input {
+    uint64_t command_end = 0;
+    uint64_t received = 0;
+    bool ended = false;      // The client has closed its side, and sends no more.
+    bool has_token = false;  // The command has a CAIRN.ONCE token, which is written even if the command only reads.
+  };
+
+  LazyKeyspaces(ClientState& client, const KeyspaceChoices& choices) : client_(client), choices_(choices) {}
+
+  // Returns false if the command needs neither follow_keyspaces() nor admit().
+  bool concern(const CommandSpec& spec) const {
+    return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
+           question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
+  }
+  // Switches the connection over to keyspaces that its vacant numbers have got meanwhile. The commands of an open
+  // transaction were placed when they were queued, so they are passed to `queue` once more.
+  void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
+  // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
+  // Returns nothing if the command must wait until `resume` is called.
+  std::optional<std::string_view> admit(const Invocation& command, Input input, SharedValues& shared,
+                                        const std::function<void()>& resume);
+
+ private:
+  // A request to group 0: the number that is to get a keyspace, or 0 to learn only which keyspaces exist.
+  using Need = uint32_t;
+  struct Question {
+    Need need = 0;
+    uint64_t received = 0;                  // The connection had received so many bytes when the question was asked.
+    std::optional<std::string> error = {};  // Has no value until the answer comes, and is empty after a success.
+  };
+
+  const Selection& selection() const {
+    return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
+  }
+  void note_selection();
+  std::optional<Need> need_of(const Invocation& command) const;
+  std::optional<Need> need_of_exec() const;
+  bool has_asked(Need need, Input input) const;
+
+  ClientState& client_;
+  const KeyspaceChoices& choices_;
+  DatabaseSet in_transaction_ = 0;      // The vacant numbers under which the open transaction has queued commands.
+  std::shared_ptr<Question> question_;  // The newest question to group 0.
+};
+
+}  // namespace cairn::server
