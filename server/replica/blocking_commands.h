@@ -1,4 +1,5 @@
-// Blocking commands on the leader of one term (docs/internals/decisions/blocking.md).
+// Serves blocking commands such as BLPOP on the leader of one term (docs/internals/decisions/blocking.md). The client's
+// node sends an attempt. An attempt that finds nothing waits among the Waiters until a write of its key wakes it.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
@@ -9,6 +10,8 @@ namespace cairn::server {
 class CommandRunner;
 struct WaitingCommand;
 
+// Invariant: what an attempt takes gets a receipt in the same log entry. So a repeated attempt gets the same reply, and
+// takes nothing twice.
 // Thread safety: on the range loop.
 class BlockingCommands {
  public:
@@ -16,15 +19,16 @@ class BlockingCommands {
 
   Waiters& waiters() { return waiters_; }
   bool idle() const { return waiters_.empty() && !waiters_.has_work(); }
-  // The call is an attempt or a wake. True: the reply was appended.
+  // Runs an attempt, or the wake command that looks at one key for a waiter. True: the reply was appended.
   bool evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  // It runs behind the command that has changed a key, so that the push and the pop share a log entry.
+  // Serves the woken waiters. It runs right behind the command that has changed their key, so that the push and the pop
+  // share a log entry.
   void serve(CommandRunner& runner) {
     if (waiters_.has_work() && !serving_) serve_woken(runner);
   }
-  void dismiss(NodeId node);
-  void expire();
-  void answer_dismissed();
+  void dismiss(NodeId node);  // Removes the waiters of a node that is lost.
+  void expire();              // Removes the waiters whose nodes have not renewed them in time.
+  void answer_dismissed();    // Tells the nodes of removed waiters to try again.
 
  private:
   bool evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake, WaitingCommand* waiting);

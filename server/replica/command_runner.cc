@@ -68,7 +68,7 @@ bool CommandRunner::log_is_full() const {
 
 bool CommandRunner::idle() const {
   return queues_.all().empty() && staged_rows_.swept() && participant_.idle() &&
-         replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || tended_ == index_state());
+         replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
 Replica::Backlog CommandRunner::backlog() const {

@@ -1,4 +1,5 @@
-// Runs the commands of a leader: at once, or when what they wait for has come.
+// Runs the commands of a range's leader. A command is evaluated at once if it can be. Otherwise it waits in the
+// CommandQueues for rows from disk, memory, room in the log, a lock, or an earlier command with one of its keys.
 #pragma once
 
 #include "server/replica/commit/batches.h"
@@ -9,8 +10,10 @@
 
 namespace cairn::server {
 
-// Every reply and every proposal may end the runner. Its queues are empty then, and it leads no longer, so its
-// functions on the stack find nothing more to do. Thread safety: on the range loop.
+// Invariant: a command whose effects are in the log is never evaluated again here, and only the ReplyGate answers it.
+// Every reply and every proposal may end the runner. Its queues are empty then and leads() is false, so its functions
+// that are still on the stack find nothing more to do.
+// Thread safety: on the range loop.
 class CommandRunner {
  public:
   CommandRunner(ReplicaState& replica, Leadership& leadership);
@@ -21,7 +24,7 @@ class CommandRunner {
   StagedRows& staged_rows() { return staged_rows_; }
   Participant& participant() { return participant_; }
 
-  // Replica describes these.
+  // The functions from here to waiting_text() do the work of the Replica functions that replica.h describes.
   bool execute(const CommandCall& call, RespWriter& reply);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
   void write(const std::function<void(RowView&)>& effects, const ReplyTarget& target);
@@ -32,39 +35,44 @@ class CommandRunner {
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
-  void reassure_peers();  // It tells other nodes that their commands still wait here, once a second.
-  void go_on();           // with what has waited for the end of the turn
-  void go_on_later();
-  void end(ReplyGate::Leftovers& left);  // adds the commands that have had no effect
+  void reassure_peers();                 // Tells other nodes, once a second, that their commands still wait here.
+  void go_on();                          // Continues the work that has waited for the end of the turn.
+  void go_on_later();                    // Lets the ready commands run in a later turn.
+  void end(ReplyGate::Leftovers& left);  // Ends the runner, and adds the commands without effects to `left`.
   bool ended() const { return life_.over(); }
   bool leads() const;
   bool can_store() const { return no_room_error().empty(); }
-  // More is proposed and not committed than the log takes beside another batch: writes wait.
+  // True: so much is proposed and not committed that the log has no room for another batch. Writes wait then.
   bool log_is_full() const;
 
-  // Evaluation (replica_evaluate.cc). `waiting` is null for a command that has not had to wait.
+  // The functions from here to send_back() are in replica_evaluate.cc. Their `waiting` is null for a command that has
+  // not had to wait.
   void begin_turn();
-  storage::WriteBatch& open_batch();  // for rows that no command sees
+  storage::WriteBatch& open_batch();  // Rows that are added here bypass the overlay, so no command sees them yet.
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Lets the reply of an evaluation go, or makes the command wait for what it lacks. True: the reply is in `reply`.
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
-  // Tells the planner if this command of a sole range would have been a transaction in several ranges.
+  // Counts the command for the planner if it would be a transaction across ranges once its sole range has split.
   void count_if_crossing(const CommandCall& call, bool crossed_slots, RowView::Effects written);
-  void maintain_indexes_after(uint64_t batch);  // whose effects the overlay does not have
-  // `reply` says that the command leaves its slot (leaving.h), and gets the rest of that answer.
+  // Wakes the maintenance of indexes once the batch, whose effects are not in the overlay, is applied.
+  void maintain_indexes_after(uint64_t batch);
+  // Sends a script back to its origin to run as a transaction, because it leaves its slot (leaving.h). `reply` already
+  // says so, and gets the command appended.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
-  // Commands that wait
+  // True: a flush, a swap or another command has outdated what the waiting command has read or written so far.
   bool is_void(const WaitingCommand& waiting) const;
+  // Adds keys to a waiting command. False: others had or have them, so the command will run again in its turn.
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
   void refuse_for_room(WaitingCommand& waiting);
   void answer(WaitingCommand& waiting, std::string_view reply);
-  void finish(WaitingCommand& waiting);
-  // The task calls `step` of `part` with the command, if that still waits here.
+  void finish(WaitingCommand& waiting);  // Removes the command from the queues without answering it.
+  // Returns a task that calls `step` of `part` with the waiting command `id`, if that command still waits by then.
   template <class Part>
   Task with_waiting(uint64_t id, Part* part, void (Part::*step)(WaitingCommand&)) {
     return life_.guard([this, id, part, step] {
@@ -88,8 +96,9 @@ class CommandRunner {
   void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
   void run_ready();
   void run_one(WaitingCommand& waiting);
-  std::string_view no_room_error() const;  // empty: there is room
-  // A write that takes memory, and there is none; or a large one while others are on their way.
+  // Returns the error for a write that the disks cannot take, or an empty text.
+  std::string_view no_room_error() const;
+  // True: the write has to wait for memory, because flushes lag or because it is large and memory is short.
   bool must_hold(const CommandCall& call);
   void resume_behind();
 
@@ -103,14 +112,17 @@ class CommandRunner {
   StagedRows staged_rows_{replica_, *this, queues_, life_};
   Participant participant_;
   bool begun_ = false;
-  std::array<uint64_t, 3> tended_{};            // index_state() when the host was last told
-  const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
-  std::map<uint64_t, OwnedCommand> counting_;   // those that wait for the number of keys, by their order
+  std::array<uint64_t, 3>
+      maintained_{};  // What index_state() returned when the host was last told to maintain indexes.
+  const WaitingCommand* evaluating_ = nullptr;  // The command that is being evaluated. Null if it has not had to wait.
+  // The commands that wait for the tablet to count its keys, by their order of arrival.
+  std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;
   bool running_ready_ = false;
-  bool later_ = false;                                                     // ready commands go on in a later turn
-  size_t page_fetches_ = 0;                                                // under way
-  LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command
+  bool later_ = false;       // The ready commands go on in a later turn.
+  size_t page_fetches_ = 0;  // The number of fetches of pages that are under way.
+  // The fetches of pages that wait because too many are under way, with the ids of their commands.
+  LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;
 };
 
 std::string read_error_reply(const Error& error);

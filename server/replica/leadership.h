@@ -1,5 +1,6 @@
-// What a replica has from its election to the end of that term. Its CommandRunner may be given up and replaced within
-// the term. Committed writes that wait for copies, the attempts of blocked clients and orders outlast that.
+// All that a replica has only while it leads, from its election to the end of that term. Within the term the
+// CommandRunner may be given up and replaced, as before a split. The ReplyGate, the blocking commands and the progress
+// of an order of group 0 belong to the Leadership itself.
 #pragma once
 
 #include "server/replica/blocking_commands.h"
@@ -8,6 +9,8 @@
 
 namespace cairn::server {
 
+// Invariant: it takes commands only while it knows the effects of every entry in its log. So after a runner is given
+// up, the next one waits until all that was proposed is applied.
 // Thread safety: on the range loop.
 class Leadership {
  public:
@@ -18,12 +21,13 @@ class Leadership {
   BlockingCommands& blocking() { return blocking_; }
   CommandRunner& runner() { return *runner_; }
   Batches& batches() { return runner_->batches(); }
-  bool directs() const;  // it may propose, and knows the effects of all that its log holds
+  bool directs() const;  // True: this replica may propose, and knows the effects of all that its log holds.
+  // True: this replica takes commands. It does not during a transfer of leadership, a change of shape or a freeze.
   bool leads() const {
     return !closing_ && !transfer_ && replica_.shape.order.kind != sharding::RangeOrder::Kind::kFreeze && directs();
   }
 
-  // Replica describes these.
+  // The functions from here to pursue() do the work of the Replica functions that replica.h describes.
   void step(const consensus::Input& input);
   void end_turn(bool gather);
   void tick();
@@ -31,7 +35,7 @@ class Leadership {
   void give_up_pending();
   void pursue(const sharding::RangeDescriptor& row);
 
-  // Every command is answered or handed on. With `same_term` another runner begins.
+  // Answers every waiting command, or hands it on. With `same_term` a new runner begins.
   void end(bool same_term = false);
 
  private:
@@ -46,14 +50,15 @@ class Leadership {
   ReplyGate gate_;
   BlockingCommands blocking_;
   std::unique_ptr<CommandRunner> runner_;
-  std::vector<std::unique_ptr<CommandRunner>> given_up_;  // until the next tick, as their functions may be on the stack
-  LogIndex leads_from_;  // entries whose effects are no longer known in advance end here
-  // A transfer waits for the writes that still need copies, for the next leader could not answer them.
+  // Replaced runners live until the next tick, because their functions may be on the stack.
+  std::vector<std::unique_ptr<CommandRunner>> given_up_;
+  LogIndex leads_from_;  // Commands wait until this entry is applied, because no overlay has the effects up to it.
+  // A transfer of leadership that waits for writes which still need copies. The next leader could not answer those.
   std::optional<consensus::Transfer> transfer_;
-  Instant transfer_by_ = 0;
-  bool closing_ = false;  // it takes no commands, because it is about to split or freeze
-  LogIndex shape_proposed_;
-  uint32_t preparations_ = 0;  // of the next split
+  Instant transfer_by_ = 0;    // The transfer waits no longer than until this time.
+  bool closing_ = false;       // No commands are taken, because a shape entry such as a split is about to be proposed.
+  LogIndex shape_proposed_;    // The newest shape entry that this leadership has proposed.
+  uint32_t preparations_ = 0;  // How many flushes were asked for to make the memtable small for the next split.
 };
 
 }  // namespace cairn::server

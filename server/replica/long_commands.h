@@ -1,5 +1,6 @@
-// Long commands and scripts are evaluated in the background (detached_command.h), and proposed as an entry of their
-// own. A script that has to wait holds every key that it has used so far, like a command that names them.
+// Runs the commands and scripts of a leader that are too much work for the loop. Each is evaluated in the background
+// (detached_command.h), and proposed as a log entry of its own. A script that has to wait holds every key that it has
+// used so far, like a command that names them.
 #pragma once
 
 #include "server/replica/commit/batches.h"
@@ -9,31 +10,36 @@ namespace cairn::server {
 
 class CommandRunner;
 
+// Invariant: the effects of a script are proposed only if no key that it used was written during its run. Otherwise the
+// script runs again.
 // Thread safety: on the range loop.
 class LongCommands {
  public:
   LongCommands(ReplicaState& replica, CommandRunner& runner, Batches& batches, CommandQueues& queues)
       : replica_(replica), runner_(runner), batches_(batches), queues_(queues) {}
 
-  bool takes(const CommandCall& call) const;  // it has too many arguments for the loop
-  void detach(WaitingCommand& waiting);
-  void step(WaitingCommand& waiting);     // makes the next piece of its bulk rows
-  void discard(WaitingCommand& waiting);  // its evaluation, if it has one
+  bool takes(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
+  void detach(WaitingCommand& waiting);       // Begins the background evaluation, once all earlier effects are applied.
+  // Has a background thread evaluate the command, or make its next piece of bulk rows.
+  void step(WaitingCommand& waiting);
+  void discard(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
   void end(WaitingCommand& waiting);
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
 
-  void note_effects(std::string_view operations);  // of any command, while there are scripts
+  // Notes which keys a command has written. Requires: script_count() > 0.
+  void note_effects(std::string_view operations);
   size_t script_count() const { return scripts_.size(); }
+  // Answers with `reply` the scripts that began by `begun_by` and have no effects in the log. Returns their number.
   size_t end_scripts(Instant begun_by, std::string_view reply);
-  void watch_scripts();
+  void watch_scripts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
   struct Script {
-    Instant began = 0;      // its first run in the background
-    Instant run_began = 0;  // its present one
-    uint64_t moment = 0;    // of that one
-    bool named = false;     // in the log
+    Instant began = 0;      // When the script first ran in the background.
+    Instant run_began = 0;  // When the script's present run began.
+    uint64_t moment = 0;    // The value of moment_ when the present run began.
+    bool named = false;     // The server's log has a warning about this script.
   };
 
   void start(WaitingCommand& waiting);
@@ -47,10 +53,10 @@ class LongCommands {
   CommandRunner& runner_;
   Batches& batches_;
   CommandQueues& queues_;
-  LazyQueue<uint64_t> ready_;           // ids of commands whose effects are to be proposed
-  std::map<uint64_t, Script> scripts_;  // by the id of the waiting command
-  std::vector<uint64_t> written_;       // the last moment of a write, by the place of its key
-  uint64_t moment_ = 0;
+  LazyQueue<uint64_t> ready_;           // The ids of the commands whose effects are to be proposed.
+  std::map<uint64_t, Script> scripts_;  // The map's key is the id of the waiting command.
+  std::vector<uint64_t> written_;       // For each hash of a key, the value of moment_ at its last write.
+  uint64_t moment_ = 0;                 // Rises whenever a script begins a run.
 };
 
 }  // namespace cairn::server

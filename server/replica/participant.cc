@@ -17,7 +17,7 @@ namespace {
 
 // A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
 constexpr Duration kLockWaitMax = kSecond;
-constexpr Duration kSettleAgainAfter = kSecond;
+constexpr Duration kResolveAgainAfter = kSecond;
 constexpr Duration kChangeWaitTime = 4 * kSecond;
 constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
 // A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
@@ -254,7 +254,7 @@ bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCo
   switch (call.spec->step_kind) {
     case StepKind::kLock: return lock(call, reply, waiting);
     case StepKind::kRead: return read(call, reply, waiting);
-    case StepKind::kPrepare: return take_share(call, reply, waiting);
+    case StepKind::kPrepare: return prepare(call, reply, waiting);
     case StepKind::kResolve: return resolve(call, reply, waiting);
     case StepKind::kForget: return forget(call, reply, waiting);
     case StepKind::kRelease: return give_up_locks(call, reply);
@@ -369,22 +369,22 @@ bool Participant::read(const CommandCall& call, RespWriter& reply, WaitingComman
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-bool Participant::take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+bool Participant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
-  const auto share = PrepareRequest::decode(step.body);
+  const auto request = PrepareRequest::decode(step.body);
   Holder* holder = holder_of(step);
-  if (!share || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
+  if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || misses_index(step))
     return say(reply, kLocksLost);
-  runner_.evaluator().reserve_versions(share->last_version);
+  runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
   result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
   std::vector<std::string> others;
-  for (Decoder in(share->others); !in.at_end();) others.emplace_back(in.bytes());
-  if (!share->decides) {
+  for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
+  if (!request->decides) {
     keep_intent(*holder, others.empty() ? "" : others.front());
   } else {
     const Instant now = replica_.loop.now();
@@ -402,11 +402,11 @@ void Participant::note_script_time(const TransactionStep& step) {
 }
 
 // The origin has older definitions than this range, and they may have made it publish too little or too much.
-bool Participant::misses_index(const TransactionStep& share) {
+bool Participant::misses_index(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().indexes();
-  if (!indexes || step_word(share, StepWord::kCatalogVersion) >= indexes->version) return false;
+  if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
-  const auto effects = PrepareRequest::decode(share.body).value_or(PrepareRequest()).effects;
+  const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
   for (storage::Op op{}; reader.next(op);) {
     if (sharding::is_index_row(op.key)) return true;
@@ -565,12 +565,12 @@ std::vector<Participant::Overdue> Participant::take_overdue() {
   const Instant now = replica_.loop.now();
   for (auto& [id, holder] : locks_.holders()) {
     if (holder.intent_order == 0 || now < holder.lease_end) continue;
-    holder.lease_end = now + kSettleAgainAfter;
+    holder.lease_end = now + kResolveAgainAfter;
     overdue.push_back({id, false, holder.keys.front(), {holder.anchor}});
   }
   for (auto& [id, decision] : decisions_) {
     if (now < decision.due) continue;
-    decision.due = now + kSettleAgainAfter;
+    decision.due = now + kResolveAgainAfter;
     overdue.push_back({id, true, decision.key, decision.others});
   }
   return overdue;

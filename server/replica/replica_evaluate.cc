@@ -36,7 +36,7 @@ void CommandRunner::begin_turn() {
     if (replica_.convergent()) replica_.host.row_steps().begins(replica_.self);
     participant_.begin();
   }
-  if (replica_.shape.index_version != 0 && std::exchange(tended_, index_state()) != index_state())
+  if (replica_.shape.index_version != 0 && std::exchange(maintained_, index_state()) != index_state())
     replica_.host.maintain_indexes(replica_.range, true);
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&

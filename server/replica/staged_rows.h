@@ -1,6 +1,6 @@
-// Rows under fresh versions, which nobody sees, enter the log in pieces between the entries of other commands. Their
-// command names them at its end. They are the chunks of long strings, and the bulk rows of long commands.
-// One row lists the prefixes of the bulk rows, so that the next leader deletes what a command has left unfinished.
+// Brings large writes into the log in pieces, between the entries of other commands. The pieces are rows under fresh
+// versions, which nobody sees until the last entry of their command names them. They are the chunks of long strings,
+// and the bulk rows of long commands.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
@@ -11,26 +11,29 @@ namespace cairn::server {
 
 class CommandRunner;
 
+// Invariant: one row lists the prefixes of all unfinished bulk rows, from the entry of their first piece on. So the
+// next leader can delete what a command has left behind.
 // Thread safety: on the range loop.
 class StagedRows {
  public:
   StagedRows(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, const Lifetime& life)
       : replica_(replica), runner_(runner), queues_(queues), life_(life) {}
 
-  // The command waits, and others with it that name its keys, until the chunks that its evaluation wants are applied.
+  // Queues the long strings of the last evaluation. The command holds its keys and waits until they are applied.
   void add_chunks(WaitingCommand& waiting);
-  // The long command makes its next piece when this one is applied.
+  // Queues a piece of bulk rows. The long command makes its next piece when this one is applied.
   void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
-  void discard_chunks(WaitingCommand& waiting);  // deletes those that no row is going to name
-  // The last entry of a long command takes its prefixes off the list. Those of one that was given up wait for sweep().
+  void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
+  // Takes the prefixes of a long command off the list, in its `last` entry.
   void close(const WaitingCommand& waiting, storage::WriteBatch& last);
-  void abandon(const WaitingCommand& waiting);
-  void serve();
+  void abandon(const WaitingCommand& waiting);  // Leaves the bulk rows of a command that was given up to sweep().
+  void serve();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
-  bool load();   // true: the list has what earlier leaders have left
-  void sweep();  // deletes the bulk rows of commands that were given up, here or by an earlier leader
+  // Reads the list of unfinished bulk rows that earlier leaders have left. False: it has not come from disk yet.
+  bool load();
+  void sweep();  // Deletes the bulk rows of commands that were given up, here or by an earlier leader.
   Prefixes listed() const;
-  void remove(const Prefixes& unlisted);  // deletes their rows, and writes the list
+  void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list anew.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
   bool swept() const { return loaded_ && abandoned_.empty(); }
@@ -46,11 +49,12 @@ class StagedRows {
   CommandRunner& runner_;
   CommandQueues& queues_;
   const Lifetime& life_;
-  LazyQueue<uint64_t> chunking_, bulk_;  // ids of waiting commands, which are served one after another
-  std::vector<uint64_t> chunks_done_;    // those whose strings are applied
-  uint64_t chunks_pending_ = 0;          // bytes proposed and not applied
-  std::map<uint64_t, Prefixes> open_;    // by command
-  Prefixes abandoned_;
+  // The ids of the commands that have chunks, or a piece of bulk rows, to propose. They are served in this order.
+  LazyQueue<uint64_t> chunking_, bulk_;
+  std::vector<uint64_t> chunks_done_;  // The ids of the commands whose chunks are all applied.
+  uint64_t chunks_pending_ = 0;        // The bytes of chunks that are proposed and not applied.
+  std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
+  Prefixes abandoned_;                 // The prefixes of the bulk rows that sweep() will delete.
   bool loading_ = false, loaded_ = false;
 };
 

@@ -1,4 +1,5 @@
-// One moment of the whole cluster (docs/internals/decisions/cut.md). Pure.
+// Describes a cut, a consistent snapshot of the whole cluster: where it lies in the log of each range, and which nodes
+// hold the rows (docs/internals/decisions/cut.md). Pure.
 #pragma once
 
 #include <optional>
@@ -9,11 +10,12 @@
 
 namespace cairn::server {
 
+// One range of a cut.
 struct CutPart {
-  sharding::RangeDescriptor range;  // as of the mark
-  LogIndex mark;                    // 0 in a convergent range
-  // With a mark, any one of them will do. The leader comes first; another one may have been away, and lack it.
-  // In a convergent range each has rows of its own, and all of them are to be merged.
+  sharding::RangeDescriptor range;  // The bounds and members of the range at the mark.
+  LogIndex mark;                    // The log entry at which the range was cut. 0 in a convergent range.
+  // The nodes that may have an image of the range. With a mark, one holder is enough: the leader comes first, and
+  // another one may lack the image. In a convergent range the rows of all holders have to be merged.
   std::vector<NodeId> holders;
 
   bool convergent() const { return mark.value == 0; }
@@ -21,8 +23,8 @@ struct CutPart {
 
 struct Cut {
   uint64_t id = 0;
-  uint64_t wall_ms = 0;        // keys that are due by then are not part of it
-  std::vector<CutPart> parts;  // group 0, then the ranges of each keyspace in their order
+  uint64_t wall_ms = 0;        // Keys that have expired by this time are not part of the cut.
+  std::vector<CutPart> parts;  // Group 0 comes first. The ranges of each keyspace follow in their order.
 
   std::string encode() const;
   static std::optional<Cut> decode(std::string_view bytes);

@@ -1,4 +1,4 @@
-// What the replicas of this node had at the marks of cuts.
+// Keeps the images of this node: the rows that each of its replicas had when it applied the mark of a cut.
 #pragma once
 
 #include <functional>
@@ -20,9 +20,11 @@ class Directory;
 class Ranges;
 class Replica;
 
+// A node drops the images of a cut that nobody has renewed for so long.
 inline constexpr Duration kCutLease = 30 * kSecond;
 
-// It keeps them in memory only. Thread safety: on the range loop.
+// Invariant: an image never changes, whatever happens to its replica later. Only memory refers to the images, so a
+// restart drops them. Thread safety: on the range loop.
 class CutImages : ShardPart {
  public:
   using Image = std::shared_ptr<const storage::TabletImage>;
@@ -30,24 +32,26 @@ class CutImages : ShardPart {
   CutImages(const ShardPart& part, const Ranges& ranges, Convergent& convergent)
       : ShardPart(part), ranges_(ranges), convergent_(convergent) {}
 
-  void marked(Replica& replica, uint64_t cut);
-  void copy(uint64_t cut, RangeId convergent, Opened done);  // It keeps the replica here as it is now, with the mark 0.
-  void keep(uint64_t cut);
+  void marked(Replica& replica, uint64_t cut);  // The replica has just applied the mark of the cut: makes its image.
+  // Makes an image of this node's replica of a convergent range as it is now, and keeps it under the mark 0.
+  void copy(uint64_t cut, RangeId convergent, Opened done);
+  void keep(uint64_t cut);  // Renews the lease of the cut.
   void release(uint64_t cut) { held_.erase(cut); }
-  void tick(bool has_room);
+  void tick(bool has_room);  // Drops the cuts whose lease is over, and all cuts if the disk is full.
 
-  // Cuts describes these.
+  // CutCoordinator::open() and CutCoordinator::directory() describe these two functions.
   void open(uint64_t cut, RangeId range, LogIndex mark, Opened done);
   std::shared_ptr<const Directory> directory(uint64_t cut, LogIndex mark) const;
 
  private:
   struct Part {
-    std::optional<Result<Image>> image;  // none: the flush is under way
-    std::shared_ptr<const Directory> directory;
+    std::optional<Result<Image>> image;          // None: the flush that makes the image is under way.
+    std::shared_ptr<const Directory> directory;  // Set only for group 0.
   };
   struct Held {
     Instant lease_end = 0;
-    std::map<std::pair<RangeId, LogIndex>, std::shared_ptr<Part>> parts;  // A step that is sent again may mark twice.
+    // The images by range and mark. A step that is sent again may mark one range twice.
+    std::map<std::pair<RangeId, LogIndex>, std::shared_ptr<Part>> parts;
   };
   void hold(Replica& replica, uint64_t cut, LogIndex mark);
   const Part* find(uint64_t cut, RangeId range, LogIndex mark) const;

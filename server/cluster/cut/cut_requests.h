@@ -9,25 +9,27 @@ namespace cairn::server {
 
 struct CutRequest {
   enum class Kind : uint8_t {
-    kKeep,  // these two have no answer
-    kRelease,
-    kCopy,  // of a convergent range
-    kPage,  // body: a ExportPageRequest. Answer: a KeyPage
-    kRows,  // body: a place. Answer: see read_versioned_rows()
+    kKeep,     // Renews the lease of the cut. It has no answer.
+    kRelease,  // Drops the images of the cut. It has no answer.
+    kCopy,     // Makes an image of a convergent range.
+    kPage,     // The body is an ExportPageRequest, and the answer is a KeyPage.
+    kRows,     // The body says where to go on, and the answer is the result of read_versioned_rows().
   };
   Kind kind = Kind::kKeep;
-  Cut cut;  // with the one part that it is about, if any
+  Cut cut;  // Has only the one part that the request is about, and no part for kKeep and kRelease.
   std::string body = {};
 };
 
-// It serves the requests of others too. Thread safety: on the range loop.
+// Sends requests about cuts to other nodes, and serves their requests from the CutImages of this node. Thread safety:
+// on the range loop.
 class CutRequests : ShardPart {
  public:
   using Done = std::function<void(Result<std::string>)>;
   CutRequests(const ShardPart& part, CutImages& cut_images) : ShardPart(part), cut_images_(cut_images) {}
 
-  void ask(NodeId node, const CutRequest& request, Done done);  // also this node; `done` runs once, in a later turn
-  void tell_all(CutRequest::Kind kind, uint64_t cut);
+  // `node` may be this node. `done` runs once, in a later turn. Requires: the request has a kind with an answer.
+  void ask(NodeId node, const CutRequest& request, Done done);
+  void tell_all(CutRequest::Kind kind, uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
 
   void on_frame(NodeId from, std::string_view frame);
   void peer_lost(NodeId peer) { pending_.peer_lost(peer); }

@@ -1,4 +1,5 @@
-// What a first pass through a cut has found, and what follows from it for a file. Pure.
+// Sums up the first pass of an export through a cut: how many keys there are, and what an RDB file cannot hold. The
+// head of the file depends on that, so it must be known before the first byte. Pure.
 #pragma once
 
 #include <map>
@@ -20,16 +21,17 @@ class ExportSurvey {
   uint64_t keys() const { return keys_; }
   uint64_t keys_left_out() const;
 
-  // Each is one printable line.
+  // Returns one printable line for each kind of data that the file would lose.
   std::vector<std::string> losses(const Directory& directory) const;
+  // Returns one printable line for each thing that whoever loads the file should know.
   std::vector<std::string> notes(const Directory& directory) const;
-  // All that stands in front of the keys. Redis logs `remarks` when it loads the file.
+  // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.
   std::string head(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
 
  private:
   struct Tally {
     uint64_t count = 0;
-    std::string first;
+    std::string first;  // Names the first key or index that was counted, as an example.
   };
 
   const rdb::Dialect& dialect_;

@@ -12,7 +12,7 @@ namespace cairn::server {
 class CutCoordinator;
 class SessionHub;
 
-// Thread safety: on the range loop.
+// Invariant: the SYNC of an export is answered once, and its cut is released then. Thread safety: on the range loop.
 class Exports final : ShardPart, public Exporter {
  public:
   Exports(const ShardPart& part, CutCoordinator& cuts, SessionHub& hub);
@@ -27,7 +27,7 @@ class Exports final : ShardPart, public Exporter {
 
   CutCoordinator& cuts_;
   SessionHub& hub_;
-  std::map<uint64_t, std::shared_ptr<Export>> running_;  // by session
+  std::map<uint64_t, std::shared_ptr<Export>> running_;  // The map's key is the session.
 };
 
 }  // namespace cairn::server

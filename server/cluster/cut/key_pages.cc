@@ -197,7 +197,7 @@ class PageReader {
     key_checksum_ = 0;
   }
 
-  // Makes the next part of the key's record, if the wish needs it. False: more parts follow.
+  // Makes the next part of the key's record, if the request needs it. False: more parts follow.
   bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
     if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
     if (!page_request_.survey) return rdb::dump_value(call, name, form_, inside_, record_);

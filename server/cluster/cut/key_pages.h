@@ -1,5 +1,5 @@
-// The keys of one range as records of an RDB file, a page at a time. A page may end inside a value, and any replica
-// with the same rows can make the next one. These functions wait for the disk, on any thread.
+// Turns the keys of one range into records of an RDB file, a page at a time. A page may end inside a value, and any
+// replica with the same rows can make the next page. These functions wait for the disk, and run on any thread.
 #pragma once
 
 #include <optional>
@@ -18,43 +18,45 @@ class PinnedRows;
 namespace cairn::server {
 
 struct ExportPageRequest {
-  std::string dialect;     // its name
-  bool survey = false;     // The page has no bytes, and tells of more keys.
-  uint64_t now_ms = 0;     // what is due by then is left out
-  uint64_t bytes = 0;      // about so many
-  uint64_t checksum = 0;   // of the file so far
-  std::string place = {};  // of the page before; empty: this is the first
+  std::string dialect;     // The name of the RDB dialect to write.
+  bool survey = false;     // Asks for a page without records, which counts and inspects more keys.
+  uint64_t now_ms = 0;     // Keys that have expired by this time are left out.
+  uint64_t bytes = 0;      // The page shall have about so many bytes.
+  uint64_t checksum = 0;   // The checksum of the file before this page.
+  std::string place = {};  // KeyPage::place of the page before. Empty: the first page is wanted.
 
-  // Another node may be asked for these only from kSafetyLevel on.
-  bool skips_unreadable = false;  // Such a key is left out and named; otherwise it is an error.
-  bool counts = false;            // The page has a census, and no checksum.
-  bool only_counts = false;       // With `counts`: the page has no bytes.
-  uint64_t retention_ms = 0;      // of the keyspace, for the census of series; it is not sent to another node
+  // True: a key with damaged rows is left out and named. False: such a key is an error. Another node may be asked for
+  // this option and for a census only from kSafetyLevel on.
+  bool skips_unreadable = false;
+  bool counts = false;       // The page gets a census of its keys, and no checksum.
+  bool only_counts = false;  // With `counts`: the page has no records.
+  // The retention of the keyspace, for the census of time series. It is not sent to another node.
+  uint64_t retention_ms = 0;
 
   std::string encode() const;
   static std::optional<ExportPageRequest> decode(std::string_view encoded);
 };
 
 struct KeyPage {
-  // A key that has no record, or one that not every server can hold.
+  // A key that has no record in the file, or a record that not every server can load.
   struct Odd {
     enum class Kind : uint8_t {
-      kSeries,          // It has no record.
-      kExpiringFields,  // Only a survey tells of these.
-      kSiblings,        // Its record has the newest one.
-      kUnreadable,      // Its rows are damaged, and it has no record.
+      kSeries,          // A time series, which has no record.
+      kExpiringFields,  // A hash with fields that expire. Only a survey reports this kind.
+      kSiblings,        // A string with concurrent values. Its record has only the newest one.
+      kUnreadable,      // A key whose rows are damaged, and which has no record.
     };
     Kind kind = Kind::kSeries;
     uint64_t database = 0;
     std::string name;
   };
   std::string bytes;
-  std::string place;  // empty: this was the last page
-  bool inside_key = false;
-  uint64_t keys = 0;      // that end in it
-  uint64_t checksum = 0;  // of the file with it
+  std::string place;        // Where the next page begins. Empty: this is the last page.
+  bool inside_key = false;  // The page ends in the middle of a key's record.
+  uint64_t keys = 0;        // The number of keys that end in this page.
+  uint64_t checksum = 0;    // The checksum of the file up to the end of this page.
   std::vector<Odd> odd;
-  Census census = {};  // of the keys that end in it; it is not encoded
+  Census census = {};  // Counts the keys that end in this page. encode() leaves it out.
 
   std::string encode() const;
   static std::optional<KeyPage> decode(std::string_view encoded);
@@ -63,16 +65,17 @@ struct KeyPage {
 Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
                               const ExportPageRequest& page_request);
 
-// In a convergent range each holder reads its rows behind the place, and one merges them.
+// Reads the rows of one replica of a convergent range from `place` on. merge_key_page() makes one page of the results
+// of all replicas.
 Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
                                         std::string_view place);
 Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
                                const ExportPageRequest& page_request);
 
-// One page of a range whose rows are all at hand: one copy, or the copies of a convergent range.
+// Makes one page of a range whose rows are all on this node: one copy, or all copies of a convergent range.
 Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
                                 const ExportPageRequest& page_request);
-ExportPageRequest census_request(
-    uint64_t now_ms);  // for the first page of a census, which goes on behind unreadable keys
+// Returns the request for the first page of a census, which skips unreadable keys.
+ExportPageRequest census_request(uint64_t now_ms);
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// Pinned rows as commands read them.
+// Lets the functions of commands read pinned rows, which are the rows of a tablet as of one moment.
 #pragma once
 
 #include "server/replica/evaluation/committed_rows.h"
@@ -6,12 +6,12 @@
 
 namespace cairn::server {
 
-// It is for readers that leave alone what is due: effects are dropped. Thread safety: one thread at a time.
+// The view drops all writes, so an expired key is never deleted through it. Thread safety: one thread at a time.
 class PinnedView final : public ReadOnlyView {
  public:
   PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : rows_(rows), now_ms_(now_ms) {}
 
-  // A row that the caller has already, and keeps until the next call.
+  // Saves the lookup of a row that the caller has already. Its bytes must stay valid until the next call.
   void know(std::string_view key, std::string_view value) { known_ = {key, value}; }
 
   RowResult get(std::string_view row_key) override {

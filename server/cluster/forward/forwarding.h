@@ -1,12 +1,25 @@
-// Commands of this node's connections that cannot run here at once: forwarded to the leader, or waiting for one, or for
-// this node to know their range. First-in first-out per (connection, range), retries included.
+// Commands of this node's connections that cannot run here at once: they are forwarded to the leader of their range, or
+// wait for a leader, or wait until this node knows their range. The commands of one connection for one range form a
+// stream, and each sending of a command is a request with a new number.
 //
-// A write that is lost is in doubt: its stream waits until a leader has said what became of it. A read that is lost is
-// sent again, so a write of its key waits for its answer. Once a write has had to wait so, the reads of its stream ask
-// for receipts as writes do, and no write waits for those.
+// Invariant: a stream is sent first in, first out, retries included. After a refusal it sends nothing until all that it
+// has sent has come back.
+// Invariant: a write is sent again only when it is known not to be applied. A write whose reply is lost is in doubt,
+// and its stream waits until a leader has said what became of it.
+// Invariant: the floor, which tells leaders whose receipts they may drop, never passes a request that still needs its
+// receipt. So the floor never falls.
 //
-// A command is given up when its stream has had no leader for cluster.wait_for_leader. The time behind earlier
-// commands that a leader works on does not count, and neither does the time in a leader's queue.
+// Example: a client of node 2 pipelines INCR a and INCR b. Both keys lie in range 5, which node 1 leads.
+// 1. The commands leave as requests 41 and 42. The client then sends GET c, also for range 5, which leaves as 43.
+// 2. Node 1 commits request 41 and dies before it answers. The GET is taken back, and both INCRs are in doubt.
+// 3. Node 3 is elected. It has the receipt of 41, so the client gets that reply. It says that 42 was not applied.
+// 4. Now nothing of the stream is under way. INCR b and GET c go to node 3 in this order, under new numbers.
+//
+// A read that is lost is sent again, so a write of its key waits for its answer. Once a write has had to wait so, the
+// reads of its stream ask for receipts as writes do, and no write waits for those reads.
+//
+// A command is given up when its stream has had no leader for cluster.wait_for_leader. The time behind earlier commands
+// that a leader works on does not count, and neither does the time in a leader's queue.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

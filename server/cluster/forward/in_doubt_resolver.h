@@ -1,4 +1,5 @@
-// Asks the leader of a range what became of a write, until it can say or the time is over.
+// Finds out what became of a write whose reply was lost. It asks the leader of the write's range again and again, until
+// that can tell or the deadline has passed. write_receipts.h describes the leader's side.
 #pragma once
 
 #include <functional>
@@ -14,10 +15,10 @@ namespace cairn::server {
 struct InDoubtQuery {
   RangeId range;
   InDoubtWrite doubt;
-  Consistency consistency = Consistency::kDefault;  // the answer waits for the copies that the write has demanded
+  Consistency consistency = Consistency::kDefault;  // The answer waits for the copies that the write has demanded.
   Instant deadline = 0;
-  // Called once, in a later turn, and never with WriteStatus::kNotYet. The reply is empty if the asking node has kept
-  // it.
+  // Called once, in a later turn, and never with WriteStatus::kNotYet. The reply is empty for a write that ran on the
+  // asking node, which has kept the reply itself.
   std::function<void(WriteStatus, std::string_view reply)> done;
 };
 
@@ -28,12 +29,12 @@ class InDoubtResolver {
   using Ask = std::function<void(const CommandCall&, RangeId, Instant deadline, std::function<void(std::string_view)>)>;
 
   InDoubtResolver(const Loop& loop, Ask ask) : loop_(loop), ask_(std::move(ask)) {}
-  void begin(InDoubtQuery inquiry);
+  void begin(InDoubtQuery query);
 
  private:
   using Shared = std::shared_ptr<const InDoubtQuery>;
-  void ask(const Shared& inquiry);
-  void answered(const Shared& inquiry, std::string_view reply);
+  void ask(const Shared& query);
+  void answered(const Shared& query, std::string_view reply);
 
   const Loop& loop_;
   const Ask ask_;

@@ -1,4 +1,4 @@
-// Hashes of the keys of a command, to tell whether two commands may share one. Pure.
+// Hashes of the keys of a command, to tell whether two commands may have a key in common. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,6 +25,7 @@ class KeyHashes {
     std::ranges::sort(hashes_);
   }
 
+  // False is certain, and true is not.
   bool may_share(const KeyHashes& other) const {
     return any_ || other.any_ ||
            std::ranges::any_of(hashes_, [&](uint64_t hash) { return std::ranges::binary_search(other.hashes_, hash); });
@@ -33,7 +34,7 @@ class KeyHashes {
  private:
   static constexpr size_t kKeysMax = 64;
 
-  bool any_;  // it may use keys that it does not name, or it has more than kKeysMax
+  bool any_;  // The command may use any key: it uses keys that it does not name, or has more than kKeysMax.
   std::vector<uint64_t> hashes_;
 };
 

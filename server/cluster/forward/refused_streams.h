@@ -1,4 +1,5 @@
-// What a node has refused of the commands that others forward.
+// Remembers which forwarded commands this node has refused, so that later commands of their connection cannot overtake
+// them.
 #pragma once
 
 #include <cstdint>
@@ -8,15 +9,15 @@
 
 namespace cairn::server {
 
-// The number of a request begins with the life of its node.
+// The number of a request has so many low bits for a counter. The bits above are the incarnation of its node.
 inline constexpr int kRequestBits = 40;
 
-// The receiving side's memory of refusals: after one, the rest of the stream is refused up to that epoch, so that
-// nothing overtakes what was refused. A node that starts again begins its sessions and epochs anew: refusals of its
-// former life, which may even come late, do not count for them.
+// A stream is the commands of one connection of another node for one range. After one refusal, the stream is refused
+// until its sender begins a higher epoch, in which it sends everything again in order. A node that restarts begins its
+// sessions and epochs anew, so refusals of its former life do not count for it.
 class RefusedStreams {
  public:
-  // `target`: kPeer.
+  // True: an earlier command of this stream and epoch was refused. Requires: the target's kind is kPeer.
   bool refused(const ReplyTarget& target, RangeId range);
   void refuse(const ReplyTarget& target, RangeId range);
   void forget(NodeId node);

@@ -1,5 +1,5 @@
-// Commands, and their answers, between two nodes that do not reach each other: a node that both of them reach passes
-// the frames on.
+// Carries forwarded commands and their answers between two nodes. If the two do not reach each other, a third node that
+// both of them reach passes the frames on.
 #pragma once
 
 #include <map>
@@ -13,15 +13,15 @@
 
 namespace cairn::server {
 
-// Frames that go the same way stay in order.
+// The route of a frame to another node. Frames that take the same route stay in order.
 struct ForwardWay {
   NodeId to;
-  NodeId hop;          // `to`, or a node that passes frames on to it
-  bool large = false;  // over a connection of its own, so that nothing small waits behind it
+  NodeId hop;          // The node that gets the frame first: `to` itself, or a node that passes it on.
+  bool large = false;  // Large frames have a connection of their own, so that no small frame waits behind them.
   friend auto operator<=>(const ForwardWay&, const ForwardWay&) = default;
 };
 
-// FrameKind::kRelay: `inner`, a frame that belongs to a command, from `origin` to `to`.
+// FrameKind::kRelay wraps `inner`, a frame of a command or of its answer, on its way from `origin` to `to`.
 struct RelayFrame {
   PeerIdentity origin;
   NodeId to;
@@ -29,50 +29,56 @@ struct RelayFrame {
   static std::string encode(const PeerIdentity& origin, NodeId to, std::string_view inner);
   static std::optional<RelayFrame> decode(const SharedBytes& frame);
 };
-// FrameKind::kRelayLost: commands that were to be passed on to `to`, or answers of it, may not have arrived.
+// FrameKind::kRelayLost tells a node that commands which it sent to `to` through the relaying node, or their answers,
+// may not have arrived.
 struct RelayLostFrame {
   NodeId to;
   std::string encode() const;
   static std::optional<RelayLostFrame> decode(std::string_view frame);
 };
 
+// Invariant: a frame passes through at most one other node. Thread safety: on the range loop.
 class Relay : ShardPart {
  public:
   explicit Relay(const ShardPart& part) : ShardPart(part) {}
 
-  // Where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: neither is reached.
+  // Returns where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: there is no route.
   NodeId hop_to(NodeId to) const;
-  // The same for an answer to a command of `to`: the way that its last command has come.
+  // Returns where an answer for `to` goes first. It takes the route by which the last command of `to` has come.
   NodeId hop_back(NodeId to) const;
-  // `frame` belongs to a command or to its answer.
+  // Sends a frame of a command or of its answer.
   void send(const ForwardWay& way, std::string frame);
-  void send_command(const ForwardWay& way, std::string frame);  // the first one of a way goes behind our features
+  // Sends a command. Before the first command on a route, it tells the receiver which features this node has.
+  void send_command(const ForwardWay& way, std::string frame);
   void connection_lost(NodeId hop, Channel channel);
 
-  // The features are those of UnderstandsFrame.
+  // Notes which features of UnderstandsFrame a peer has.
   void heard_features(const PeerIdentity& from, uint64_t features) {
     features_[from.node] = {from.incarnation, features};
   }
   bool understands(NodeId node, uint64_t feature) const;
-  void command_came(const PeerIdentity& from);
-  bool takes_pieces(NodeId node) const;  // in the answers to the commands that have come
+  void command_came(const PeerIdentity& from);  // Forgets the features of a former life of the peer.
+  bool takes_pieces(NodeId node) const;         // True: the node understands an answer that comes in pieces.
 
-  // A frame for another node is passed on. One for this node is returned.
+  // Returns the frame if it is for this node, and passes it on if it is for another one.
   std::optional<RelayFrame> on_relay(const PeerIdentity& from, const SharedBytes& frame);
   void came_directly(NodeId from) {
     if (!back_through_.empty()) back_through_.erase(from);
   }
-  void reachable(NodeId peer, bool reachable);  // changed, or is known for the first time
-  void peer_lost(NodeId peer);                  // what was under way to it may be gone
+  // Reports that the reachability of a peer has changed, or is known for the first time.
+  void reachable(NodeId peer, bool reachable);
+  void peer_lost(NodeId peer);  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
 
  private:
   void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
-  std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;  // of peers
-  std::set<ForwardWay> told_;                                    // over which our features went ahead
+  // The features of each peer, with the life in which it has told them.
+  std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;
+  std::set<ForwardWay> told_;  // The routes over which this node has sent its features.
   std::map<NodeId, Instant> unreached_since_;
-  std::map<NodeId, NodeId> back_through_;      // a node, and who has passed on its last command
-  std::map<NodeId, std::set<NodeId>> passed_;  // to a node, from others, since its connection was lost last
+  std::map<NodeId, NodeId> back_through_;  // For each node whose last command was relayed, the node that relayed it.
+  // For each node, the senders whose frames were passed on to it since its connection was last lost.
+  std::map<NodeId, std::set<NodeId>> passed_;
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// Commands whose range this node does not know yet, in the order of their connections.
+// Commands that wait because this node does not know their range yet. Each connection has one queue, in its order.
 #pragma once
 
 #include <algorithm>
@@ -20,15 +20,15 @@ class UnroutedCommands {
     return found != queues_.end() && !found->second.commands.empty();
   }
   void add(uint64_t session, const CommandCall& call, Instant deadline);
-  // The commands that the connection has here now expire no sooner than `deadline`.
+  // Lets no command in the queue of the connection expire before `deadline`.
   void postpone(uint64_t session, Instant deadline);
 
-  // Offers each connection's commands to `resume`, until one stays or `is_held` says so. `resume` may add and take
-  // commands if it returns true.
+  // Offers the commands of each connection to `resume` in order, until `resume` returns false or `is_held` is true for
+  // the connection. A `resume` that returns true may add and take commands.
   void offer(const std::function<bool(uint64_t session)>& is_held,
              const std::function<bool(const CommandCall&, Instant deadline)>& resume);
 
-  // These forget commands, and say where their replies go.
+  // The three take functions remove commands, and return where their replies have to go.
   std::vector<ReplyTarget> take_expired(Instant now, const std::function<bool(uint64_t session)>& is_spared);
   std::vector<ReplyTarget> take(uint64_t session);
   std::vector<ReplyTarget> take_all() {

@@ -1,5 +1,5 @@
-// Ends what transactions leave behind: decisions that every range has followed, and the intents and decisions of an
-// origin that is silent.
+// Finishes transactions across ranges after their decision. It tells the ranges with intents the outcome, and then lets
+// the anchor range forget its decision. It also finishes the transactions of an origin that has gone silent.
 #pragma once
 
 #include <map>
@@ -8,23 +8,26 @@
 
 namespace cairn::server {
 
-// Runs the next slice of a transaction with many keys. A task that is merely posted may run in the same turn of the
-// loop, before any reply has left.
+// Runs the next slice of a transaction with many keys in a later turn of the loop. A task that is merely posted may run
+// in the same turn, before any reply has left.
 inline void run_next_slice(const Loop& loop, Task task) { loop.run_after(100 * kMicrosecond, std::move(task)); }
 
+// Invariant: a decision is forgotten only after every other range of its transaction has confirmed that it has followed
+// it. Thread safety: on the range loop.
 class IntentResolver : ShardPart {
  public:
   IntentResolver(const ShardPart& part, Ranges& ranges, RangeRouter& router)
       : ShardPart(part), ranges_(ranges), router_(router) {}
 
-  // The anchor has committed. `done` runs when the other ranges have answered. One turn of the loop tells
-  // `ranges_at_once` of them.
+  // Tells the other ranges that the anchor has committed. `anchor` and `others` are one key of each range. `done` runs
+  // when all have answered. One turn of the loop tells `ranges_at_once` of them.
   void commit(const StepSender& sender, const std::string& id, const std::string& anchor,
               const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
               size_t ranges_at_once = SIZE_MAX);
-  void tick();  // for the ranges that are led here
+  void tick();  // Looks for overdue intents and decisions in the ranges that this node leads.
 
  private:
+  // The decisions of one anchor range that all other ranges have followed. One step forgets them together.
   struct Followed {
     StepSender sender;
     std::string key;
@@ -34,7 +37,7 @@ class IntentResolver : ShardPart {
   struct Commit {
     StepSender sender;
     std::string id, anchor, resolution;
-    std::vector<std::string> untold;  // a key of each range
+    std::vector<std::string> untold;  // One key of each range that has not been told yet.
     size_t ranges_at_once = 0;
     Task done;
     size_t unanswered = 0;
@@ -45,7 +48,8 @@ class IntentResolver : ShardPart {
 
   Ranges& ranges_;
   RangeRouter& router_;
-  std::map<RangeId, Followed> followed_;  // by anchor, which cannot split while it has a decision
+  // The map's key is the anchor range, which cannot split while it has a decision.
+  std::map<RangeId, Followed> followed_;
 };
 
 }  // namespace cairn::server

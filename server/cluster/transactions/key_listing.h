@@ -11,27 +11,28 @@
 
 namespace cairn::server {
 
-// Invariant: every page comes from a range that the transaction has locked wholly, so it stays right.
+// Invariant: every page comes from a range that the transaction has locked wholly, so the page stays right.
 class KeyListing {
  public:
   explicit KeyListing(uint64_t page_rows) : page_rows_(page_rows) {}
 
-  // A page that goes on behind `position`. It has at least the meta rows whose keys match the pattern.
-  // Null: none has been fetched.
+  // Returns a fetched page that goes on behind `position`, or null. The page has at least the meta rows whose keys
+  // match the pattern.
   const RowAnswer::Page* find(std::string_view pattern, std::string_view position) const;
-  void want(std::string_view pattern, std::string_view position);
+  void want(std::string_view pattern, std::string_view position);  // Notes the page that is to be fetched next.
   const std::optional<KeysRequest>& wanted() const { return wanted_; }
-  // Takes the answer to wanted(). False: the leader that was asked does not have that position.
+  // Stores the answer to wanted(). False: the range that was asked does not contain the wanted position.
   bool take(RowAnswer::Page page);
 
   uint64_t bytes() const { return bytes_; }
   void clear() { pages_.clear(); }
 
  private:
-  using Pages = std::map<std::string, RowAnswer::Page, std::less<>>;  // by the position behind which they begin
+  // The map's key is the position behind which a page begins.
+  using Pages = std::map<std::string, RowAnswer::Page, std::less<>>;
 
   const uint64_t page_rows_;
-  std::map<std::string, Pages, std::less<>> pages_;  // by pattern
+  std::map<std::string, Pages, std::less<>> pages_;  // The map's key is the pattern.
   std::optional<KeysRequest> wanted_;
   uint64_t bytes_ = 0;
 };

@@ -8,8 +8,8 @@ namespace cairn::server {
 StepSender::StepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& gate, Consistency level)
     : router_(&router),
       keyspace_(keyspace),
-      of_shares_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
-      of_others_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
+      prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
+      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
 
 std::optional<RangeId> StepSender::range_of(std::string_view key) const {
   return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
@@ -21,9 +21,9 @@ void StepSender::send(const CommandSpec& spec, std::string_view key, const Trans
   argv.reserve(TransactionStep::kWords + step.keys.size());
   argv = {spec.name, key, step.id, step.token, step.body};
   argv.insert(argv.end(), step.keys.begin(), step.keys.end());
-  const bool is_share = &spec == &kShareStep || &spec == &kShareDeletingStep;
+  const bool is_prepare = &spec == &kShareStep || &spec == &kShareDeletingStep;
   if (!done) done = [](std::string_view /*reply*/) {};
-  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_share ? of_shares_ : of_others_}},
+  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_prepare ? prepare_level_ : other_level_}},
                range_of(key).value_or(kAnyRange), std::move(done), deadline);
 }
 

@@ -306,17 +306,17 @@ void TransactionAttempt::prepare() {
 
 size_t TransactionAttempt::prepare_share(size_t share) {
   if (share == anchor_) return 0;
-  send_share(share, expect_done());
+  send_prepare(share, expect_done());
   return shares_[share].keys.size();
 }
 
 void TransactionAttempt::decide() {
   if (!owner_.ended) return end(End::kAgain);
   deciding_ = true;
-  send_share(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
+  send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
 }
 
-void TransactionAttempt::send_share(size_t share, ReplyDone done) {
+void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   const RangeShare& sent = shares_[share];
   const GroupEvaluation::Part part = std::exchange(evaluation().parts()[share], {});
   const bool decides = share == anchor_;

@@ -1,5 +1,7 @@
-// The transactions across ranges whose origin is this node: which of them run together, and what follows an attempt
-// (docs/internals/decisions/across-ranges.md).
+// Runs the transactions across ranges whose clients are connected to this node
+// (docs/internals/decisions/across-ranges.md). It puts transactions that want the same hot key, or come in one
+// pipeline, into a group that shares one set of locks. It begins attempts of each group until one ends it, and delivers
+// the replies.
 #pragma once
 
 #include <list>
@@ -13,31 +15,35 @@ namespace cairn::server {
 
 class SessionHub;
 
-// Those of one connection run in its order. Thread safety: on the range loop.
+// Invariant: the transactions of one connection run in the order in which they came, and each is answered once.
+// Invariant: a group has at most one attempt at a time, and takes no further member once its first attempt has begun.
+// Thread safety: on the range loop.
 class TransactionCoordinator : ShardPart {
  public:
-  // One command, EXEC or script. Its target names the connection.
+  // One transaction: a command, an EXEC or a script. The reply target of its command names the connection.
   struct Member {
     OwnedCommand command;
-    // The rows tell since when its keys are watched, and are null if it has not run. Without it the reply is delivered.
+    // If set, this gets the reply in place of the connection. `rows` tells since when the keys are watched, and is null
+    // if the transaction has not run.
     std::function<void(std::string_view reply, GatheredRows* rows)> done = {};
-    std::function<bool()> is_wanted = {};  // beside that its connection is there
+    std::function<bool()> is_wanted = {};  // If set, the transaction is given up once this returns false.
     bool only_reads = false, watches = false;
-    bool alone = false;  // its group has fallen apart
+    bool alone = false;  // The transaction joins no group, because its earlier group has fallen apart.
     Instant began = 0;
-    Instant held_up = kNever;  // Since this time it waits in line for its keys.
+    Instant held_up = kNever;  // Since this time the transaction waits for keys that others hold.
   };
 
   TransactionCoordinator(const ShardPart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,
                          std::shared_ptr<const SubscriberCounts> audience)
       : ShardPart(part), ranges_(ranges), router_(router), hub_(hub), audience_(std::move(audience)) {}
 
-  // As CommandSink::execute().
+  // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);
-  void submit(Member member);  // it may be done inside this call
+  void submit(Member member);  // The member may be answered inside this call.
   StepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
 
-  TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }  // for RangeReports
+  // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
+  TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
   void tick();
   void stop();
@@ -45,12 +51,13 @@ class TransactionCoordinator : ShardPart {
  private:
   using End = TransactionAttempt::End;
   using KeyName = std::pair<KeyspaceId, std::string>;
-  // A hot key is locked for two rounds. So those that want it meanwhile follow, and then run as one group.
+  // Transactions that run in one attempt. A hot key stays locked for two rounds, so the transactions that want it
+  // meanwhile become `followers`, and then run as the next group.
   struct Group {
     uint64_t number = 0;
     std::vector<Member> members = {}, followers = {};
-    std::vector<KeyName> claimed = {};
-    KeyNames further_keys = {};  // Earlier attempts have found them.
+    std::vector<KeyName> claimed = {};  // The keys that this group has in claims_.
+    KeyNames further_keys = {};         // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     uint32_t attempts = 0, collisions = 0;
     uint32_t listings = 0;  // So many attempts have ended at a range whose keys a script lists.
@@ -58,7 +65,7 @@ class TransactionCoordinator : ShardPart {
     std::shared_ptr<TransactionAttempt> attempt = {};
   };
 
-  // The transactions of one connection. Those that wait here run as one group if they can.
+  // The transactions of one connection. The waiting ones start when none runs, as one group if they can.
   struct Line {
     size_t running = 0;
     std::list<Member> waiting = {};
@@ -68,7 +75,8 @@ class TransactionCoordinator : ShardPart {
   void advance(uint64_t session);
   void run(std::vector<Member> members);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
-  bool may_join_others(const Member& member) const;  // of other connections
+  // True: the member may share a group with transactions of other connections.
+  bool may_join_others(const Member& member) const;
   bool is_wanted(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
   void start_later(const Group& group, Duration delay);
@@ -88,14 +96,16 @@ class TransactionCoordinator : ShardPart {
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
   IntentResolver intent_resolver_{*this, ranges_, router_};
-  std::map<uint64_t, Line> lines_;  // by session
+  std::map<uint64_t, Line> lines_;  // The map's key is the session.
   std::map<uint64_t, Group> groups_;
-  std::map<KeyName, uint64_t> claims_;  // the group that has the key, or is about to
-  uint64_t last_number_ = 0;            // of groups and attempts
+  // For each claimed key, the number of the group that has locked it or is about to.
+  std::map<KeyName, uint64_t> claims_;
+  uint64_t last_number_ = 0;  // Groups and attempts draw their numbers from this counter.
   TransactionTallies tallies_;
-  // The ScriptCall::identity() of the scripts whose last run has listed many ranges. They lock all ranges at once.
+  // The ScriptCall::identity() of each script whose last run has listed many ranges. Such a script locks all ranges
+  // from its first attempt on.
   std::unordered_set<uint64_t> listing_scripts_;
-  uint64_t script_time_us_ = 0;  // the last TIME that a script has seen
+  uint64_t script_time_us_ = 0;  // The last TIME that a script of this node has seen.
   bool stopped_ = false;
 };
 

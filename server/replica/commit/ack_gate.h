@@ -1,5 +1,6 @@
-// When the leader of a range may answer a write (docs/using/consistency.md, "Durability"). The log and the elections
-// are the same in all modes, so a weak mode can lose only the end of the log. Pure.
+// The durability of a keyspace: the rule for when the leader of a range may answer a write (docs/using/consistency.md,
+// "Durability"). The log and the elections are the same in all modes, so a weak mode can lose only the end of the log.
+// Pure.
 #pragma once
 
 #include <array>
@@ -16,21 +17,23 @@ namespace cairn::server {
 enum class Durability : uint8_t { kQuorum, kAll, kSemiSync, kOwnDisk, kMemory };
 inline constexpr std::array<std::string_view, 5> kDurabilityNames{"quorum", "all", "semi-sync", "own-disk", "memory"};
 constexpr std::string_view to_string(Durability mode) { return kDurabilityNames.at(static_cast<size_t>(mode)); }
-constexpr bool is_weak(Durability mode) { return mode >= Durability::kSemiSync; }  // a reply may precede the commit
+// True: in this mode a reply may leave before its write is committed.
+constexpr bool is_weak(Durability mode) { return mode >= Durability::kSemiSync; }
 
 struct AckGate {
   static constexpr uint32_t kUsualLimitMs = 2000;
-  // How far the log has come in each mode.
+  // For each Durability, the last log entry that has reached it.
   using Reach = std::array<LogIndex, kDurabilityNames.size()>;
 
   Durability mode = Durability::kQuorum;
-  uint32_t followers = 1;  // kSemiSync: that have the write in memory
-  uint32_t limit_ms = 0;   // 0: not chosen
+  uint32_t followers = 1;  // In kSemiSync, so many followers must have a write in memory.
+  uint32_t limit_ms = 0;   // How long a write may wait for its durability. 0: the default of limit() holds.
 
-  // What a reply waits for. `writes` false: it has only seen a write.
+  // Returns the durability that a reply waits for. `writes` is false for a command that has only seen a write.
   Durability mode_for(Consistency level, bool writes) const;
-  Duration limit(Durability of) const;  // then the reply says that it was not reached; kNever: there is none
-  // `core` leads. `in_memory`: what followers have said.
+  // Returns after how long a write that lacks this durability gets an error. kNever: there is no limit.
+  Duration limit(Durability of) const;
+  // Requires: `core` leads. `in_memory` says how far each follower has the log in memory.
   Reach reach(const consensus::ReplicatedLog& core, const std::map<NodeId, LogIndex>& in_memory) const;
   friend bool operator==(const AckGate&, const AckGate&) = default;
 };

@@ -76,9 +76,9 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
   uint64_t round = leased ? 0 : round_;
   if (!notices.empty()) send_counts(call, notices);
   if (!notices.empty()) {  // they leave exactly if the reply does
-    const Parcel& parcel = add_notices({seen_batch, round, call.target.node, std::move(notices)});
-    seen_batch = parcel.batch;
-    round = parcel.round > gate_.done_round() ? parcel.round : 0;
+    const HeldNotices& held = add_notices({seen_batch, round, call.target.node, std::move(notices)});
+    seen_batch = held.batch;
+    round = held.round > gate_.done_round() ? held.round : 0;
     release_notices();
   }
   // A read that waits may have to run again. Then no later one of its connection must have shown an older state.
@@ -150,19 +150,19 @@ void Batches::announce(const CommandCall& call, std::string_view operations, Not
   if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
 }
 
-// The counts of a script tell of no data. As a parcel they would make replies and messages wait for writes.
+// The counts of a script tell of no data. In the outbox they would make replies and messages wait for writes.
 void Batches::send_counts(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
     replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
 }
 
-const Batches::Parcel& Batches::add_notices(Parcel parcel) {
+const Batches::HeldNotices& Batches::add_notices(HeldNotices held) {
   if (!outbox_.empty()) {
-    parcel.batch = std::max(parcel.batch, outbox_.back().batch);
-    parcel.round = std::max(parcel.round, outbox_.back().round);
+    held.batch = std::max(held.batch, outbox_.back().batch);
+    held.round = std::max(held.round, outbox_.back().round);
   }
-  return outbox_.emplace_back(std::move(parcel));
+  return outbox_.emplace_back(std::move(held));
 }
 
 void Batches::release_notices() {

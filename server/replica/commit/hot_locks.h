@@ -9,11 +9,11 @@
 
 namespace cairn::server {
 
-// A new key takes the place of the coldest one, so a key that stays hot stays here.
+// When the table is full, a new key replaces the key with the fewest waits. So a key that stays hot stays here.
 class HotLocks {
  public:
   static constexpr size_t kKeysMax = 32, kNameBytesMax = 128;
-  static constexpr uint64_t kHalvedAfter = 10'000;  // waits, so that old ones fade
+  static constexpr uint64_t kHalvedAfter = 10'000;  // All counts are halved after so many waits, so that old ones fade.
   struct Key {
     KeyspaceId keyspace;
     std::string name;

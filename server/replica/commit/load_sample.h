@@ -1,4 +1,5 @@
-// How many commands a range has served, how many of them cross slots, and where its load divides. Pure.
+// Samples the commands of a range for the planner: how many there are, how many of them cross slots, and where a split
+// would halve the load. Pure.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +15,7 @@ namespace cairn::server {
 
 class LoadSample {
  public:
-  // True: the command is a sample. In an ordered keyspace note_key() follows.
+  // Counts a command. True: it is taken as a sample, and in an ordered keyspace the caller then calls note_key().
   bool count(uint16_t slot) {
     if (++commands_ % kEvery != 0) return false;
     slots_.at(commands_ / kEvery % kKept) = slot;
@@ -24,7 +25,7 @@ class LoadSample {
     keys_.resize(kKept);
     keys_[commands_ / kEvery % kKept] = key.substr(0, kKeyBytes);
   }
-  void count_write() { ++writes_; }  // A counted command writes.
+  void count_write() { ++writes_; }  // Notes that the command just counted is a write.
 
   // The totals since the replica began.
   struct Counts {
@@ -39,14 +40,15 @@ class LoadSample {
     too_large_ += too_large ? 1 : 0;
     note_crossing_key(key);
   }
-  // Transactions across ranges have begun whose first keys lie in this range. `key` is the first key of one of them.
+  // Counts transactions across ranges whose first keys lie in this range. `key` is the first key of one of them.
   void count_transactions(uint64_t count, std::string_view key) {
     transactions_ += count;
     crossing_ += count;
     note_crossing_key(key);
   }
 
-  // The longest prefix that most of the recent crossing commands share, up to its last colon if it has one.
+  // Returns the longest key prefix that most of the recent commands across slots share, up to its last colon if it has
+  // one.
   std::string crossing_prefix() const {
     std::vector<std::string_view> sorted(crossing_keys_.begin(), crossing_keys_.end());
     std::ranges::sort(sorted);
@@ -59,8 +61,8 @@ class LoadSample {
     return std::string(colon == std::string_view::npos ? longest : longest.substr(0, colon + 1));
   }
 
-  // The slot from which on about half of the recent commands in [first, last] lie. 0: a split would not help, because
-  // one slot has nearly all of them.
+  // Returns the slot at which a split would best halve the recent commands in [first, last]. 0: there are too few
+  // samples, or one slot has nearly all of them.
   uint32_t middle(uint32_t first, uint32_t last) const {
     if (commands_ < kEvery * kKept) return 0;
     std::vector<uint16_t> sorted;
@@ -68,7 +70,7 @@ class LoadSample {
                          [&](uint16_t slot) { return slot >= first && slot <= last; });
     return halve(std::move(sorted));
   }
-  // The same by keys. Empty: no.
+  // Returns the key at which a split would best halve the recent commands of an ordered range. Empty: there is none.
   std::string middle_key(const sharding::RangeDescriptor& range) const {
     if (commands_ < kEvery * kKept) return {};
     std::vector<std::string> inside;
@@ -77,7 +79,7 @@ class LoadSample {
     return halve(std::move(inside));
   }
 
-  static constexpr size_t kPrefixBytes = 64;  // of crossing_prefix(), at most
+  static constexpr size_t kPrefixBytes = 64;  // The longest result of crossing_prefix().
 
  private:
   void note_crossing_key(std::string_view key) {
@@ -99,9 +101,10 @@ class LoadSample {
     return best == 0 ? Place() : sorted[best];
   }
 
-  static constexpr uint64_t kEvery = 61;  // a prime, so that it does not fall in step with a pipeline
+  // Every 61st command is a sample. A prime does not fall in step with the pattern of a pipeline.
+  static constexpr uint64_t kEvery = 61;
   static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256, kCrossingKept = 32;
-  uint64_t commands_ = 0;  // without the transactions
+  uint64_t commands_ = 0;  // Transactions across ranges are not counted here.
   uint64_t transactions_ = 0, writes_ = 0, crossing_ = 0, too_large_ = 0, crossing_samples_ = 0;
   std::array<uint16_t, kKept> slots_{};
   std::vector<std::string> keys_, crossing_keys_;

@@ -1,5 +1,6 @@
-// Drives the consensus core of a replica: carries out what the core wants of the log and of the network, and tells it
-// what has become of that.
+// Connects the consensus core of a replica, which is a pure state machine, with the shared log and the network. It
+// feeds inputs to the core, carries out the writes and messages that the core asks for, and reports back what is
+// durable.
 #pragma once
 
 #include <algorithm>
@@ -17,15 +18,16 @@ namespace cairn::server {
 
 struct ReplicaState;
 
-// What the rest of the replica does with the decisions of the core.
+// Receives the decisions of the consensus core. The Replica implements it.
 class LogDriverOwner {
  public:
   virtual ~LogDriverOwner() = default;
-  virtual void core_changed() = 0;  // role, term, leader or configuration
+  virtual void core_changed() = 0;  // The role, the term, the leader or the configuration has changed.
   virtual void committed(const std::vector<consensus::Entry>& entries) = 0;
   virtual void read_ready(const consensus::ReadReady& ready) = 0;
 };
 
+// Invariant: a message that the core has tied to a log write leaves only when that write is durable.
 // Thread safety: on the range loop.
 class LogDriver {
  public:
@@ -35,23 +37,26 @@ class LogDriver {
   const consensus::EventRing& events() const { return events_; }
   void record(const consensus::ProtocolEvent& event, uint64_t count = 1);
 
-  // An input for the core. Its output is carried out.
+  // Gives the core an input, and carries out its output.
   void step(const consensus::Input& input);
-  // None: certainly not in the log. Call carry_out() afterwards.
+  // Returns the index of the new entry. None: it is certainly not in the log. Call carry_out() afterwards.
   std::optional<LogIndex> propose(Instant now, consensus::Proposal proposal);
-  // What the core wants, and what that makes it want, until it is content. Inside of itself it does nothing: the outer
-  // call goes on.
+  // Carries out the output of the core, and the output that follows from that, until there is none. A nested call does
+  // nothing, because the outer call goes on.
   void carry_out();
 
-  void rest();  // gives the memory of its buffers back
+  void rest();  // Frees the buffers of an idle replica.
 
-  // Everything below `position` of the shared log is durable. The host is asked again to wait if there is more.
+  // Reports that the shared log is durable below `position`. If later writes are open, it asks the host for another
+  // call.
   void durable(LogPosition position);
-  // The tablet holds entries that the core has not been told of. True: there are some, and it was told.
+  // Tells the core how far the tablet has applied the log. False: the core knew that already.
   bool report_applied();
   void snapshot_installed(const consensus::SnapshotInstalled& installed);
-  void tell_in_memory(bool tells) { tells_in_memory_ = tells; }  // to the leader, before an entry is durable
-  // Where no client waits for them, the replies to appends leave with pauses: the newest one says what all would.
+  // With `tells`, this follower tells its leader of entries that it has in memory, before they are durable.
+  void tell_in_memory(bool tells) { tells_in_memory_ = tells; }
+  // With `paces`, this follower acknowledges appends at most every 10 ms, and sends only the newest acknowledgement.
+  // That is for keyspaces whose clients do not wait for the commit.
   void pace_replies(bool paces) { paces_replies_ = paces; }
   Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
@@ -66,7 +71,7 @@ class LogDriver {
   LogDriverOwner& owner_;
   std::unique_ptr<consensus::ReplicatedLog> core_;
   std::array<consensus::Output, 2> outputs_;
-  consensus::Output* out_ = &outputs_[0];  // what the core wants; the other one is being carried out
+  consensus::Output* out_ = &outputs_[0];  // The core writes into this output while the other one is being carried out.
   bool carrying_out_ = false;
   bool tells_in_memory_ = false;
   bool paces_replies_ = false;
@@ -75,12 +80,13 @@ class LogDriver {
   LogIndex applied_reported_;
   consensus::EventRing events_;
 
+  // Writes that were given to the shared log. They are durable when the log is durable up to `position`.
   struct HandedOut {
     LogPosition position;
     WriteSeq seq;
   };
   LazyQueue<HandedOut> handed_out_;
-  LazyQueue<consensus::GatedMessage> gated_;
+  LazyQueue<consensus::GatedMessage> gated_;  // The messages that wait for a log write to be durable.
   WriteSeq durable_seq_;
 };
 

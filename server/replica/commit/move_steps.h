@@ -1,4 +1,4 @@
-// What the leader of a range does next to bring it to other nodes. Pure.
+// Chooses the next step by which the leader of a range moves its replicas to other nodes. Pure.
 #pragma once
 
 #include <optional>
@@ -10,8 +10,9 @@ namespace cairn::server {
 
 consensus::Configuration voters_only(const sharding::Members& members);
 
-// New replicas become learners. When they have caught up, one joint change takes them in and the others out. A leader
-// that has to go hands over first. None: wait. Requires: `status` is a leader's, and its configuration is committed.
+// New replicas first become learners. When they have caught up, one joint change makes them voters and removes the old
+// ones. A leader that has to go hands over its leadership first. None: there is nothing to do now. Requires: `status`
+// is that of a leader whose configuration is committed.
 std::optional<consensus::Input> next_move_step(const consensus::Status& status, const sharding::Members& wanted,
                                                const consensus::LivenessView& nodes);
 

@@ -1,4 +1,5 @@
-// Time in a range, by which its keys expire. Entries carry it. It goes back only if it has been far ahead for a while.
+// The clock by which the keys of a range expire. Log entries carry its time as a stamp. It goes back only if it has
+// been far ahead of the wall clock for a while.
 #pragma once
 
 #include <algorithm>
@@ -16,12 +17,13 @@ class RangeClock {
   static constexpr uint64_t kFarAheadMs = 5000;
   static constexpr Duration kGoesBackAfter = 10 * kSecond;
 
-  // Of a leader: it has given this stamp, some time after it was made.
+  // A leader reports the stamp of an entry that it proposes. The stamp may have been read a while before `now`.
   void led(uint64_t stamp_ms, Instant now) {
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > goes_on(now)) restart(stamp_ms, now);
   }
-  // Of a follower: it has applied this stamp. A pace of its own would add up.
+  // A follower reports the stamp of an entry that it has applied. Its time goes on from that stamp, so that replicas do
+  // not add up their leads.
   void followed(uint64_t stamp_ms, Instant now) {
     ahead_since_ = kNever;
     if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;
@@ -31,7 +33,8 @@ class RangeClock {
   uint64_t time_ms(uint64_t wall_ms, Instant now) const { return std::max({wall_ms, newest_ms_, goes_on(now)}); }
   uint64_t newest_ms() const { return newest_ms_; }
 
-  // Of a leader, from time to time. `confirmed`: most nodes agree with `wall_ms`. True: it is to go back to that.
+  // A leader asks this from time to time. True: the range has been far ahead for so long that it shall go back to
+  // `wall_ms`. `confirmed` says that most nodes agree with `wall_ms`.
   bool stays_ahead(uint64_t wall_ms, bool confirmed, Instant now) {
     const bool ahead = confirmed && time_ms(wall_ms, now) > wall_ms + kFarAheadMs;
     ahead_since_ = ahead ? std::min(ahead_since_, now) : kNever;

@@ -30,71 +30,81 @@ class RowSteps;
 
 // Counters of all replicas of a node. Single writer: the range loop.
 struct ReplicaMetrics {
-  Counter writes_acked;  // acknowledged commands with effects (cairn_log_writes_acked_total)
+  Counter writes_acked;  // Acknowledged commands with effects (cairn_log_writes_acked_total).
   Counter evaluations;
   KeyLookupMetrics lookups;
   Counter entries_proposed;
   Counter entries_applied;
   Counter reads_by_lease;
   Counter reads_by_index;
-  Counter read_indexes;  // given to followers
+  Counter read_indexes;  // Read indexes that were given to followers.
   Counter row_fetches;
-  Counter writes_held;    // had to wait because flushes lagged
-  Counter writes_behind;  // had to wait because too much was proposed and not committed
-  Counter chunk_bytes;    // of long strings, proposed in chunks
+  Counter writes_held;    // Writes that had to wait because flushes lagged.
+  Counter writes_behind;  // Writes that had to wait because too much was proposed and not committed.
+  Counter chunk_bytes;    // Bytes of long strings that were proposed in chunks.
   Counter leader_changes;
   Counter indeterminate;
-  Counter lock_waits;                 // commands and transactions that have waited for a transaction across ranges
-  HotLocks hot_locks;                 // on the range loop only
-  DurationHistogram commit_duration;  // proposal to commit, on the leader
-  DurationHistogram apply_duration;   // of the entries that one step of a core has committed
-  uint64_t waiting_bytes = 0;         // of all commands that wait in replicas; on the range loop only
+  Counter lock_waits;                 // Commands and transactions that have waited for a transaction across ranges.
+  HotLocks hot_locks;                 // Only the range loop may read the hot locks.
+  DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
+  DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
+  uint64_t waiting_bytes = 0;  // The size of all commands that wait in replicas. Only the range loop may read it.
 };
 
-// All calls on the range loop.
+// The services of a node for its replicas. ReplicaDriver implements them. Thread safety: on the range loop.
 class ReplicaHost {
  public:
   virtual ~ReplicaHost() = default;
   virtual const Loop& loop() const = 0;
-  virtual uint32_t level() const = 0;  // of the cluster
+  virtual uint32_t level() const = 0;  // The cluster level, which says what formats may be used.
   virtual Duration wait_for_leader() const = 0;
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
   virtual void touch(Replica& replica) = 0;
-  virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
+  // Asks for one call of Replica::log_durable(), when more of the log is durable.
+  virtual void await_log(Replica& replica) = 0;
   virtual std::shared_ptr<const SubscriberCounts> audience() const = 0;
-  // In the order of the evaluations. `client_node` has the connection; 0: this one. It calls no replica.
+  // Sends messages and invalidations to their listeners, in the order of the calls. `client_node` has the connection
+  // that caused them, and 0 is this node. The host calls no replica inside this call.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
-  virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
+  virtual bool takes_messages() const = 0;  // False: listeners lag, so PUBLISH is refused.
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                     const consensus::Message& message) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // The forwarded command stands in a queue that moves, so its node shall go on waiting. It calls no replica.
+  // Tells the node of a forwarded command that it stands in a queue that moves, so that the node goes on waiting. The
+  // host calls no replica inside this call.
   virtual void still_queued(const ReplyTarget& target) = 0;
-  // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
+  // Hands a command that certainly had no effect here to whoever leads now. Calls come in the order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
-  // In the same order: a command of this node that gets `reply` if the entry in doubt commits, and else runs again.
+  // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
+  // runs again otherwise. Calls come in the order of arrival, together with those of redispatch().
   virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
-  // The script goes back to its origin (leaving.h). Later commands of its connection must not run before it.
+  // Reports that a script goes back to its origin (leaving.h). Later commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
-  // Its indexes may need work; with `all` also a pass through its keys. It calls no replica.
+  // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
+  // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
-  virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
+  virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
-  virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
-  virtual void marked(Replica& replica, uint64_t cut) = 0;                  // the newest applied entry is its mark
+  // Reports operations of group 0 that the tablet has applied, in the order of the log.
+  virtual void applied(Replica& replica, std::string_view operations) = 0;
+  // Reports that the entry just applied is the mark of this cut.
+  virtual void marked(Replica& replica, uint64_t cut) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls Applier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
-  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0
+  // Passes the request of an operator to the leader of group 0 on this node.
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;
-  virtual bool has_room() const = 0;              // false: disk full, new writes are refused
-  virtual bool has_memory_for_large() const = 0;  // false sooner: writes above batch_bytes_max wait, others go on
-  virtual bool has_memory() const = 0;            // false: flushes lag, new writes wait for resume_held()
-  // False: the same, or they wait a moment, to keep the pace of flushes, here and on the followers.
+  virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
+  // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memory().
+  virtual bool has_memory_for_large() const = 0;
+  virtual bool has_memory() const = 0;  // False: flushes lag, and new writes wait for Replica::resume_held().
+  // False: new writes have to wait, because memory is short or to keep the pace of flushes here and on the followers.
   virtual bool admits_writes(Replica& replica) = 0;
-  virtual void wrote(Replica& replica, size_t bytes) = 0;  // a write was let through: so many bytes of operations
+  // Reports a write that was admitted, with the size of its operations.
+  virtual void wrote(Replica& replica, size_t bytes) = 0;
   virtual ReplicaMetrics& metrics() = 0;
   virtual RowSteps& row_steps() = 0;
 };

@@ -1,4 +1,4 @@
-// What the parts of a replica share. All of it outlives every leadership.
+// The state that the parts of one replica share. It outlives every leadership of the replica.
 #pragma once
 
 #include <memory>
@@ -22,7 +22,8 @@ class Tablet;
 
 namespace cairn::server {
 
-// A guarded callback does nothing once the lifetime is ended or destroyed.
+// Protects callbacks that may outlive their object. A callback made by guard() does nothing once the Lifetime is ended
+// or destroyed.
 class Lifetime {
  public:
   bool over() const { return !token_; }
@@ -47,7 +48,7 @@ struct ReplicaState {
   Replica& self;
   const RangeId range;
   const ReplicaId id;
-  sharding::RangeDescriptor shape;  // as of the newest applied entry
+  sharding::RangeDescriptor shape;  // The bounds and the order of the range, as of the newest applied entry.
   storage::Tablet& tablet;
   LogDriver& log;
   const ReplicaOptions options;
@@ -58,18 +59,20 @@ struct ReplicaState {
   const std::shared_ptr<const SubscriberCounts> audience = host.audience();
   const Lifetime life = {};
   RangeClock clock = {};
-  Retention retention = {};  // of its keyspace
+  Retention retention = {};  // How long the keyspace keeps the samples of time series.
   OpenChunks open_chunks = {};
   Intents intents{shape.keyspace_id};
-  std::vector<std::string> due_keys = {};  // meta rows of expired keys, which the tablet gives only once
+  // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.
+  std::vector<std::string> due_keys = {};
   LoadSample load = {};
-  bool copies_full = false;
-  Instant served_at = 0;
-  Instant next_move_at = 0;
-  size_t free_reads = 0;                      // long ones that are under way, and hold no keys
-  uint64_t arrival_us = 0, script_us = 0;     // the newest that a blocked client and a script were given
-  uint64_t leaderships = 0, evaluations = 1;  // they date a watch (RowView::Moment)
-  uint64_t last_round = 0;                    // the newest read round that was given out
+  bool copies_full = false;  // So many other replicas have a full disk that no write would commit.
+  Instant served_at = 0;     // When the lease was last checked for a read.
+  Instant next_move_at = 0;  // The leader takes no further step of a move before this time.
+  size_t free_reads = 0;     // The long reads that run in the background without holding their keys.
+  // The newest arrival time given to a blocked client, and the newest TIME given to a script.
+  uint64_t arrival_us = 0, script_us = 0;
+  uint64_t leaderships = 0, evaluations = 1;  // These two counters date a WATCH (RowView::Moment).
+  uint64_t last_round = 0;                    // The newest read round that was given out.
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,19 @@
-// The one way out for replies that the leader of a range cannot give at once. Each is kept until its batch, its read
-// round and its durability (ack_gate.h) are reached.
+// The one way out for replies that the leader of a range cannot give at once. A reply may wait for three things: the
+// commit of a batch (the effects of one log entry), a read round (in which a majority confirms that this node still
+// leads), and the copies that its durability demands (ack_gate.h).
+//
+// Invariant: every reply that enters leaves exactly once. It is delivered, or replaced by an error, or its command is
+// handed on to the next leader.
+// Invariant: batches are proposed and committed in the order of their numbers, without gaps.
+//
+// Example, with three replicas and the usual durability, a quorum:
+// 1. Client A sends SET x 1. The effect joins the open batch 12, and add_write() keeps the "+OK".
+// 2. Client B sends GET x, and sees the 1 that is not committed yet. So add_read() keeps that reply with batch 12 too.
+// 3. Client C sends SET y 2 with the consistency ALL. The turn ends, and batch 12 is proposed as entry 340.
+// 4. Two replicas have the entry on disk, so it commits, and the replies of A and B leave. The reply of C leaves when
+//    the third replica has the entry. After 2 s without that, C gets INDETERMINATE.
+// Had the leadership ended before step 4, the GET would run again at the next leader. Both SETs would be in doubt, and
+// that leader would be asked whether entry 340 has committed.
 #pragma once
 
 #include <cstdint>
@@ -19,11 +33,11 @@ namespace cairn::server {
 
 struct ReplicaState;
 
-// The commands that wait for a batch, until it commits: if it never does, the commands run elsewhere.
-// They share a buffer, for nearly all of them are forgotten together. Thread safety: none.
+// Copies of the commands whose replies wait for one batch, so that they can run elsewhere if it never commits. They
+// share a buffer, because nearly always they are all dropped together. Thread safety: none.
 class BatchCommands {
  public:
-  // Counts from 1.
+  // Returns the number of the command, which counts from 1.
   uint32_t add(const CommandCall& call) {
     const bool shared = OwnedCommand::shares(call);
     entries_.emplace_back(call.spec, call.place, call.proto, shared, shared ? long_.size() : bytes_.size());
@@ -37,7 +51,7 @@ class BatchCommands {
     }
     return static_cast<uint32_t>(entries_.size());
   }
-  // Once for each.
+  // Returns the command that add() has given this number. Each command may be taken only once.
   OwnedCommand take(uint32_t number, const ReplyTarget& target) {
     const Entry& entry = entries_[number - 1];
     if (entry.shared) return std::move(long_[entry.at]);
@@ -56,12 +70,13 @@ class BatchCommands {
   }
 
  private:
-  static constexpr size_t kKeptMax = 64u << 10;  // each replica has one
+  // clear() frees larger buffers, because every leader keeps a spare one.
+  static constexpr size_t kKeptMax = 64u << 10;
   struct Entry {
     const CommandSpec* spec;
     KeyPlace place;
     uint8_t proto;
-    bool shared;  // `at` is a place in long_, else in bytes_
+    bool shared;  // True: `at` is an index into long_. False: it is an offset into bytes_.
     size_t at;
   };
   std::vector<Entry> entries_;
@@ -69,16 +84,16 @@ class BatchCommands {
   std::string bytes_;
 };
 
-// Whoever receives a reply may send the next command at once, which may even end the leadership. Thread safety: on the
-// range loop.
+// Whoever receives a reply may send the next command inside that call, and that command may even end the leadership.
+// Thread safety: on the range loop.
 class ReplyGate {
  public:
   struct Reply {
-    // Of a command that has written.
+    // Makes the reply of a command that has written. `place` is its order of arrival.
     Reply(const ReplyTarget& to, std::string bytes, uint64_t place)
         : target(to), text(std::move(bytes)), order(place), writes(true) {}
     Reply(const CommandCall& call, uint64_t place) : target(call.target), order(place), writes(true) {}
-    // Of one that may run again.
+    // Makes the reply of a command that may safely run again, and keeps a copy of that command.
     Reply(const CommandCall& call, std::string_view bytes, uint64_t place, uint64_t read_round)
         : target(call.target),
           text(bytes),
@@ -88,84 +103,96 @@ class ReplyGate {
 
     ReplyTarget target;
     std::string text;
-    uint64_t order = 0;      // of arrival
-    uint64_t round = 0;      // also waits for this read round; 0: none
-    uint64_t batch = 0;      // that was open when a command without effects ran: its commit proves the reply right
-    bool writes = false;     // it needs the durability of a write
-    bool only_read = false;  // It has a number and no effects.
-    // To run elsewhere if leadership is lost: its number among the commands of its batch, or the command.
+    uint64_t order = 0;  // The place of the command in the order of arrival.
+    uint64_t round = 0;  // The read round that the reply waits for, or 0.
+    // The batch that was open when a command without effects ran. If that batch commits, the reply was right.
+    uint64_t batch = 0;
+    bool writes = false;     // The reply waits for the durability of a write.
+    bool only_read = false;  // The command had no effects, and its copy is in the BatchCommands.
+    // The number of the command in the BatchCommands of its batch, or 0.
     uint32_t number = 0;
-    std::unique_ptr<OwnedCommand> retry;
+    std::unique_ptr<OwnedCommand> retry;  // A copy of the command, if it may safely run again at another leader.
   };
-  // A command that goes to the next leader.
+  // A command that goes to the next leader when a leadership ends.
   struct Unfinished {
     uint64_t order = 0;
     OwnedCommand command;
-    std::optional<InDoubtWrite> doubt = {};  // none: it had no effect
-    std::string reply = {};                  // if the entry in doubt commits
+    // The entry whose fate decides the command. None: the command had no effect, and simply runs again.
+    std::optional<InDoubtWrite> doubt = {};
+    std::string reply = {};  // The client gets this reply if the entry in doubt has committed.
   };
-  // What is left of the replies at the end of a leadership.
+  // The replies that still waited at the end of a leadership, sorted by what happens to them.
   struct Leftovers {
-    std::vector<Unfinished> again;
-    std::vector<Reply> done;
-    std::vector<ReplyTarget> unknown;    // their writes may still commit, or may never get their copies
-    std::vector<ReplyTarget> overtaken;  // they had no effect, but would now run behind later writes of their client
+    std::vector<Unfinished> again;  // These commands go to the next leader.
+    std::vector<Reply> done;        // These replies are known to be right, and are delivered.
+    // These clients get INDETERMINATE: their writes may still commit, or may never get their copies.
+    std::vector<ReplyTarget> unknown;
+    // These commands had no effect. They get an error, because a second run would come behind later writes of their
+    // client.
+    std::vector<ReplyTarget> overtaken;
   };
 
   ReplyGate(const ReplicaState& replica, const AckGate& rule) : replica_(replica) { set_rule(rule); }
 
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
-  // Some reply has had to wait for something else than its commit. Then open() and expire() have work.
+  // True once a durability or consistency other than the default was used. Only then do open() and expire() have work.
   bool watchful() const { return watchful_; }
-  void note_in_memory(NodeId follower, LogIndex index);
+  void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
-  // The effects of the command are in the open batch.
+  // Keeps the reply of a command whose effects are in the open batch.
   void add_write(const CommandCall& call, std::string_view text, uint64_t order);
-  // The command has no effects, and has seen those of `batch`, which is open or proposed. `open`: see Reply::batch.
+  // Keeps the reply of a command without effects that has seen the effects of `batch`, which is open or proposed.
+  // `open` is the number of the open batch.
   void add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch, uint64_t open);
-  // `batch` is open or proposed; 0: the reply waits only for its round.
+  // Keeps a reply until `batch`, which is open or proposed, commits. With batch 0 it waits only for its read round.
   void add(Reply reply, uint64_t batch);
-  // The reply tells of a write that is committed at `index` or before. It leaves with open().
+  // Keeps a reply that tells of a write that is committed at `index` or before. open() lets the reply leave.
   void add_committed(Reply reply, LogIndex index);
-  // The effects of the batch that was just proposed are not in the overlay, so its reply also waits for applied().
+  // Keeps the reply of a long command whose batch was just proposed. Its effects are not in the overlay, so the reply
+  // also waits for applied().
   void add_long(const CommandCall& call, Reply reply);
-  // True: a reply that has seen this uncommitted batch need not wait for it.
+  // True: the durability is so weak that a read which has seen this uncommitted batch need not wait for its commit.
   bool may_show(uint64_t batch, Consistency level) const {
     return batch <= passed_batch_ && is_weak(rule_.mode_for(level, false));
   }
 
-  // Each batch goes through these in turn.
-  void proposed(uint64_t batch, LogIndex index, Instant now, Term term);  // `term`: see Batch
-  void committed(Instant now);                                            // the oldest proposed one
-  void applied(uint64_t batch);
+  // The open batch has become the log entry `index`. `term` is described at Batch::term.
+  void proposed(uint64_t batch, LogIndex index, Instant now, Term term);
+  void committed(Instant now);   // The oldest proposed batch has committed.
+  void applied(uint64_t batch);  // The tablet has all effects of the batch.
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_rounds(Instant now = 0);
+  void release_rounds(Instant now = 0);  // Delivers the replies whose read rounds are confirmed.
 
-  void open();    // lets out what has reached its durability
-  void expire();  // answers the writes that have not reached it in time
+  void open();    // Delivers the replies that have reached their durability.
+  void expire();  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
-  bool awaits_copies() const;                                  // some write needs more than its commit
-  LogIndex answered_index() const { return answered_index_; }  // of the newest entry with a reply before its commit
+  bool awaits_copies() const;  // True: some write needs more copies than its commit proves.
+  // The newest entry for which open() has let a reply leave. With a weak durability it may not be committed yet.
+  LogIndex answered_index() const { return answered_index_; }
   size_t rounds() const { return rounds_.size(); }
 
-  // `same_term`: the core goes on leading, so committed writes stay until they have their copies.
+  // Takes the waiting replies out of the gate. With `same_term` this node goes on leading, so the replies of committed
+  // writes stay until those have their copies.
   Leftovers end_leadership(bool same_term);
-  void answer(Leftovers& left);  // and hands on those that run again
+  void answer(Leftovers& left);  // Hands on the commands that run again, and then answers all others.
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
   struct Batch {
     uint64_t number = 0;
     LogIndex index = {};
-    Instant since = 0;  // the time for its durability counts from then
+    Instant since = 0;  // The time limit for the durability counts from this moment.
     std::vector<Reply> replies = {};
-    std::vector<Reply> after_applied = {};
-    std::vector<std::pair<Connection, uint64_t>> answered = {};  // writes that have left, with their order
-    size_t modes_reached = 0;                                    // at the last look
-    Term term = {};  // that its entry names, so that a later leader can tell whether it has committed; 0: none
+    std::vector<Reply> after_applied = {};  // The reply of a long command, which also waits for applied().
+    // The writes whose replies have left before the commit: their connections and their order of arrival.
+    std::vector<std::pair<Connection, uint64_t>> answered = {};
+    size_t modes_reached = 0;  // How many durability modes the batch had reached when open() last looked.
+    // The term that is written into the entry, by which a later leader can tell whether it has committed. 0: the entry
+    // names no term.
+    Term term = {};
     BatchCommands commands = {};
   };
 
@@ -174,11 +201,11 @@ class ReplyGate {
   Durability mode_of(const Reply& reply) const { return rule_.mode_for(reply.target.consistency, reply.writes); }
   bool has_reached(Durability mode, LogIndex index) const { return reach_.at(static_cast<size_t>(mode)) >= index; }
   bool is_short(const Reply& reply, LogIndex committed) const;
-  Batch* waited_for(uint64_t batch);  // null: it is open
+  Batch* waited_for(uint64_t batch);  // Returns the proposed batch with this number. Null: the batch is still open.
   template <class Test>
   static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
   void pass(Batch batch, Instant now = 0);
-  void leave(Reply& reply, Instant now = 0);  // 0: the clock was not read
+  void leave(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
   static void own_commands(std::vector<Reply>& replies, BatchCommands& commands);
   void sort_out_uncommitted(Leftovers& left);
   static void sort_out_write(Reply& write, Batch& batch, Leftovers& left);
@@ -187,20 +214,21 @@ class ReplyGate {
   const ReplicaState& replica_;
   AckGate rule_;
   bool watchful_ = false;
-  AckGate::Reach reach_ = {};  // at the last look; a core that no longer leads cannot tell
-  std::map<NodeId, LogIndex> in_memory_;
-  uint64_t passed_batch_ = 0;  // the newest one that has the durability of the keyspace
+  // How far each durability mode had come at the last look. It is kept because a core that no longer leads cannot tell.
+  AckGate::Reach reach_ = {};
+  std::map<NodeId, LogIndex> in_memory_;  // How far each follower has the log in memory.
+  uint64_t passed_batch_ = 0;             // The newest batch that has reached the durability of the keyspace.
   LogIndex answered_index_;
   uint64_t done_round_ = 0;
 
-  std::vector<Reply> open_;  // of the open batch
-  BatchCommands commands_;   // of these
-  BatchCommands spare_;      // the buffers of a committed batch
-  size_t last_replies_ = 0;  // of the batch before: about as many will come
+  std::vector<Reply> open_;  // The replies that wait for the open batch.
+  BatchCommands commands_;   // The commands of the replies in open_.
+  BatchCommands spare_;      // The emptied buffers of a committed batch, for the next batch.
+  size_t last_replies_ = 0;  // How many replies the previous batch had. open_ reserves room for as many.
   LazyQueue<Batch> proposed_;
-  LazyQueue<Batch> unapplied_;                     // committed
-  LazyQueue<Batch> short_;                         // committed, and short of copies
-  std::map<uint64_t, std::vector<Reply>> rounds_;  // these wait for nothing else
+  LazyQueue<Batch> unapplied_;                     // Committed batches whose reply waits for applied().
+  LazyQueue<Batch> short_;                         // Committed batches whose replies wait for more copies.
+  std::map<uint64_t, std::vector<Reply>> rounds_;  // The replies that wait only for a read round, by that round.
 };
 
 }  // namespace cairn::server

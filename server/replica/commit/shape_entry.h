@@ -1,4 +1,5 @@
-// The payload of a log entry of type kShape (docs/internals/formats/system-range.md).
+// The payload of a log entry of type kShape, which changes the descriptor of a range and not its rows
+// (docs/internals/formats/system-range.md).
 #pragma once
 
 #include <optional>
@@ -11,8 +12,8 @@ namespace cairn::server {
 
 struct ShapeEntry {
   enum class Step : uint8_t {
-    kTakeOrder = 1,  // `range` becomes the state of the tablet
-    kSplit = 2,      // as the order in `range` says
+    kTakeOrder = 1,  // `range` becomes the descriptor that the tablet stores.
+    kSplit = 2,      // The range splits as the order in `range` says.
   };
   Step step = Step::kTakeOrder;
   sharding::RangeDescriptor range;

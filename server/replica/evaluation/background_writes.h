@@ -1,4 +1,5 @@
-// What one evaluation in the background has written: the last write of each row, and the copies that it has asked for.
+// Collects what one evaluation outside the leader's overlay writes: the last write of each row, and the copies of
+// collections that it asks for. Long commands and the origins of transactions use it.
 #pragma once
 
 #include <list>
@@ -16,7 +17,7 @@
 
 namespace cairn::server {
 
-// What all rows of one version of a key begin with. Other rows have none.
+// Returns the prefix that the row shares with all rows of the same version of its key. Empty: the row has no version.
 std::string_view version_prefix_of(std::string_view row_key);
 
 // Rows are sorted only when somebody reads, because most large results are written last. The rows under a deleted
@@ -32,37 +33,40 @@ class BackgroundWrites {
   void remove(std::string_view key) { add({storage::OpKind::kDelete, key, {}}); }
   void remove_prefix(std::string_view prefix);
   void put_chunks(LongString& text, size_t chunk_bytes);
-  // Both are prefixes of versions, and `to` is fresh. Only the own rows are copied now.
+  // Copies the rows under the version prefix `from` to the fresh version prefix `to`. Only rows that this evaluation
+  // has written are copied now. take() reports the copy of the committed rows.
   void copy(std::string_view from, std::string_view to, bool keep_source);
 
-  // The former values of a row, and the rows under a deleted prefix, last until release_overwritten().
+  // Returns the last write of the row, or null. Its bytes stay valid until release_overwritten(), even if the row is
+  // written again or its prefix is deleted.
   const Overlay::Row* find(std::string_view key);
   const Overlay::SortedRows& sorted();
   void release_overwritten();
-  // The committed rows that lie under the own ones of this version have that prefix. Empty: it is no copy.
+  // If this version is a copy, returns the prefix under which its committed rows still lie. Otherwise it is empty.
   std::string_view source_of(std::string_view version_prefix) const;
 
   bool is_fresh(std::string_view row_key) const;
-  Effects written() const { return written_; }  // with every overwritten row
-  // Of the rows that are not fresh.
+  Effects written() const { return written_; }  // Counts every write, also those that were overwritten.
+  // True: the last writes of the rows that are not fresh stay within `most`.
   bool leaves_at_most(Effects most);
   Effects written_under(std::string_view version_prefix) const;
   size_t held_bytes() const { return sorted_bytes_ + overwritten_bytes_ + unsorted_.bytes().size(); }
 
-  // Gives up what is left to do. `copy(from, to)` comes before all of it. A row has the place of its first write, by
-  // which blocked clients are woken, but it follows the chunks that it may name (OpenChunks).
+  // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. A row stands at the place
+  // of its first write, which decides the order in which blocked clients are woken. But it always follows the chunks
+  // that it may name (OpenChunks).
   void take(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
 
  private:
   struct Write : Overlay::Row {
     bool is_prefix = false;
-    bool is_void = false;  // a later deletion of a prefix, or a write in a later place, has taken it
-    size_t place = 0;      // rises in writes_
+    bool is_void = false;  // A later deletion of a prefix, or a write in a later place, has replaced this write.
+    size_t place = 0;      // The places rise along writes_.
     std::unique_ptr<char[]> bytes;
   };
   struct Copy {
     std::string source;
-    size_t place = 0;  // among the copies
+    size_t place = 0;  // The position of this copy in the order of all copies.
     bool is_void = false;
   };
 
@@ -78,17 +82,17 @@ class BackgroundWrites {
   const uint64_t first_fresh_;
   std::list<Write> writes_;
   Overlay::SortedRows sorted_;
-  storage::WriteBatch unsorted_;  // comes behind writes_
+  storage::WriteBatch unsorted_;  // The newest writes, which are not in writes_ and sorted_ yet.
   std::set<std::string_view> removed_prefixes_;
-  std::map<std::string, Copy, std::less<>> copies_;         // by their destination
-  std::map<std::string, Effects, std::less<>> by_version_;  // of versions that are not fresh
+  std::map<std::string, Copy, std::less<>> copies_;         // The map's key is the prefix that is copied to.
+  std::map<std::string, Effects, std::less<>> by_version_;  // What was written under each version that is not fresh.
   std::vector<std::unique_ptr<char[]>> overwritten_;
   size_t next_place_ = 0;
-  size_t chunks_end_ = 0;  // the place behind the last chunk row
-  size_t void_bytes_ = 0;  // a part of sorted_bytes_
+  size_t chunks_end_ = 0;  // The place behind the last chunk row.
+  size_t void_bytes_ = 0;  // The part of sorted_bytes_ that void writes take.
   size_t sorted_bytes_ = 0, overwritten_bytes_ = 0;
   Effects written_;
-  Effects left_;  // It counts rows of unsorted_ as if they were all new.
+  Effects left_;  // The last writes of rows that are not fresh. Each write in unsorted_ counts as a new row.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// Memory for pieces that come at one end and go at either: it is taken from the allocator in chunks.
+// An allocator for pieces of memory that are added at the back and freed at either end. It gets its memory in chunks.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 
-// A piece never moves, and has at least one byte. An empty queue holds no chunk. Thread safety: none.
+// Invariant: a piece never moves, and an empty queue holds no memory. A piece must have at least one byte. Thread
+// safety: none.
 class ByteQueue {
  public:
   char* push_back(size_t bytes) {
@@ -17,7 +18,7 @@ class ByteQueue {
     last_->end += bytes;
     return last_->bytes.get() + last_->end - bytes;
   }
-  // `bytes`: as they were asked for.
+  // For pop_back() and pop_front(), `bytes` is the size with which the piece was pushed.
   void pop_back(size_t bytes) {
     last_->end -= bytes;
     if (last_->end > last_->begin) return;

@@ -16,14 +16,14 @@ inline constexpr size_t kBatchHeader = sizeof(uint64_t);
 constexpr bool has_given_versions(uint64_t counter) { return counter % kMarkedVersions != 0; }
 
 struct DataEntry {
-  static constexpr uint64_t kHasReceipts = uint64_t{1} << 63;  // in the header
+  static constexpr uint64_t kHasReceipts = uint64_t{1} << 63;  // The high bits of the header say which sections follow.
   static constexpr uint64_t kHasTime = uint64_t{1} << 62;
   static constexpr uint64_t kHasWriteReceipts = uint64_t{1} << 61;
 
-  uint64_t version_counter = 0;  // after the entry
+  uint64_t version_counter = 0;  // The version counter of the range after this entry.
   std::string_view operations;
   std::string_view receipts = {};
-  uint64_t time_ms = 0;  // of the range, which may go back, unlike that of the log. 0: that of the log
+  uint64_t time_ms = 0;  // The time of the RangeClock, which may go back. 0: the time of the log entry counts.
   std::string_view write_receipts = {};
 
   static std::optional<DataEntry> decode(std::string_view payload) {
@@ -43,7 +43,7 @@ struct DataEntry {
     return entry;
   }
 
-  // `payload` has room for the header, and the operations.
+  // Fills in the header, and appends the sections. Requires: `payload` is kBatchHeader bytes and then the operations.
   static void finish(std::string& payload, uint64_t version_counter, std::string_view receipts, uint64_t time_ms = 0,
                      std::string_view write_receipts = {}) {
     const uint64_t header = version_counter | (receipts.empty() ? 0 : kHasReceipts) | (time_ms == 0 ? 0 : kHasTime) |
@@ -58,7 +58,8 @@ struct DataEntry {
   }
 
  private:
-  static bool take_section(std::string_view& payload, std::string_view& section) {  // from the end
+  // Cuts a section off the end of the payload. False: the payload is malformed.
+  static bool take_section(std::string_view& payload, std::string_view& section) {
     if (payload.size() < sizeof(uint32_t)) return false;
     const size_t end = payload.size() - sizeof(uint32_t), length = get_fixed<uint32_t>(&payload[end]);
     if (length > end) return false;

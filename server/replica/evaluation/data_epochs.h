@@ -1,5 +1,5 @@
-// When the databases of a range last got other rows, by a flush or a swap. What a command has read of a database before
-// that is void. A range without databases has only the number 0. Pure.
+// Remembers when each database of a range was last flushed or swapped. What a command has read of a database before
+// that moment no longer counts. A range without databases has only the number 0. Pure.
 #pragma once
 
 #include <array>
@@ -10,14 +10,14 @@
 
 namespace cairn::server {
 
-// Moments grow from 1 on.
+// A moment is the number of an evaluation. Invariant: moments begin at 1 and never fall.
 class DataEpochs {
  public:
   static constexpr DatabaseSet kAll = std::numeric_limits<DatabaseSet>::max();
 
   DataEpochs() { changed(kAll, 1); }
 
-  // Without databases: only the row that maps them was written.
+  // An empty set of databases says that only the row that maps their numbers was written.
   void changed(DatabaseSet databases, uint64_t moment) {
     last_ = moment;
     for (size_t number = 0; number < of_.size(); ++number) {

@@ -1,7 +1,8 @@
-// A command with many arguments or many rows, evaluated on a background thread: others go on meanwhile.
+// Evaluates a command with many arguments or many rows on a background thread, while other commands go on.
 //
-// Everything that was written to its keys before is applied, and it reads pinned rows. If it writes, nobody else uses
-// its keys until it is done. Its effects become one entry of the log, after its bulk rows.
+// Invariant: all earlier writes to its keys are applied before it begins, and it reads a pinned state of the tablet. If
+// it writes, no other command uses the keys that it names until it is done. Its effects become visible with one log
+// entry, which follows its bulk rows.
 #pragma once
 
 #include <atomic>
@@ -29,20 +30,21 @@ namespace cairn::server {
 
 using Prefixes = std::set<std::string, std::less<>>;
 
-// Rows under versions that no meta row names yet. Nobody sees them, so they enter the log in small pieces between other
-// commands. The last entry of their command names them. Thread safety: one thread at a time.
+// The rows that a long command writes under versions that no meta row names yet. Nobody sees such rows, so they enter
+// the log in small pieces between other commands. The last entry of the command makes them visible. Thread safety: one
+// thread at a time.
 class BulkRows {
  public:
   explicit BulkRows(size_t piece_bytes) : piece_bytes_(piece_bytes) {}
 
-  // The rows are read when their piece is made. Copies come before all other operations.
+  // Adds a copy of all rows under `from`, which are read when their piece is made. Copies precede all other operations.
   void add_copy(std::string_view from, std::string_view to);
-  // Takes the operations on fresh versions out of `effects`, which has a header.
+  // Takes the operations on fresh versions out of `effects`, which begins with the header of an entry.
   void take_from(storage::WriteBatch& effects, const BackgroundWrites& own);
 
   bool empty() const { return copies_.empty() && pieces_.empty(); }
   const Prefixes& prefixes() const { return prefixes_; }
-  storage::WriteBatch next_piece(storage::PinnedRows& rows);  // may wait for the disk
+  storage::WriteBatch next_piece(storage::PinnedRows& rows);  // The call may wait for the disk.
 
  private:
   struct Copy {
@@ -57,7 +59,7 @@ class BulkRows {
 // Thread safety: one thread at a time, but for cancel() and time_passed().
 class DetachedCommand final : private ReplicaView {
  public:
-  // What the leader knows.
+  // What the leader knows when the command begins.
   struct Facts {
     uint64_t now_ms = 0;
     uint64_t version_counter = 0;
@@ -72,26 +74,28 @@ class DetachedCommand final : private ReplicaView {
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                   std::shared_ptr<storage::PinnedRows> rows);
 
-  // The first call evaluates. Every call makes the next piece of bulk rows.
+  // The first call evaluates the command. Every call makes the next piece of bulk rows.
   void step();
-  void cancel() { cancelled_ = true; }  // nobody will ask for the result
+  void cancel() { cancelled_ = true; }  // Stops the evaluation early, because nobody will ask for its result.
 
-  // A script may wait for the clock.
+  // Lets TIME advance in a script, which may be waiting for the clock.
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
-  const storage::PinnedRows& pinned() const { return *pinned_; }  // with an error, there is no result
-  bool leader_wanted() const { return leader_wanted_; }           // the leader has to evaluate it as any other command
-  const storage::WriteBatch& piece() const { return piece_; }     // empty: only effects() are left
+  // If the pinned rows have an error, the command has no result.
+  const storage::PinnedRows& pinned() const { return *pinned_; }
+  // True: the command cannot run in the background, and the leader has to evaluate it on the loop.
+  bool leader_wanted() const { return leader_wanted_; }
+  const storage::WriteBatch& piece() const { return piece_; }  // Empty: only effects() are left to propose.
   const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
   std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
-  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
+  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // The keys that scripts and rules have used.
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
   bool take_index_work() { return index_updater_.take_left_work(); }
   uint64_t last_version() const { return last_version_; }
-  storage::WriteBatch& effects() { return effects_; }  // behind a header
+  storage::WriteBatch& effects() { return effects_; }  // The operations of the last entry, behind room for its header.
 
  private:
   void evaluate();
@@ -160,7 +164,7 @@ class DetachedCommand final : private ReplicaView {
   storage::WriteBatch effects_, piece_;
   BulkRows bulk_;
   indexing::IndexUpdater index_updater_{*this};
-  BackgroundWrites* own_ = nullptr;  // during the evaluation
+  BackgroundWrites* own_ = nullptr;  // Set only during the evaluation.
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,5 @@
-// Evaluates commands on the leader of a range. A command sees the pending effects over the committed rows, and its own
-// effects join the open batch. The evaluator never waits and knows nothing of consensus.
+// Evaluates commands on the leader of a range. A command sees the pending effects of earlier commands over the
+// committed rows, and its own effects join the open batch. The evaluator never waits and knows nothing of consensus.
 #pragma once
 
 #include <cstdint>
@@ -26,18 +26,19 @@
 
 namespace cairn::server {
 
-// What a command keeps from one evaluation to the next.
+// What a command that has to be evaluated again keeps from one evaluation to the next.
 struct EvaluationState {
   FetchedRows fetched;
-  std::vector<LongString> chunked;
+  std::vector<LongString> chunked;  // The long strings of the command, which enter the log ahead of it.
   std::vector<NewOwner> owners;
-  uint64_t seed = 0;                   // every evaluation draws the same random numbers; 0: none was drawn
-  uint32_t rounds = 0;                 // evaluations that have lacked rows
-  uint64_t now_ms = 0;                 // the time of all further evaluations; 0: each has its own
-  bool on_loop = false;                // the background could not evaluate it
-  std::optional<std::string> overdue;  // the meta row of a hash whose due fields are deleted first
+  uint64_t seed = 0;     // Makes every evaluation draw the same random numbers. 0: none was drawn.
+  uint32_t rounds = 0;   // The number of evaluations that have lacked rows.
+  uint64_t now_ms = 0;   // The time of all further evaluations. 0: each has its own time.
+  bool on_loop = false;  // The command must run on the loop, because the background could not evaluate it.
+  // The meta row key of a hash whose expired fields must be deleted before the command runs.
+  std::optional<std::string> overdue;
 
-  // The next evaluation begins anew, in its own time.
+  // Makes the next evaluation fetch its rows anew, and take its own time.
   void forget_rows() {
     fetched.clear();
     rounds = 0;
@@ -47,31 +48,32 @@ struct EvaluationState {
 
 struct Evaluation {
   enum class Outcome : uint8_t {
-    kReplied,      // the reply is written; with the other outcomes the command left no reply and no effects
-    kNeedsRows,    // Evaluator::take_missing() names them
-    kNeedsChunks,  // Evaluator::take_chunks() has strings that must be in the log first
-    kTooLong,      // for the loop
-    kOverdue,      // Evaluator::take_overdue() names a hash with too many due fields
+    kReplied,      // The reply is written. With any other outcome the command has left no reply and no effects.
+    kNeedsRows,    // Rows must be fetched from disk. Evaluator::take_missing() names them.
+    kNeedsChunks,  // Long strings must be in the log first. Evaluator::take_chunks() has them.
+    kTooLong,      // The command is too much work for the loop.
+    kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
   };
   Outcome outcome = Outcome::kReplied;
-  size_t effect_bytes = 0;    // added to the open batch
-  uint64_t seen_batch = 0;    // the newest batch whose pending effects the reply depends on; 0: none
-  bool wrote = false;         // also if that was undone
-  DatabaseSet databases = 0;  // that it has entered
+  size_t effect_bytes = 0;    // The bytes that the command has added to the open batch.
+  uint64_t seen_batch = 0;    // The newest batch whose pending effects the reply depends on, or 0.
+  bool wrote = false;         // The command has written, even if that was undone.
+  DatabaseSet databases = 0;  // The databases that the command has used.
   KeyLookups lookups;
 };
 
 // Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
+// Invariant: an evaluation that does not finish leaves nothing in the open batch or the overlay.
 // Thread safety: on the loop of the tablet.
 class Evaluator final : private ReplicaView {
  public:
   struct Setting {
     Term term;
-    uint64_t leadership = 0;  // tells the evaluators of one term apart
+    uint64_t leadership = 0;  // Tells the evaluators of one term apart.
     const SubscriberCounts* audience = nullptr;
-    RowSteps* steps = nullptr;                          // in a convergent range
-    std::function<bool(std::string_view key)> may_use;  // says whether the script that runs may use a key
-    uint64_t &script_us, &evaluation;                   // go on where the evaluator before has left them
+    RowSteps* steps = nullptr;                          // Set only in a convergent range.
+    std::function<bool(std::string_view key)> may_use;  // Says whether the running script may use a key.
+    uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
   };
 
   // The references outlive the evaluator.
@@ -83,39 +85,41 @@ class Evaluator final : private ReplicaView {
     steps = setting_.steps;
   }
 
-  // `state`: from the command's earlier evaluations; null in the first one. `now_ms` judges expiry.
+  // `state` comes from the command's earlier evaluations, and is null in the first one. `now_ms` judges expiry.
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
     ++evaluation_;
     return run(call, reply, now_ms, state);
   }
-  // The same for a command that neither writes nor watches. It leaves no trace, and has no reply if a key is due.
+  // Evaluates a command that neither writes nor watches. It leaves no trace, and has no reply if it meets an expired
+  // key.
   Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
     return run(call, reply, now_ms, nullptr, false);
   }
-  // After an evaluation without a reply. They prepare `state` for the next one.
+  // After an evaluation without a reply, the take function for its outcome prepares `state` for the next evaluation.
   storage::FetchRequest take_missing(EvaluationState& state);
-  uint64_t take_chunks(EvaluationState& state);  // returns the bytes of the strings that it added
+  uint64_t take_chunks(EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
-  KeyNames take_used_keys();  // by its scripts
-  // After an evaluation with a reply.
+  KeyNames take_used_keys();  // The keys that scripts and rules have used in the last evaluation.
+  // True: the last command, which had a reply, has used keys of several slots.
   bool has_crossed_slots() const { return crossed_slots; }
   Notices take_notices() { return std::exchange(notices, {}); }
 
-  // Effects without a command. False: there were none.
+  // Adds effects that belong to no command. False: `effects` has written nothing.
   bool write(const std::function<void(RowView&)>& effects);
-  // Effects that were evaluated elsewhere go into the log next.
+  // Reports effects that were evaluated in the background, and become the next log entry.
   void note_detached(std::string_view operations, const DatabaseUse& use);
   void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
   const storage::WriteBatch& batch() const { return batch_; }
-  // For chunk rows, which no command can see yet: operations added here bypass the overlay.
+  // Operations that are added here bypass the overlay. That is for rows which no command may see yet.
   storage::WriteBatch& open_batch();
   uint64_t batch_number() const { return batch_number_; }
-  std::string take_batch();  // with only the last write of each row
-  // The log has taken a payload. Returns the number of its batch.
+  std::string take_batch();  // Returns the payload of the open batch, with only the last write of each row.
+  // Reports that the log has taken a payload, and returns the number of its batch.
   uint64_t proposed() { return batch_number_++; }
-  // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
+  // Reports that the tablet has every operation up to `position`. It has some more if take_batch() has shrunk the
+  // batch.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   using ReplicaView::set_retention;
@@ -123,13 +127,13 @@ class Evaluator final : private ReplicaView {
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  std::shared_ptr<const indexing::Catalog> indexes();  // of the range as it is now
+  std::shared_ptr<const indexing::Catalog> indexes();  // The present indexes of the range.
   bool take_index_work() { return index_updater_.take_left_work(); }
-  // Only effects that stay in a batch count.
+  // When databases were flushed or swapped. Effects that were undone do not count.
   const DataEpochs& epochs() const { return epochs_; }
 
  private:
-  // RowView (evaluator_rows.cc)
+  // The functions of RowView follow. The longer ones are in evaluator_rows.cc.
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
@@ -184,23 +188,23 @@ class Evaluator final : private ReplicaView {
   indexing::IndexUpdater index_updater_{*this};
   storage::WriteBatch batch_;
   size_t batch_bytes_expected_ = 0;
-  uint64_t batch_number_ = 1;  // of batch_
+  uint64_t batch_number_ = 1;  // The number of the open batch.
   uint64_t version_counter_ = 0;
-  DataEpochs epochs_;                     // by the numbers of evaluations
-  std::optional<Instant> scripts_began_;  // in this evaluation
+  DataEpochs epochs_;                     // Its moments are the numbers of evaluations.
+  std::optional<Instant> scripts_began_;  // When the scripts of the present evaluation began.
 
-  // The present evaluation
-  uint64_t& evaluation_ = setting_.evaluation;  // its number
+  // The number of the present evaluation. All members below belong to that evaluation.
+  uint64_t& evaluation_ = setting_.evaluation;
   uint64_t now_ms_ = 0;
   EvaluationState* state_ = nullptr;
-  std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet
-  std::vector<NewOwner> given_owners_;     // to collections that it makes
-  uint64_t chunked_bytes_ = 0;             // of all long strings that it writes
+  std::vector<LongString> wanted_chunks_;  // The long strings that the command writes and that are not in the log yet.
+  std::vector<NewOwner> given_owners_;     // The versions that were given to new collections.
+  uint64_t chunked_bytes_ = 0;             // The size of all long strings that the command writes.
   std::optional<std::string> overdue_;
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;
   uint64_t seen_batch_ = 0;
-  std::string used_keys_;  // as words
+  std::string used_keys_;  // Each key stands behind its length.
 };
 
 }  // namespace cairn::server

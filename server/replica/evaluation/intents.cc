@@ -52,12 +52,12 @@ std::string Intents::prefix_of(std::string_view key) const {
 }
 
 void Intents::add(std::string_view id, std::string_view row) {
-  const auto share = PrepareRequest::decode(row);
-  if (!share || records_.contains(id)) return;
+  const auto request = PrepareRequest::decode(row);
+  if (!request || records_.contains(id)) return;
   Record& record = records_[std::string(id)];
-  record.decides = share->decides;
-  for (Decoder in(share->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
-  for (Decoder in(share->others); !in.at_end();) record.others.emplace_back(in.bytes());
+  record.decides = request->decides;
+  for (Decoder in(request->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
+  for (Decoder in(request->others); !in.at_end();) record.others.emplace_back(in.bytes());
   if (record.decides) return;
   for (const std::string& key : record.keys) prefixes_.insert(prefix_of(key));
 }

@@ -1,4 +1,6 @@
-// The intents and decisions among the applied rows of a replica (docs/internals/decisions/across-ranges.md). Pure.
+// An index in memory of the intents and commit decisions among the applied rows of a replica. A new leader rebuilds its
+// locks from it, and a follower learns from it which keys it must not serve
+// (docs/internals/decisions/across-ranges.md). Pure.
 #pragma once
 
 #include <map>
@@ -10,27 +12,28 @@
 
 namespace cairn::server {
 
-// It follows the log from begin_load() on. The rows from before come with end_load().
+// It follows the applied entries from begin_load() on, and end_load() adds the rows from before.
+// Invariant: a record that was removed during a load does not come back with the rows of that load.
 class Intents {
  public:
   struct Record {
-    bool decides = false;
-    std::vector<std::string> keys, others;  // as in its PrepareRequest
+    bool decides = false;                   // True: the record is the decision of an anchor. False: it is an intent.
+    std::vector<std::string> keys, others;  // PrepareRequest::keys and PrepareRequest::others, decoded.
   };
-  using Records = std::map<std::string, Record, std::less<>>;  // by the id of the transaction
+  using Records = std::map<std::string, Record, std::less<>>;  // The map's key is the id of the transaction.
 
   explicit Intents(KeyspaceId keyspace) : keyspace_(keyspace) {}
 
   bool known() const { return state_ == State::kKnown; }
   bool loading() const { return state_ == State::kLoading; }
-  uint64_t begin_load();  // the result names this load
+  uint64_t begin_load();  // Returns the number that end_load() takes. Requires: neither known() nor loading().
   void end_load(uint64_t load, const std::vector<std::pair<std::string, std::string>>& rows);
-  void forget();  // the tablet has other rows now
+  void forget();  // Drops all records, as when a snapshot has replaced the rows.
 
   void applied(std::string_view operations);
 
   const Records& records() const { return records_; }
-  // An intent may change this row, or a row with this prefix.
+  // True: an intent may change this row, or a row with this prefix.
   bool concern(std::string_view row_key) const { return !prefixes_.empty() && has_key_of(row_key); }
 
  private:
@@ -44,8 +47,8 @@ class Intents {
   State state_ = State::kUnknown;
   uint64_t load_ = 0;
   Records records_;
-  std::multiset<std::string, std::less<>> prefixes_;  // of the keys of intents
-  std::set<std::string, std::less<>> removed_;        // during the load
+  std::multiset<std::string, std::less<>> prefixes_;  // The row prefixes of the keys of all intents.
+  std::set<std::string, std::less<>> removed_;        // The ids of the records that were removed during the load.
 };
 
 }  // namespace cairn::server

@@ -12,33 +12,34 @@
 
 namespace cairn::server {
 
-// A string, or the value of an element, on its way into the log.
+// A long string, or the long value of an element, on its way into the log.
 struct LongString {
   std::string key_prefix;
-  uint64_t owner = 0;  // the version of the element's collection; 0: a string
+  uint64_t owner = 0;  // The version of the element's collection. 0: the value is a string key.
   std::string bytes = {};
   uint64_t version = kChunksToCome;
-  uint64_t proposed = 0;  // bytes
-  bool used = false;      // by the last evaluation
+  uint64_t proposed = 0;  // So many bytes have been put into batches.
+  bool used = false;      // The last evaluation of the command has asked for this version.
   bool complete() const { return proposed == bytes.size(); }
   std::string rows_prefix() const;
-  size_t put_chunk(storage::WriteBatch& batch, size_t chunk_bytes);  // the next one; returns its bytes
+  // Puts the next chunk row into the batch, and returns its size.
+  size_t put_chunk(storage::WriteBatch& batch, size_t chunk_bytes);
 };
 
-// The version of a new collection whose elements are on their way.
+// The version of a new collection whose long elements are on their way into the log.
 struct NewOwner {
   std::string key_prefix;
   uint64_t version = 0;
-  bool used = false;  // by the last evaluation
+  bool used = false;  // The last evaluation of the command has asked for this version.
 };
 
-// The chunk rows that no row names yet. Every replica tracks them. A new leader removes them, because their command
-// starts again. Pure.
+// The chunk rows that no meta row or element row names yet. Every replica tracks them, and a new leader removes them,
+// because their command starts again. Pure.
 class OpenChunks {
  public:
   void applied(std::string_view operations);
   void clear() { prefixes_.clear(); }
-  // What the keys of the chunk rows begin with, by version.
+  // For each such version, the prefix of its chunk rows.
   const std::map<uint64_t, std::string>& prefixes() const { return prefixes_; }
 
  private:

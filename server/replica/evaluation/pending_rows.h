@@ -1,4 +1,4 @@
-// The rows of the overlay that lie in one page, in the page's order.
+// Merges the uncommitted rows that lie in one page of a scan with the committed rows, in the order of the page.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +12,7 @@ namespace cairn::server {
 
 class PendingRows {
  public:
-  // All three outlive this object. A reverse page names its start.
+  // The three arguments outlive this object. Requires: a reverse page names its start.
   PendingRows(const Overlay::SortedRows& rows, const storage::RowPage& page, WorkBudget& work)
       : rows_(rows), page_(page), work_(work) {
     const bool behind_start =
@@ -22,8 +22,9 @@ class PendingRows {
     advance();
   }
 
-  // Shows `visit` these rows over the committed ones. `committed(see)` visits those and sets `end`. `seen_batch` rises
-  // to the newest batch that the visit has reached. kNeedsRows: also where the deleted rows exceed the budget.
+  // Visits the merged rows, in which a pending row hides the committed row of its key. `committed(see)` must visit the
+  // committed rows and set `end`. `seen_batch` rises to the newest batch that the visit has reached. The result is
+  // kNeedsRows if committed rows are missing, or if skipping deleted rows exceeds the budget.
   template <class Visit, class Committed>
   RowState merge(const Visit& visit, const RowView::PageEnd& end, uint64_t& seen_batch, Committed committed) {
     bool more = true, too_long = false;
@@ -46,7 +47,8 @@ class PendingRows {
   }
 
  private:
-  static constexpr uint64_t kDeletedRow = 2;  // units of work, with the committed row that it hides
+  // The units of work for a deleted row and the committed row that it hides.
+  static constexpr uint64_t kDeletedRow = 2;
 
   void advance() {
     while (at_ != (page_.reverse ? rows_.begin() : rows_.end())) {

@@ -7,15 +7,16 @@
 namespace cairn::server {
 
 struct Retention {
-  static constexpr uint64_t kShares = 16;  // A window, and at most a block, spans one of so many.
+  static constexpr uint64_t kShares = 16;  // A window, and at most a block, spans the retention divided by this number.
   static constexpr uint64_t kBlockPeriodMsMax = uint64_t{2} * 60 * 60 * 1000;
 
-  uint64_t ms = 0;      // 0: for ever
-  uint64_t import = 0;  // as in RowView. While it follows one, it keeps what has expired.
+  uint64_t ms = 0;      // How long samples are kept. 0: for ever.
+  uint64_t import = 0;  // Not 0 while the keyspace follows an import (see RowView). It then keeps what has expired.
 
   uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
   uint64_t usual_window_ms() const { return ms / kShares; }
-  // Replicas drop files by the time of their newest entry. So the leader of an idle range makes one so often.
+  // Returns how often the leader of an idle range proposes an empty entry. Replicas need that, because they drop old
+  // files by the time of their newest entry.
   uint64_t beat_ms() const {
     constexpr uint64_t kBeats = 64, kBeatMsMin = 1000, kBeatMsMax = 600'000;
     return std::clamp(ms / kBeats, kBeatMsMin, kBeatMsMax);

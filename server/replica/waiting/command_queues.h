@@ -15,79 +15,84 @@ namespace cairn::server {
 
 class DetachedCommand;
 
-// Apart from these, a command waits for every earlier command that shares a key with it.
+// What a command waits for, apart from the earlier commands that share a key with it.
 enum class WaitsFor : uint8_t {
   kNothing,
-  kRows,    // from the disk, or for its evaluation in the background
-  kMemory,  // flushes lag
-  kLog,     // too much is proposed and not committed
-  kChunks,  // its long strings are on their way into the log
-  kLock,    // a transaction across ranges holds one of its keys
+  kRows,    // Rows have to come from the disk, or the command runs in the background.
+  kMemory,  // Flushes lag, so memory is short.
+  kLog,     // Too much is proposed and not committed.
+  kChunks,  // The command's long strings are on their way into the log.
+  kLock,    // A transaction across ranges or a cut holds a key of the command.
 };
 
 struct WaitingCommand {
   uint64_t id = 0;
-  uint64_t order = 0;  // of arrival, among all commands of the replica
+  uint64_t order = 0;  // The place of the command in the order of arrival, among all commands of the leader.
   Instant arrived = 0;
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
-  uint64_t data_epoch = 0;                    // of `state`: DataEpochs::last() then; 0: it is void
-  DatabaseSet databases = 0;                  // that it is known to use
-  uint32_t voided = 0;                        // times that it had to begin again for that
-  std::shared_ptr<DetachedCommand> detached;  // its evaluation in the background
-  bool proposed = false;                      // the effects of that evaluation are in the log
-  bool maps_databases = false;                // they have the row of the databases
-  bool only_reads = false;                    // its evaluation on the loop has written nothing, not even for an expiry
-  bool met_lock = false;                      // it is counted among those that have waited for one
-  KeyNames partners;                          // in rules of time series; it holds them beside the keys that it names
-  uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
+  uint64_t data_epoch = 0;    // DataEpochs::last() when `state` was gathered. 0: `state` is outdated in any case.
+  DatabaseSet databases = 0;  // The databases that the command is known to use.
+  uint32_t voided = 0;        // How often a flush or a swap has made the command begin again.
+  std::shared_ptr<DetachedCommand> detached;  // The command's evaluation in the background, or null.
+  bool proposed = false;                      // The effects of the background evaluation are in the log.
+  bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.
+  bool only_reads = false;      // The evaluation on the loop has written nothing, not even for an expired key.
+  bool met_lock = false;        // The command is already counted in the metric of lock waits.
+  // Keys that rules of time series have led the command to. It holds them beside the keys that it names.
+  KeyNames partners;
+  uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
 };
 
-// Ids are never used again. Lists of ids may name commands that have left.
+// Invariant: a command is in at most one of the lines for memory, the log and locks, and its `waits_for` names that
+// line.
+// Invariant: an id is never used again. So a list of ids may safely name commands that have left.
 class CommandQueues {
  public:
   using Commands = std::map<uint64_t, WaitingCommand>;
 
-  // The queues count their bytes in `shard_bytes` too, which outlives them.
+  // The queues also count their bytes in `shard_bytes`, which outlives them.
   CommandQueues(const ReplicaOptions& options, uint64_t& shard_bytes)
       : bytes_max_(options.waiting_bytes_max), shard_bytes_(shard_bytes), keys_(options.arguments_here_max / 8) {}
 
-  // Does a waiting command share a key with this one?
+  // True: the call has to queue behind a waiting command, as when they share a key.
   bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.conflicts(call); }
-  // Null: too many bytes wait already.
+  // Adds a copy of the command. Null: too many bytes wait already.
   WaitingCommand* add(const CommandCall& call);
-  // For scripts, which use keys that they do not name. `waiting` is null for one that has not had to wait.
+  // True: a script may use this key, because it holds the key or no waiting command does. `waiting` is null for a
+  // script that has not had to wait.
   bool may_use(const WaitingCommand* waiting, std::string_view key) const {
     return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_free(key);
   }
-  // A command that has the key has begun: it waits for something else than a lock or its turn.
+  // True: a command with this key has begun, and waits for something other than a lock or its turn.
   bool is_in_use(std::string_view key) const;
   bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
-  // Those that it has claimed too. None of a command with very many.
+  // Returns the keys that the command names or has claimed. A command with very many keys has only the claimed ones.
   const std::vector<std::string>& keys_of(const WaitingCommand& waiting) const { return keys_.keys(waiting.id); }
-  // The script takes its place in the queues of these keys. What later commands have read of them becomes void. True:
-  // no other command had any of them.
+  // Gives a command its place in the queues of further keys. What later commands have read of these keys no longer
+  // counts. True: no other command had any of them.
   bool claim(const WaitingCommand& waiting, const KeyNames& keys);
-  WaitingCommand* find(uint64_t id);  // null: it has left
+  WaitingCommand* find(uint64_t id);  // Null: the command has left.
   const Commands& all() const { return commands_; }
   void set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes);
-  // The commands that were behind it become ready.
+  // Removes the command. The commands that waited only for it become ready.
   void remove(WaitingCommand& waiting);
-  Commands take_all();  // no command may be added afterwards
+  Commands take_all();  // Removes all commands. No command may be added afterwards.
 
-  // Ready commands may be able to run.
+  // Lists a command as one that may be able to run. take_ready() checks whether it can.
   void make_ready(uint64_t id) { ready_.push_back(id); }
   bool any_ready() const { return !ready_.empty(); }
   // Takes the first ready command. Null: it has left, or it still waits for something. Requires any_ready().
   WaitingCommand* take_ready();
 
-  // Commands wait in the order of these calls. `reason`: kMemory, kLog or kLock.
+  // Puts the command at the end of the line for `reason`, which is kMemory, kLog or kLock. Requires: the command waits
+  // for nothing else.
   void hold(WaitingCommand& waiting, WaitsFor reason);
   size_t held(WaitsFor reason) const {
     return (reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_).size();
   }
-  // Ends the wait of the first one. Null: it has left. Requires held(reason) > 0.
+  // Ends the wait of the first command in the line for `reason`. Null: it has left. Requires held(reason) > 0.
   WaitingCommand* release(WaitsFor reason);
   // Moves the first `count` writes that wait for memory behind the others.
   void rotate_held(size_t count);
@@ -96,10 +101,12 @@ class CommandQueues {
   // queues have stood still since the last call: no command has left, works in the background or awaits a lock.
   std::vector<ReplyTarget> moving_for_peers(Instant arrived_by);
 
-  // The commands that must not run because their clients have closed, in the order of arrival. If the client only
-  // closed its side, these are the held commands and those behind one. If it is gone, all that have written nothing.
+  // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
+  // only closed its side, these are its commands that wait for memory or the log, or behind one that does. If it is
+  // gone, they are all its commands that have written nothing.
   std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
-  void forget_removed();  // held() counts them until then
+  // Takes commands that have left out of the lines for memory and the log. Until then held() counts them.
+  void forget_removed();
 
  private:
   LazyQueue<uint64_t>& line(WaitsFor reason) {

@@ -13,7 +13,7 @@ bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
   const std::string client(step.id);
   std::erase_if(reservations_, [&](const auto& one) { return one.second.client == client; });
   if (step.body.empty()) return false;
-  ring(client);
+  wake(client);
   ChangeWaiter& change_waiter = change_waiters_[client] = {OwnedCommand(call), {}, until};
   for (Decoder in(step.body); !in.at_end(); in.bytes()) {
     const std::string_view key = in.bytes();
@@ -35,14 +35,14 @@ void KeyChangeWaiters::changed(std::string_view operations, Instant reserved_unt
       const std::string client = at->second;
       if (reserved_until != 0)
         reservations_.emplace(change_waiters_.at(client).keys.at(first.first), Reservation{client, reserved_until});
-      ring(client, reserved_until != 0);
+      wake(client, reserved_until != 0);
     }
   }
 }
 
 void KeyChangeWaiters::expire(Instant now) {
   for (auto next = change_waiters_.begin(); next != change_waiters_.end();) {
-    if (const auto at = next++; now >= at->second.until) ring(at->first);
+    if (const auto at = next++; now >= at->second.until) wake(at->first);
   }
   std::erase_if(reservations_, [now](const auto& one) { return now >= one.second.until; });
 }
@@ -55,7 +55,7 @@ bool KeyChangeWaiters::redeem(std::string_view key, NodeId node) {
   return reservations_.size() != before;
 }
 
-void KeyChangeWaiters::ring(const std::string& client, bool reserved) {
+void KeyChangeWaiters::wake(const std::string& client, bool reserved) {
   auto change_waiter = change_waiters_.extract(client);
   if (!change_waiter) return;
   for (const auto& [prefix, key] : change_waiter.mapped().keys) by_keys_.erase({prefix, change_waiter.key()});

@@ -1,6 +1,6 @@
-// Clients that are blocked on keys of several ranges. A leader takes nothing for them: it rings when one of their keys
-// changes. It then reserves that key for the client's next attempt, so that no later command takes the element first.
-// Pure.
+// The clients that are blocked on keys of several ranges, as one of those leaders sees them. The leader pops nothing
+// for such a client, and only wakes it when one of its keys changes. It then reserves that key for the client's next
+// attempt, so that no later command takes the element first. Pure.
 #pragma once
 
 #include <map>
@@ -12,9 +12,10 @@
 
 namespace cairn::server {
 
-// A reservation orders commands, and protects no data. So it may end at any time.
+// A reservation only orders commands, and protects no data. So it may end at any time.
 class KeyChangeWaiters {
  public:
+  // The listen step of a client that is to be answered. `reserved` says that a key is reserved for the client.
   struct Woken {
     OwnedCommand command;
     bool reserved = false;
@@ -23,34 +24,37 @@ class KeyChangeWaiters {
   bool empty() const { return change_waiters_.empty() && reservations_.empty(); }
   bool any_woken() const { return !woken_.empty(); }
 
-  // The call is a kListenStep. It takes the place of the client's earlier one, which rings, and ends its reservations.
-  // A call without marks only ends those, and is not kept: then the result is false.
+  // Registers a kListenStep. It ends the client's reservations, and wakes and replaces the client's earlier step. A
+  // step that names no keys only ends the reservations and is not kept, and then the result is false.
   bool add(const CommandCall& call, Instant until);
-  // The keys that ring are reserved until `reserved_until`, unless that is 0.
+  // Wakes the clients whose keys the operations change, and reserves these keys until `reserved_until` unless that is
+  // 0.
   void changed(std::string_view operations, Instant reserved_until);
-  void expire(Instant now);  // Bells ring and reservations end when their time is over.
+  void expire(Instant now);  // Wakes the clients, and ends the reservations, whose time is over.
   std::vector<Woken> take_woken() { return std::exchange(woken_, {}); }
 
   bool any_reserved() const { return !reservations_.empty(); }
   bool is_reserved(std::string_view key) const { return reservations_.contains(key); }
-  // An attempt of a client of `node` has come for the key. True: that ends a reservation.
+  // Ends the reservations of the key for the clients of `node`, whose attempt has come. False: there were none.
   bool redeem(std::string_view key, NodeId node);
 
  private:
   struct ChangeWaiter {
     OwnedCommand command;
-    std::map<std::string, std::string, std::less<>> keys;  // Each stands behind the prefix of its rows.
+    // The keys that the client waits for, by the prefix of their rows.
+    std::map<std::string, std::string, std::less<>> keys;
     Instant until = 0;
   };
   struct Reservation {
     std::string client;
     Instant until = 0;
   };
-  void ring(const std::string& client, bool reserved = false);
+  void wake(const std::string& client, bool reserved = false);
 
-  std::map<std::string, ChangeWaiter> change_waiters_;                 // by client
-  std::set<std::pair<std::string, std::string>> by_keys_;              // prefix of the key, client
-  std::multimap<std::string, Reservation, std::less<>> reservations_;  // by key
+  std::map<std::string, ChangeWaiter> change_waiters_;  // The map's key is the client.
+  // Pairs of a key's row prefix and a client that waits for it.
+  std::set<std::pair<std::string, std::string>> by_keys_;
+  std::multimap<std::string, Reservation, std::less<>> reservations_;  // The map's key is the reserved key.
   std::vector<Woken> woken_;
 };
 

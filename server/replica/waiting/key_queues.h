@@ -1,5 +1,4 @@
-// Commands that wait in a replica, by the keys that they share: those of one key run in the order in which they came.
-// Pure.
+// Orders the commands that wait in a replica: commands that share a key run in the order in which they came. Pure.
 #pragma once
 
 #include <bit>
@@ -17,8 +16,8 @@
 
 namespace cairn::server {
 
-// The keys of a command that has many of them, as a Bloom filter whose bits of one key lie in one word: about one in
-// 2,000 other keys is taken for one of these, which makes its command wait in vain.
+// A Bloom filter of the keys of a command that has very many. The bits of one key lie in one word. About one in 2,000
+// other keys seems to be in the set, which only makes its command wait in vain.
 class KeySet {
  public:
   explicit KeySet(size_t keys) : words_(std::bit_ceil(keys / 2 + 1), 0) {}
@@ -32,7 +31,7 @@ class KeySet {
   }
 
  private:
-  // The lower half of the hash picks the word, the upper one five bits of it.
+  // The lower half of the hash picks the word, and the upper half picks five bits in that word.
   size_t place_of(uint64_t hash) const { return (hash & 0xffffffff) & (words_.size() - 1); }
   static uint64_t bits_of(uint64_t hash) {
     uint64_t bits = 0;
@@ -43,43 +42,46 @@ class KeySet {
   std::vector<uint64_t> words_;
 };
 
+// Invariant: a command waits only for commands with lower ids, so no two commands wait for each other.
 class KeyQueues {
  public:
-  // The keys of a command that has more are kept as a KeySet, which may take others for them.
+  // The keys of a command that has more than `keys_max` are kept as a KeySet.
   explicit KeyQueues(size_t keys_max) : keys_max_(keys_max) {}
 
-  // Does some command that waits share a key with it?
+  // True: the call shares a key with a waiting command, or a script or message of its connection waits.
   bool conflicts(const CommandCall& call) const;
-  // `id`: above that of every earlier command. It stands behind all that share a key with it.
+  // Puts a command behind all that share a key with it. Requires: `id` is above that of every earlier command.
   void add(uint64_t id, const CommandCall& call);
-  bool holds(uint64_t id, std::string_view key) const;  // it stands in the queue of that key
+  bool holds(uint64_t id, std::string_view key) const;  // True: the command stands in the queue of the key.
   bool is_free(std::string_view key) const;
-  // Adds keys to a command. It stands by its id, so no two commands wait for each other. `overtaken` gets the later
-  // ones that may have begun. False: it now waits for an earlier one.
+  // Adds keys to a command, which takes its place in their queues by its id. `overtaken` gets the later commands that
+  // may have begun with one of these keys. False: the command now waits for an earlier one.
   bool claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken);
-  bool is_next(uint64_t id) const;  // nothing stands before it any more
-  // The command is done or given up. The ids of those that are next because of that, in their order, go to `next`.
+  bool is_next(uint64_t id) const;  // True: the command waits for no other command.
+  // Removes a command that is done or given up. Appends to `next` the ids of the commands that now wait for no other
+  // one, in rising order.
   void remove(uint64_t id, std::vector<uint64_t>& next);
 
-  // Sorted. Empty for a command with many.
+  // Returns the keys of the command, sorted, without those that are in a KeySet.
   const std::vector<std::string>& keys(uint64_t id) const { return places_.at(id).keys; }
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
   static Connection connection_of(const CommandCall& call) { return {call.target.node, call.target.session()}; }
   struct Place {
-    std::vector<std::string> keys;     // each with a place in queues_
-    std::unique_ptr<KeySet> many;      // instead, where there are many
-    std::vector<uint64_t> successors;  // later commands that wait for it, but in no queue of a key
-    std::optional<Connection> leads;   // whose later commands wait for it
-    size_t before = 0;                 // places of others that come first
+    std::vector<std::string> keys;     // The command stands in the queue of each of these keys.
+    std::unique_ptr<KeySet> many;      // Stands in for `keys` if the command names very many.
+    std::vector<uint64_t> successors;  // Later commands that wait for this one, but not in the queue of a key.
+    std::optional<Connection> leads;   // The connection whose later commands all wait for this one.
+    size_t before = 0;                 // In how many queues and lists of successors the command still waits.
   };
 
   size_t keys_max_;
   std::map<uint64_t, Place> places_;
-  std::map<std::string, std::list<uint64_t>, std::less<>> queues_;  // ids of those that wait with the key, in order
-  std::map<Connection, uint64_t> ordering_;  // the last script or message of a connection that waits
-  std::map<uint64_t, const KeySet*> many_;   // of those that wait with many
+  // For each key, the ids of the commands that hold it or wait for it, in order.
+  std::map<std::string, std::list<uint64_t>, std::less<>> queues_;
+  std::map<Connection, uint64_t> ordering_;  // For each connection, its last waiting script or message.
+  std::map<uint64_t, const KeySet*> many_;   // The KeySet of each command that has one.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,17 @@
-// The keys that transactions across ranges hold in the leader of one range. Pure.
+// The locks that transactions across ranges hold in the leader of one range. The table only records who holds what.
+// Participant decides who gets a lock and when it ends, and commands that wait for a lock are in KeyQueues. Pure.
+//
+// Invariant: a lock on the whole range is given only while the table is empty.
+// Invariant: a holder with an intent (its prepared writes, kept as a row) holds its keys exclusively. It keeps them
+// until the intent is resolved, whatever its lease says.
+//
+// Example, in the leader of range 7:
+// 1. Transactions T1 and T2 only read `stock`, and both get a shared lock. GET stock runs at once, because
+//    in_the_way("stock", true) is null. SET stock 5 waits.
+// 2. T1 releases its lock. The node of T2 stands still, so T2 loses its lock when its lease of 2 s ends. The SET runs.
+// 3. T3 locks `stock` exclusively and prepares, which leaves an intent. Now GET stock waits too.
+// 4. The node of T3 dies, and the lease ends. The lock stays, because T3 may have committed in another range. It goes
+//    only when that range has told the outcome. participant.h has an example of that.
 #pragma once
 
 #include <map>
@@ -10,38 +23,41 @@
 
 namespace cairn::server {
 
-// It keeps no line. Commands and transactions wait for a key in the KeyQueues, and the first one asks here.
 class LockTable {
  public:
+  // One attempt of a transaction, or one cut, with the locks that it has in this range.
   struct Holder {
-    std::string id, token;
+    std::string id, token;  // The origin chooses the id. This leader makes the token, which later steps show.
     LockMode mode = LockMode::kShared;
+    // When the lease ends, a holder without an intent loses its locks, and one with an intent asks its anchor range.
     Instant lease_end = 0;
     std::vector<std::string> keys = {};
-    uint64_t seen_batch = 0;  // the newest one whose pending effects it has read
-    bool runs_script = false, killed = false;
-    bool of_cut = false;  // It has the whole range, and lets reads pass.
-    // Once it has an intent, only its anchor can end it.
-    uint64_t intent_order = 0;  // among the commands of the leader; 0: it has none
-    Instant intent_since = kNever;
-    std::string anchor = {};
+    uint64_t seen_batch = 0;                   // The newest batch whose uncommitted effects the transaction has read.
+    bool runs_script = false, killed = false;  // `killed`: SCRIPT KILL came while the origin ran a long script.
+    bool of_cut = false;  // The holder is a cut. It locks the whole range against writes, and lets reads pass.
+    // The place of the intent in the order in which commands reached this leader. 0: the holder has no intent.
+    uint64_t intent_order = 0;
+    Instant intent_since = kNever;  // When this leader wrote the intent, or took it over from an earlier leader.
+    std::string anchor = {};        // A key of the anchor range, which decides whether the intent commits.
   };
-  using Holders = std::map<std::string, Holder, std::less<>>;  // by id
+  using Holders = std::map<std::string, Holder, std::less<>>;  // The map's key is Holder::id.
 
   bool empty() const { return holders_.empty(); }
   Holders& holders() { return holders_; }
   Holder* find(std::string_view id);
-  const Holder* of_whole_range() const { return whole_; }
+  const Holder* of_whole_range() const { return whole_; }  // Null: nobody has locked the whole range.
   bool has_shared() const { return shared_ > 0; }
 
-  // Another holder that keeps `asking` from the key. Null: there is none. `reads`: shared locks do not.
+  // Returns a holder other than `asking` whose lock blocks the use of the key, or null. With `reads`, shared locks do
+  // not block.
   const Holder* in_the_way(std::string_view key, bool reads, const Holder* asking = nullptr) const;
   bool has(const Holder& holder, std::string_view key) const;
 
-  Holder& add(Holder holder);                       // it has no keys yet, and its id is new
-  void take(Holder& holder, std::string_view key);  // requires that nobody is in the way
-  void keep_only_keys(Holder& holder);              // of a lock on the whole range
-  void remove(const Holder& holder);
+  Holder& add(Holder holder);                       // Requires: the holder's id is new, and it has no keys yet.
+  void take(Holder& holder, std::string_view key);  // Locks the key. Requires: no other holder is in the way.
+  // Turns a lock on the whole range into exclusive locks on the keys that the holder has taken.
+  void keep_only_keys(Holder& holder);
+  void remove(const Holder& holder);  // Releases all locks of the holder, and destroys it.
 
  private:
   struct Hash {
@@ -51,7 +67,7 @@ class LockTable {
   Holders holders_;
   std::unordered_map<std::string, std::vector<const Holder*>, Hash, std::equal_to<>> by_key_;
   const Holder* whole_ = nullptr;
-  size_t shared_ = 0;
+  size_t shared_ = 0;  // The number of holders whose mode is kShared.
 };
 
 }  // namespace cairn::server

@@ -112,23 +112,23 @@ bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
   return found;
 }
 
-WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& doubt) {
-  if (doubt.term.value == 0) return {WriteStatus::kNotApplied};  // no leader has that term
-  const bool complete = doubt.after >= missed_to_;
-  if (doubt.request == 0) {
+WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& write) {
+  if (write.term.value == 0) return {WriteStatus::kNotApplied};  // no leader has that term
+  const bool complete = write.after >= missed_to_;
+  if (write.request == 0) {
     // An entry counts only behind all that its leader had proposed before it.
-    const auto last = last_of_term_.find(doubt.term);
-    if (last != last_of_term_.end() && last->second > doubt.after) return {WriteStatus::kApplied};
+    const auto last = last_of_term_.find(write.term);
+    if (last != last_of_term_.end() && last->second > write.after) return {WriteStatus::kApplied};
     return {complete ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};
   }
   Origin& known = origins_[origin];
-  known.fence = std::max(known.fence, doubt.request);
+  known.fence = std::max(known.fence, write.request);
   for (const Group& group : known.kept) {
-    if (group.highest < doubt.request) continue;
-    if (const auto reply = reply_in(group.receipts, doubt.request)) return {WriteStatus::kApplied, *reply};
+    if (group.highest < write.request) continue;
+    if (const auto reply = reply_in(group.receipts, write.request)) return {WriteStatus::kApplied, *reply};
   }
-  if (is_pending(origin, doubt.request)) return {WriteStatus::kNotYet};
-  return {complete && doubt.request > known.forgotten ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};
+  if (is_pending(origin, write.request)) return {WriteStatus::kNotYet};
+  return {complete && write.request > known.forgotten ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};
 }
 
 void WriteReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
