@@ -1,5 +1,6 @@
 #include "server/replica/applier.h"
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/replica/leadership.h"
@@ -57,6 +58,7 @@ void Applier::apply_later() {
 
 // All of them, or a turn could commit more than the next one applies.
 void Applier::apply_deferred() {
+  CAIRN_ASSERT(deferred_ <= unapplied_.size());
   const Instant began = replica_.loop.now();
   for (; deferred_ > 0; --deferred_, unapplied_.pop_front()) {
     size_t all = ~size_t{0};

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/commands/databases.h"
@@ -176,6 +177,7 @@ void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
   auto done = life_.guard([this, id, pages, asked = std::move(asked)](Result<storage::FetchResult> result) mutable {
     if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
     if (!pages || ended()) return;
+    CAIRN_ASSERT(page_fetches_ > 0 && page_fetches_ <= kPageFetchesMax);
     --page_fetches_;
     if (fetches_waiting_.empty()) return;
     auto [next, wanted] = std::move(fetches_waiting_.front());
@@ -208,6 +210,7 @@ std::string read_error_reply(const Error& error) {
 
 // The command runs, unless another one is before it on a key.
 void CommandRunner::start_again(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(!waiting.proposed, "a command whose effects are in the log would run again");
   long_commands_.discard(waiting);
   waiting.waits_for = WaitsFor::kNothing;
   queues_.make_ready(waiting.id);
@@ -315,6 +318,7 @@ void CommandRunner::resume_behind() {
 }
 
 void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
+  CAIRN_ASSERT_MSG(!waiting.proposed, "the reply gate answers this command too");
   const uint64_t id = waiting.id;
   replica_.host.deliver(ReplyTarget(waiting.command.target()), reply);
   // The receiver may have run a command that ended the leadership.

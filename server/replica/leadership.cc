@@ -1,5 +1,6 @@
 #include "server/replica/leadership.h"
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/commands/index/maintenance_step.h"
 #include "server/replica/commit/move_steps.h"
@@ -151,6 +152,7 @@ void Leadership::propose_shape(const ShapeEntry& entry) {
   const uint64_t time_ms = std::max(batches().turn_ms(), replica_.clock.time_ms(replica_.loop.wall_ms(), now));
   const auto index = replica_.log.propose(now, {consensus::EntryType::kShape, time_ms, SharedBytes(entry.encode())});
   if (!index) return;
+  CAIRN_ASSERT(*index > shape_proposed_);
   shape_proposed_ = *index;
   replica_.touch();
   replica_.log.carry_out();

@@ -4,6 +4,7 @@
 
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/plant.h"
 #include "server/commands/databases.h"
@@ -67,6 +68,7 @@ void LongCommands::detach(WaitingCommand& waiting) {
 }
 
 void LongCommands::start(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
   if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
   runner_.begin_turn();
   std::vector<std::string_view> argv;
@@ -100,6 +102,7 @@ void LongCommands::read_freely(WaitingCommand& waiting) {
   auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(), command,
                target = waiting.command.target()] {
     if (!alive.expired()) {
+      CAIRN_ASSERT(replica.free_reads > 0);
       --replica.free_reads;
       replica.tablet.report(command->pinned());
     }
@@ -152,6 +155,7 @@ void LongCommands::end(WaitingCommand& waiting) {
 }
 
 void LongCommands::note_effects(std::string_view operations) {
+  CAIRN_ASSERT(written_.size() == kKeyPlaces);
   storage::BatchReader reader(operations);
   for (storage::Op op; reader.next(op);) written_[place_of(sharding::key_prefix_of(op.key))] = moment_;
 }

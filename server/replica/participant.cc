@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
@@ -69,6 +70,7 @@ bool say(RespWriter& reply, std::string_view text) {
 }  // namespace
 
 void Participant::begin() {
+  CAIRN_ASSERT(!begun_ && holds_nothing());
   begun_ = true;
   if (CAIRN_PLANTED("serve-before-intents")) return;
   const Instant now = replica_.loop.now(), due = now + kLockRenewal;
@@ -249,6 +251,7 @@ bool Participant::drain() {
 // ---- the steps ----
 
 bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  CAIRN_ASSERT_MSG(begun_, "a step runs before the intents of earlier leaders have their locks");
   if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
   const TransactionStep step = TransactionStep::of(call.argv);
   switch (call.spec->step_kind) {
@@ -491,6 +494,7 @@ bool Participant::unmark(const CommandCall& call, RespWriter& reply) {
 }
 
 void Participant::note_write() {
+  CAIRN_ASSERT_MSG(!is_cut() || locks_.of_whole_range()->intent_order == 0, "the locks of an intent would lapse");
   if (is_cut()) release(*locks_.of_whole_range());
 }
 
@@ -509,6 +513,7 @@ LockTable::Holder* Participant::holder_of(const TransactionStep& step) {
 }
 
 void Participant::keep_intent(Holder& holder, std::string_view anchor) {
+  CAIRN_ASSERT(holder.intent_order == 0 && holder.mode != LockMode::kShared && !holder.keys.empty());
   released_ = released_ || holder.mode == LockMode::kWholeRange;
   locks_.keep_only_keys(holder);
   holder.intent_order = runner_.batches().next_order();

@@ -1,5 +1,6 @@
 #include "server/replica/staged_rows.h"
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
 #include "storage/tablet/tablet.h"
@@ -60,6 +61,7 @@ void StagedRows::propose_chunks(WaitingCommand& waiting) {
   const bool last = text == waiting.state.chunked.end();
   if (last) chunking_.pop_front();
   runner_.batches().propose_open([this, bytes, last, id = waiting.id] {
+    CAIRN_ASSERT(chunks_pending_ >= bytes);
     chunks_pending_ -= bytes;
     if (last) chunks_done_.push_back(id);
     replica_.touch();
@@ -67,6 +69,7 @@ void StagedRows::propose_chunks(WaitingCommand& waiting) {
 }
 
 void StagedRows::propose_piece(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(loaded_, "the list of unfinished bulk rows would be overwritten unread");
   bulk_.pop_front();
   storage::WriteBatch& batch = runner_.open_batch();
   const DetachedCommand& command = *waiting.detached;

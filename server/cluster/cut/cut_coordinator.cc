@@ -75,6 +75,7 @@ class CutCoordinator::Attempt : public std::enable_shared_from_this<Attempt> {
     next_ = next;
   }
   void answered() {
+    CAIRN_ASSERT(awaited_ > 0);
     if (--awaited_ == 0 && !failed_) (this->*next_)();
   }
   void give_up_after(Duration time, Task task) {
@@ -208,6 +209,7 @@ class CutCoordinator::Attempt : public std::enable_shared_from_this<Attempt> {
   }
 
   void fail(const std::string& why) {
+    CAIRN_ASSERT_MSG(!failed_, "an attempt would be followed by two others");
     failed_ = true;
     ++phase_;
     loop_.cancel(timer_);
@@ -306,6 +308,7 @@ class CutCoordinator::Count : public std::enable_shared_from_this<Count> {
     census_.add(census);
     page_requests_[part].place = next_place;
     if (!next_place.empty()) return read(part);
+    CAIRN_ASSERT(ended_ < begun_);
     if (++ended_ == cut_.parts.size()) return std::exchange(done_, {})(std::move(census_));
     if (begun_ < cut_.parts.size()) read(begun_++);
   }

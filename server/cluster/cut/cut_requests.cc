@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/assert.h"
 #include "server/cluster/cut/key_pages.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/wire/frame_codec.h"
@@ -26,6 +27,7 @@ Result<std::string> read_part(const storage::TabletImage& image, const CutReques
 }  // namespace
 
 void CutRequests::ask(NodeId node, const CutRequest& request, Done done) {
+  CAIRN_ASSERT(request.kind >= CutRequest::Kind::kCopy && request.cut.parts.size() == 1);
   if (node == node_.identity.node) return serve(request, std::move(done));
   if (!node_.reaches(node)) return report_silence(node, std::move(done));
   send(node, pending_.add(node, loop_.now() + kAnswerAwaited, std::move(done)), request);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "base/assert.h"
 #include "server/cluster/cut/cut_coordinator.h"
 #include "server/cluster/cut/export_survey.h"
 #include "server/cluster/state/node_state.h"
@@ -139,6 +140,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   }
 
   void add(const KeyPage& page) {
+    CAIRN_ASSERT_MSG(reading_, "an export reads one page at a time");
     reading_ = false;
     if (page_request_.survey) {
       survey_.add(cut_.parts[part_].range, page);
@@ -202,6 +204,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   }
 
   void end(std::string_view reply) {
+    CAIRN_ASSERT_MSG(done_, "a SYNC is answered twice");
     if (!cut_.parts.empty()) all_.cuts_.release(cut_.id);
     all_.running_.erase(session_);
     std::exchange(done_, {})(reply);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
@@ -96,6 +97,7 @@ void Forwarding::end_stream(Streams::iterator at) {
   ++streams_ended_;
   Streams::node_type ended = streams_.extract(at);
   Stream& stream = ended.mapped();
+  CAIRN_ASSERT(stream.sent <= stream.items.size());
   if (spare_streams_.size() == kSpareStreamsMax || !stream.items.empty()) return;
   static_cast<StreamState&>(stream) = {};
   spare_streams_.push_back(std::move(ended));
@@ -191,6 +193,7 @@ void Forwarding::pump(Streams::iterator at) {
   stream.pumping = true;
   while (!stream.refused && stream.sent < std::min(stream.items.size(), stream.window)) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
+    CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
     if (follows_script(next)) break;
     const auto [kind, range] = host_.destination(next.command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
@@ -245,6 +248,7 @@ void Forwarding::withdraw(const Key& key) {
   const auto found = streams_.find(key);
   const Items items = std::exchange(found->second.items, {});
   end_stream(found);
+  CAIRN_ASSERT(waiting_ >= items.size());
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
   for (const auto& item : items) host_.deliver(item->command.target(), kWithdrawn);
@@ -383,6 +387,7 @@ void Forwarding::credit_time_at_leader(Stream& stream, const Item& item) {
 
 // It was not applied, and waits to be sent again.
 void Forwarding::take_back(Stream& stream, Item& item) {
+  CAIRN_ASSERT(item.request != 0 && stream.sent > 0);
   requests_.erase(std::exchange(item.request, 0));
   --stream.sent;
   ++waiting_;
@@ -395,6 +400,7 @@ void Forwarding::take_back(Stream& stream, Item& item) {
 
 // Its first reply may still come, and counts as well.
 void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply) {
+  CAIRN_ASSERT(item.request != 0 && !item.asking);
   metrics_.doubted.add_owned();
   note_leader_search(item.command.target());
   stream.refused = item.asking = item.doubted = true;
@@ -455,6 +461,8 @@ void Forwarding::answered(Request request, std::string_view reply) {
   const Key key = request.stream->first;
   Stream& stream = request.stream->second;
   Item& item = *request.item;
+  CAIRN_ASSERT(stream.sent > 0);
+  CAIRN_ASSERT_MSG(!item.log || item.request >= floor_, "the floor has passed a request that needs its receipt");
   ReplyTarget target = item.command.target();
   requests_.erase(item.request);
   --stream.sent;
@@ -603,6 +611,7 @@ void Forwarding::pump_all() {
 }
 
 void Forwarding::raise_floor() {
+  CAIRN_ASSERT_MSG(floor_ <= next_request_, "the floor would fall");
   floor_ = next_request_;
   for (const auto& [number, request] : requests_) {
     if (request.item->log) floor_ = std::min(floor_, number);

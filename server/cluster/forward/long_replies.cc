@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/assert.h"
 #include "server/cluster/wire/peer_frames.h"
 
 namespace cairn::server {
@@ -28,6 +29,7 @@ void LongReplies::send_next(const std::function<uint64_t(NodeId)>& queued,
       if (reply.sent < reply.bytes.size()) {
         replies.push_back(std::move(reply));
       } else {
+        CAIRN_ASSERT(bytes_ >= reply.bytes.size());
         bytes_ -= reply.bytes.size();
       }
     }

@@ -1,5 +1,7 @@
 #include "server/cluster/forward/unrouted_commands.h"
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 void UnroutedCommands::add(uint64_t session, const CommandCall& call, Instant deadline) {
@@ -46,6 +48,7 @@ std::vector<ReplyTarget> UnroutedCommands::take_expired(Instant now,
       expired.push_back(queue.front().command.target());
     at = queue.empty() ? queues_.erase(at) : std::next(at);
   }
+  CAIRN_ASSERT(size_ >= expired.size());
   size_ -= expired.size();
   return expired;
 }
@@ -55,6 +58,7 @@ std::vector<ReplyTarget> UnroutedCommands::take(uint64_t session) {
   if (const auto queue = queues_.extract(session)) {
     for (const Command& waiting : queue.mapped().commands) taken.push_back(waiting.command.target());
   }
+  CAIRN_ASSERT(size_ >= taken.size());
   size_ -= taken.size();
   return taken;
 }

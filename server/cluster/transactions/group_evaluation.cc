@@ -227,6 +227,7 @@ void GroupEvaluation::remember_refusal(size_t command) {
 // An event leaves from the range of its key, in order with the other events of that key. But a subscriber can pair the
 // two names of a RENAME only by the order of its events. So then all events leave together, as messages do.
 void GroupEvaluation::share_out() {
+  CAIRN_ASSERT_MSG(!is_void(), "a run that has guessed would give effects");
   messages_.clear();
   script_calls_.clear();
   storage::WriteBatch effects;

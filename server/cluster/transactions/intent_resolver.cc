@@ -1,5 +1,6 @@
 #include "server/cluster/transactions/intent_resolver.h"
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
@@ -26,6 +27,7 @@ void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
   untold.erase(untold.begin(), end);
   ++commit->unanswered;
   commit->sender.resolve(commit->id, keys, commit->resolution, [this, commit](bool all) {
+    CAIRN_ASSERT(commit->unanswered > 0);
     commit->all_followed = commit->all_followed && all;
     if (--commit->unanswered > 0 || !commit->untold.empty()) return;
     if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);

@@ -1,5 +1,6 @@
 #include "server/cluster/transactions/step_sender.h"
 
+#include "base/assert.h"
 #include "server/cluster/ranges/ranges.h"
 #include "sharding/slot.h"
 
@@ -35,6 +36,7 @@ void StepSender::resolve(std::string_view id, const std::vector<std::string>& ke
     std::function<void(bool)> done;
   };
   const auto count = [tally = std::make_shared<Tally>(keys.size() + 1, true, std::move(done))](std::string_view reply) {
+    CAIRN_ASSERT_MSG(tally->left > 0, "a step is answered twice");
     tally->all = tally->all && reply == kStepDone;
     if (--tally->left == 0 && tally->done) tally->done(tally->all);
   };

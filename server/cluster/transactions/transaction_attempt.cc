@@ -149,6 +149,7 @@ size_t TransactionAttempt::try_share(size_t share) {
 
 // The step is about the first `key_count` keys that the share lacks something of.
 void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t key_count) {
+  CAIRN_ASSERT_MSG(!preparing_, "a lock is asked for after the first intent");
   RangeShare& asked = shares_[share];
   const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
   RowRequest request{mode, plan_.watches, plan_.without_text};
@@ -218,6 +219,7 @@ bool TransactionAttempt::begin_run() {
 }
 
 void TransactionAttempt::evaluate() {
+  CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (!evaluation().is_paused() && !begin_run()) return gather();
   const GroupEvaluation::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
@@ -299,6 +301,7 @@ std::vector<std::string> TransactionAttempt::step_words() {
 
 // A range that was only read gets an intent too. Followers and scans see no other locks.
 void TransactionAttempt::prepare() {
+  CAIRN_ASSERT(!preparing_ && !over_);
   preparing_ = true;
   begin_round(&TransactionAttempt::decide);
   send_to_shares(&TransactionAttempt::prepare_share);
@@ -311,6 +314,7 @@ size_t TransactionAttempt::prepare_share(size_t share) {
 }
 
 void TransactionAttempt::decide() {
+  CAIRN_ASSERT(preparing_ && !deciding_ && unanswered_ == 0 && !trouble_);
   if (!owner_.ended) return end(End::kAgain);
   deciding_ = true;
   send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
@@ -355,6 +359,7 @@ void TransactionAttempt::decided(std::string_view reply) {
 }
 
 void TransactionAttempt::commit() {
+  CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
   if (!deciding_ || shares_.size() == 1) return end(End::kDone);
   Task resolved = plan_.awaits_all ? Task([self = shared_from_this()] { self->end(End::kDone); }) : Task();
   size_t keys = 0;
@@ -374,6 +379,7 @@ std::vector<std::string> TransactionAttempt::others() const {
 }
 
 void TransactionAttempt::let_go() {
+  CAIRN_ASSERT_MSG(!deciding_, "the intents of a transaction that may have committed would be aborted");
   for (RangeShare& share : shares_) {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
@@ -384,6 +390,7 @@ void TransactionAttempt::let_go() {
 
 void TransactionAttempt::end(End how, std::string_view error) {
   if (std::exchange(over_, true)) return;
+  CAIRN_ASSERT(!deciding_ || how == End::kDone || how == End::kUnknown);
   const auto self = shared_from_this();
   error_ = error;
   evaluation_->cancel();
@@ -411,6 +418,7 @@ void TransactionAttempt::free_rows() {
 // ---- rounds of steps ----
 
 void TransactionAttempt::begin_round(Next next) {
+  CAIRN_ASSERT(unanswered_ == 0);
   next_ = next;
   ++unanswered_;
 }
@@ -437,6 +445,7 @@ ReplyDone TransactionAttempt::expect_done() {
 }
 
 void TransactionAttempt::answered() {
+  CAIRN_ASSERT(unanswered_ > 0);
   if (--unanswered_ > 0 || over_) return;
   if (trouble_) return end(*trouble_, std::string(error_));
   if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
@@ -237,6 +238,7 @@ void TransactionCoordinator::start_later(const Group& group, Duration delay) {
 void TransactionCoordinator::start(uint64_t number) {
   if (!groups_.contains(number)) return;
   Group& group = groups_.at(number);
+  CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
   ++group.attempts;
   const auto gone = std::ranges::stable_partition(group.members, [&](const Member& m) { return is_wanted(m); });
   std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
@@ -333,6 +335,7 @@ void TransactionCoordinator::ended(uint64_t number, End how) {
   if (how == End::kApart) return fall_apart(std::move(group.members));
   TransactionMetrics& metrics = counters_.transactions;
   if (how == End::kDone) {
+    CAIRN_ASSERT(attempt->evaluation().replies().size() == group.members.size());
     (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
     if (attempt->wrote()) metrics.groups.add_owned();
     counters_.replica.lookups.add(attempt->evaluation().lookups());
@@ -383,6 +386,7 @@ void TransactionCoordinator::fall_apart(std::vector<Member> members) {
   for (Member& member : std::views::reverse(members)) {
     const uint64_t session = member.command.target().id;
     Line& line = lines_.at(session);
+    CAIRN_ASSERT(line.running > 0);
     member.alone = true;
     line.waiting.push_front(std::move(member));
     if (--line.running == 0) loop_.run_later([this, session] { advance(session); });

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/internal_commands.h"
 #include "server/call/peers.h"
@@ -55,6 +56,7 @@ void Batches::end_turn() {
 
 // The reply waits for the commit of the open batch.
 void Batches::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
+  CAIRN_ASSERT_MSG(has_open(), "the reply would wait for a batch that nobody proposes");
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add(call.target.node, call.target.id, text);
@@ -192,6 +194,7 @@ void Batches::propose_time() {
 }
 
 void Batches::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
+  CAIRN_ASSERT(!in_log && !has_open());
   if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
   in_log = append(std::move(payload));
   in_log ? gate_.add_long(call, std::move(reply)) : refused_();
@@ -232,6 +235,7 @@ void Batches::committed(LogIndex index) {
 void Batches::commit_oldest() {
   const Proposed batch = pending_.front();
   pending_.pop_front();
+  CAIRN_ASSERT(batch.number == done_ + 1);
   done_ = batch.number;
   if (!parked_reads_.empty()) {
     boost::unordered::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
@@ -241,6 +245,7 @@ void Batches::commit_oldest() {
   release_notices();
   const Instant now = replica_.loop.now();
   replica_.metrics.commit_duration.record_owned(now - batch.at);
+  CAIRN_ASSERT(pending_bytes_ >= batch.bytes);
   pending_bytes_ -= batch.bytes;
   gate_.committed(now);
 }
@@ -249,6 +254,7 @@ void Batches::applied(LogIndex index, size_t end) {
   const bool waited = is_first(unapplied_, index);
   if (!waited && !is_first(pending_, index)) return;
   const uint64_t batch = (waited ? unapplied_ : pending_).front().number;
+  CAIRN_ASSERT(batch > applied_);
   evaluator_.applied({batch, end});
   if (end != SIZE_MAX) return;
   waited ? unapplied_.pop_front() : commit_oldest();

@@ -76,6 +76,7 @@ void ReplyGate::add_read(const CommandCall& call, std::string_view text, uint64_
 }
 
 void ReplyGate::add(Reply reply, uint64_t batch) {
+  CAIRN_ASSERT(batch != 0 || reply.round != 0);
   note_level(reply.target);
   if (batch == 0) return rounds_[reply.round].push_back(std::move(reply));
   Batch* const proposed = waited_for(batch);
@@ -89,12 +90,14 @@ void ReplyGate::add_committed(Reply reply, LogIndex index) {
 }
 
 void ReplyGate::add_long(const CommandCall& call, Reply reply) {
+  CAIRN_ASSERT(!proposed_.empty() && proposed_.back().after_applied.empty());
   note_level(reply.target);
   if (is_own(reply.target)) reply.number = proposed_.back().commands.add(call);
   proposed_.back().after_applied.push_back(std::move(reply));
 }
 
 void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now, Term term) {
+  CAIRN_ASSERT(proposed_.empty() || (batch == proposed_.back().number + 1 && index > proposed_.back().index));
   last_replies_ = std::min(open_.size(), kExpectedRepliesMax);
   proposed_.push_back({batch, index, now, std::exchange(open_, {})});
   proposed_.back().term = term;
@@ -102,6 +105,7 @@ void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now, Term term)
 }
 
 void ReplyGate::committed(Instant now) {
+  CAIRN_ASSERT(!proposed_.empty());
   Batch batch = std::move(proposed_.front());
   proposed_.pop_front();
   spare_ = std::move(batch.commands);
@@ -148,6 +152,7 @@ void ReplyGate::pass(Batch batch, Instant now) {
 
 void ReplyGate::leave(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
+  CAIRN_ASSERT_MSG(reply.target.replied_at == 0, "a reply leaves twice");
   reply.target.replied_at = now;
   if (!reply.only_read && (!reply.retry || reply.number != 0)) replica_.metrics.writes_acked.add_owned();
   replica_.host.deliver(reply.target, reply.text);
@@ -275,6 +280,7 @@ void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
 
 // Its reply is right if the next entry behind its evaluation commits. If that does not, no later one does.
 void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
+  CAIRN_ASSERT(read.retry && !proposed_.empty());
   if (read.target.wants_receipt) return left.unknown.push_back(read.target);
   const CommandSpec& spec = *read.retry->spec();
   if (proposed_.front().term.value == 0 || is_attempt(spec)) return left.overtaken.push_back(read.target);

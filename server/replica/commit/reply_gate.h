@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/assert.h"
 #include "base/lazy_queue.h"
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
@@ -53,6 +54,7 @@ class BatchCommands {
   }
   // Returns the command that add() has given this number. Each command may be taken only once.
   OwnedCommand take(uint32_t number, const ReplyTarget& target) {
+    CAIRN_ASSERT(number >= 1 && number <= entries_.size());
     const Entry& entry = entries_[number - 1];
     if (entry.shared) return std::move(long_[entry.at]);
     Decoder in(std::string_view(bytes_).substr(entry.at));

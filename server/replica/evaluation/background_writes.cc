@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/append.h"
+#include "base/assert.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server {
@@ -92,6 +93,7 @@ void BackgroundWrites::make_void(Write& write) {
 
 void BackgroundWrites::uncount(const Write& write) {
   if (is_fresh(write.key)) return;
+  CAIRN_ASSERT(left_.count > 0 && left_.bytes >= entry_bytes(write.key, write.value));
   left_.bytes -= entry_bytes(write.key, write.value);
   --left_.count;
 }
@@ -171,6 +173,7 @@ void BackgroundWrites::release_overwritten() {
   if (2 * void_bytes_ <= sorted_bytes_) return;
   std::erase_if(sorted_, [](const Overlay::SortedRow& row) { return write_of(row).is_void; });
   writes_.remove_if([](const Write& write) { return write.is_void; });
+  CAIRN_ASSERT(void_bytes_ <= sorted_bytes_);
   sorted_bytes_ -= std::exchange(void_bytes_, 0);
 }
 

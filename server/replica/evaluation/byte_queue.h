@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <memory>
 
+#include "base/assert.h"
 #include "base/lazy_queue.h"
 
 namespace cairn::server {
@@ -20,6 +21,7 @@ class ByteQueue {
   }
   // For pop_back() and pop_front(), `bytes` is the size with which the piece was pushed.
   void pop_back(size_t bytes) {
+    CAIRN_ASSERT(bytes <= last_->end - last_->begin);
     last_->end -= bytes;
     if (last_->end > last_->begin) return;
     chunks_.pop_back();
@@ -27,6 +29,7 @@ class ByteQueue {
   }
   void pop_front(size_t bytes) {
     Chunk& first = chunks_.front();
+    CAIRN_ASSERT(bytes <= first.end - first.begin);
     first.begin += bytes;
     if (first.begin < first.end) return;
     chunks_.pop_front();

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <limits>
 
+#include "base/assert.h"
 #include "server/commands/rows/row_view.h"
 
 namespace cairn::server {
@@ -19,6 +20,7 @@ class DataEpochs {
 
   // An empty set of databases says that only the row that maps their numbers was written.
   void changed(DatabaseSet databases, uint64_t moment) {
+    CAIRN_ASSERT(moment >= last_);
     last_ = moment;
     for (size_t number = 0; number < of_.size(); ++number) {
       if ((databases >> number & 1) != 0) of_.at(number) = moment;

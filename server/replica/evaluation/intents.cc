@@ -1,5 +1,6 @@
 #include "server/replica/evaluation/intents.h"
 
+#include "base/assert.h"
 #include "server/call/transaction_steps.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -8,6 +9,7 @@
 namespace cairn::server {
 
 uint64_t Intents::begin_load() {
+  CAIRN_ASSERT(state_ == State::kUnknown && records_.empty());
   state_ = State::kLoading;
   return ++load_;
 }

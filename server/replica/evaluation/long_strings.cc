@@ -1,5 +1,6 @@
 #include "server/replica/evaluation/long_strings.h"
 
+#include "base/assert.h"
 #include "server/commands/rows/row_format.h"
 #include "sharding/key_encoding.h"
 
@@ -19,6 +20,7 @@ std::string LongString::rows_prefix() const {
 }
 
 size_t LongString::put_chunk(storage::WriteBatch& batch, size_t chunk_bytes) {
+  CAIRN_ASSERT_MSG(proposed % chunk_bytes == 0, "only the last chunk of a string may be short");
   const std::string_view chunk = std::string_view(bytes).substr(proposed, chunk_bytes);
   std::string key = rows_prefix();
   put_big_u32(key, static_cast<uint32_t>(proposed / chunk_bytes));

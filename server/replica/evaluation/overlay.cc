@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/append.h"
+#include "base/assert.h"
 
 namespace cairn::server {
 namespace {
@@ -91,6 +92,7 @@ void Overlay::strike_overwritten(uint64_t batch, std::string& payload) const {
 }
 
 void Overlay::rollback() {
+  CAIRN_ASSERT(undoable_ <= writes_.size());
   for (; undoable_ > 0; --undoable_, writes_.pop_back()) {
     if (Write* const before = writes_.back().overwritten) {
       (void)make_newest(*before);

@@ -4,9 +4,12 @@
 #include <set>
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 void CommandQueues::recount(uint64_t before, uint64_t after) {
+  CAIRN_ASSERT(before <= bytes_ && bytes_ <= shard_bytes_);
   bytes_ = bytes_ - before + after;
   shard_bytes_ = shard_bytes_ - before + after;
 }
@@ -73,6 +76,7 @@ WaitingCommand* CommandQueues::take_ready() {
 }
 
 void CommandQueues::hold(WaitingCommand& waiting, WaitsFor reason) {
+  CAIRN_ASSERT(waiting.waits_for == WaitsFor::kNothing);
   waiting.waits_for = reason;
   line(reason).push_back(waiting.id);
 }
@@ -80,6 +84,7 @@ void CommandQueues::hold(WaitingCommand& waiting, WaitsFor reason) {
 WaitingCommand* CommandQueues::release(WaitsFor reason) {
   WaitingCommand* waiting = find(line(reason).front());
   line(reason).pop_front();
+  CAIRN_ASSERT(waiting == nullptr || waiting->waits_for == reason);
   if (waiting != nullptr) waiting->waits_for = WaitsFor::kNothing;
   return waiting;
 }

@@ -63,6 +63,7 @@ bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& 
 }
 
 void KeyQueues::add(uint64_t id, const CommandCall& call) {
+  CAIRN_ASSERT(places_.empty() || places_.rbegin()->first < id);
   size_t count = 0;
   for_each_held_key(call, [&](std::string_view) { ++count; });
   Place place;
@@ -137,6 +138,7 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
     ordering_.erase(last);
   for (const uint64_t successor : place.successors) {
     const auto later = places_.find(successor);
+    CAIRN_ASSERT(later == places_.end() || later->second.before > 0);
     if (later != places_.end() && --later->second.before == 0) next.push_back(successor);
   }
   std::sort(next.begin() + static_cast<std::ptrdiff_t>(first), next.end());

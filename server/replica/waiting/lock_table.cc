@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 LockTable::Holder* LockTable::find(std::string_view id) {
@@ -25,6 +27,8 @@ bool LockTable::has(const Holder& holder, std::string_view key) const {
 }
 
 LockTable::Holder& LockTable::add(Holder holder) {
+  CAIRN_ASSERT(!holders_.contains(holder.id) && holder.keys.empty());
+  CAIRN_ASSERT(holder.mode != LockMode::kWholeRange || holders_.empty());
   std::string id = holder.id;
   Holder& added = holders_.emplace(std::move(id), std::move(holder)).first->second;
   if (added.mode == LockMode::kWholeRange) whole_ = &added;
@@ -46,12 +50,16 @@ void LockTable::keep_only_keys(Holder& holder) {
 }
 
 void LockTable::remove(const Holder& holder) {
+  CAIRN_ASSERT_MSG(holder.intent_order == 0 || holder.mode == LockMode::kExclusive,
+                   "an intent has only exclusive locks, which no write or cut may break");
   for (const std::string& key : holder.keys) {
     const auto found = by_key_.find(key);
+    CAIRN_ASSERT(found != by_key_.end());
     std::erase(found->second, &holder);
     if (found->second.empty()) by_key_.erase(found);
   }
   if (whole_ == &holder) whole_ = nullptr;
+  CAIRN_ASSERT(holder.mode != LockMode::kShared || shared_ > 0);
   if (holder.mode == LockMode::kShared) --shared_;
   holders_.erase(holders_.find(holder.id));
 }

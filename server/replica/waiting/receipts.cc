@@ -1,5 +1,7 @@
 #include "server/replica/waiting/receipts.h"
 
+#include "base/assert.h"
+
 namespace cairn::server {
 namespace {
 size_t memory_of_receipt(const Receipt& receipt) { return 2 * sizeof(Receipt) + receipt.reply.size(); }
@@ -12,6 +14,7 @@ const Receipt* Receipts::find(const ClientId& client) const {
 }
 
 void Receipts::add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch) {
+  CAIRN_ASSERT_MSG(batch != 0, "batch 0 marks a receipt as applied");
   Receipt& receipt = pending_[ticket.client];
   receipt = {ticket.client, ticket.command,
              reply.size() <= kReplyMax ? std::string(reply) : verdict_text(Verdict::kUnknown), batch};
@@ -44,6 +47,7 @@ void Receipts::applied(LogIndex index, uint64_t time_ms, std::string_view receip
 }
 
 void Receipts::forget(std::list<Receipt>::iterator receipt) {
+  CAIRN_ASSERT(bytes_ >= memory_of_receipt(*receipt));
   bytes_ -= memory_of_receipt(*receipt);
   by_client_.erase(receipt->client);
   applied_.erase(receipt);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "server/commands/databases.h"
 #include "server/commands/rows/row_class.h"
 #include "sharding/key_encoding.h"
@@ -46,6 +47,7 @@ bool Waiters::has_rival(KeyPlace place, const Wait& wait) const {
 
 void Waiters::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
   const BlockingTicket& ticket = attempt.ticket;
+  CAIRN_ASSERT(!waiters_.contains(ticket.client));
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
@@ -73,6 +75,7 @@ OwnedCommand Waiters::remove(Waiter& waiter) {
     }
     if (lines.empty()) lines_.erase(key.meta_key);
   }
+  CAIRN_ASSERT(bytes_ >= memory_of(waiter));
   bytes_ -= memory_of(waiter);
   return std::move(waiters_.extract(client).mapped().command);
 }

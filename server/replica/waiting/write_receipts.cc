@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 namespace {
 constexpr std::string_view kPlainOk = "+OK\r\n";  // takes no bytes
@@ -90,6 +92,7 @@ void WriteReceipts::drop_open() {
 }
 
 void WriteReceipts::proposed(LogIndex index, std::string receipts) {
+  CAIRN_ASSERT(proposed_.empty() || proposed_.back().first < index);
   Decoder in(receipts);
   (void)in.varint();
   if (in.ok() && !in.at_end()) proposed_.emplace_back(index, std::move(receipts));
@@ -166,6 +169,7 @@ void WriteReceipts::note_term(Term term, LogIndex index) {
 void WriteReceipts::drop_oldest(Origin& origin) {
   const Group& group = origin.kept.front();
   origin.forgotten = std::max(origin.forgotten, group.highest);
+  CAIRN_ASSERT(bytes_ >= group.receipts.size() + kGroupOverhead);
   bytes_ -= group.receipts.size() + kGroupOverhead;
   origin.kept.pop_front();
 }
