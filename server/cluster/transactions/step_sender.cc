@@ -1,5 +1,6 @@
 #include "server/cluster/transactions/step_sender.h"
 
+#include "base/assert.h"
 #include "server/cluster/ranges/ranges.h"
 #include "sharding/slot.h"
 
@@ -8,8 +9,8 @@ namespace cairn::server {
 StepSender::StepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& gate, Consistency level)
     : router_(&router),
       keyspace_(keyspace),
-      of_shares_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
-      of_others_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
+      prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
+      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
 
 std::optional<RangeId> StepSender::range_of(std::string_view key) const {
   return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
@@ -21,9 +22,9 @@ void StepSender::send(const CommandSpec& spec, std::string_view key, const Trans
   argv.reserve(TransactionStep::kWords + step.keys.size());
   argv = {spec.name, key, step.id, step.token, step.body};
   argv.insert(argv.end(), step.keys.begin(), step.keys.end());
-  const bool is_share = &spec == &kShareStep || &spec == &kShareDeletingStep;
+  const bool is_prepare = &spec == &kShareStep || &spec == &kShareDeletingStep;
   if (!done) done = [](std::string_view /*reply*/) {};
-  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_share ? of_shares_ : of_others_}},
+  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_prepare ? prepare_level_ : other_level_}},
                range_of(key).value_or(kAnyRange), std::move(done), deadline);
 }
 
@@ -35,6 +36,7 @@ void StepSender::resolve(std::string_view id, const std::vector<std::string>& ke
     std::function<void(bool)> done;
   };
   const auto count = [tally = std::make_shared<Tally>(keys.size() + 1, true, std::move(done))](std::string_view reply) {
+    CAIRN_ASSERT_MSG(tally->left > 0, "a step is answered twice");
     tally->all = tally->all && reply == kStepDone;
     if (--tally->left == 0 && tally->done) tally->done(tally->all);
   };
