@@ -125,6 +125,8 @@ Result<void> Replay::carry(const Command& command, const ReplayAction& replay_ac
     auto payload = following_.look(place_of(replay_action.database), "DUMP", key);
     if (!payload && payload.error().code != ErrorCode::kUnsupported) return with_context(payload.error(), what());
     if (payload && payload->empty()) return {};
+    if (payload && payload->size() > plan_.argument_bytes)
+      payload = Error{ErrorCode::kUnsupported, "the value is longer than limits.value_max"};
     // The key may have grown too large only after an earlier run has carried it. Then the cluster skips the write.
     // Otherwise it refuses an empty payload.
     if (!payload) failed = [text = with_context(payload.error(), what()).message] { return text + "; so"; };
