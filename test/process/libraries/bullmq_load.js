@@ -1,7 +1,8 @@
-// bullmq_load.js QUEUE SECONDS: ten workers and a producer keep a queue busy. It prints the counts that scripts/bench reads.
+// bullmq_load.js ADDS QUEUE SECONDS: ten workers keep a queue busy, while a producer adds ADDS jobs at a time. It prints the counts that
+// scripts/bench reads.
 const { Queue, Worker } = require("bullmq");
 
-const [name, seconds] = [process.argv[2], Number(process.argv[3])];
+const [adds, name, seconds] = [Number(process.argv[2]), process.argv[3], Number(process.argv[4])];
 const connection = { host: "127.0.0.1", port: Number(process.env.PORT) };
 const runs = [];
 let added = 0, done = 0, errors = 0;
@@ -16,7 +17,7 @@ let added = 0, done = 0, errors = 0;
   const end = Date.now() + 1000 * seconds;
   while (Date.now() < end) {
     if (added - done > 200) { await rest(); continue; }
-    await Promise.all(Array.from({ length: 10 }, () => queue.add("job", { n: added++ }, { removeOnComplete: 100 }).catch(fail)));
+    await Promise.all(Array.from({ length: adds }, () => queue.add("job", { n: added++ }, { removeOnComplete: 100 }).catch(fail)));
   }
   const inTime = done;
   while (done < added && Date.now() < end + 40000) await rest();

@@ -15,7 +15,8 @@ from ..results import Cell, Figures
 from ..run import Run
 from ..servers import DEFAULT_RANGES, DURABLE
 
-QUEUES = {"BullMQ": ["node", "bullmq_load.js"], "RQ": ["/usr/bin/python3", "-B", "rq_load.py"]}
+QUEUES = {"BullMQ": ["node", "bullmq_load.js", "10"], "BullMQ with single adds": ["node", "bullmq_load.js", "1"],
+          "RQ": ["/usr/bin/python3", "-B", "rq_load.py"]}
 WARM_SECONDS = 15
 
 
