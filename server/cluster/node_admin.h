@@ -57,9 +57,9 @@ struct PeerView {
 // What a member has reported about itself.
 struct PeerReportFacts {
   bool has_room = true;
-  std::optional<int64_t> clock_ahead_ms;  // none: it has not reported lately
+  std::optional<int64_t> clock_ahead_ms;  // None: the member has not reported lately.
   std::optional<NodeFacts> facts;
-  std::optional<TlsFacts> tls;  // none: its newest process has not reported
+  std::optional<TlsFacts> tls;  // None: the member's newest process has not reported.
 };
 
 struct KeyspaceFacts {
@@ -70,9 +70,9 @@ struct KeyspaceFacts {
   storage::StrategyKind strategy = storage::kDefaultStrategy;
   storage::Compression compression = storage::kDefaultCompression;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
-  uint64_t window_ms = 0;   // of twcs; 0: the usual one, a day
-  KeyspaceRecord chosen;    // the node's configuration decides the rest
-  uint32_t ranges_min = 0;  // 0: its ranges never merge, whatever its policy is
+  uint64_t window_ms = 0;   // The time window of the compaction strategy twcs. 0: the default of one day.
+  KeyspaceRecord chosen;    // What the owner has chosen. The node's configuration decides the rest.
+  uint32_t ranges_min = 0;  // 0: the keyspace's ranges never merge, whatever its policy is.
 };
 
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.
@@ -93,43 +93,46 @@ class NodeAdmin : NodePart {
   Instant now() const;
   uint64_t wall_ms() const;
   const Identity& identity() const;
-  uint32_t level() const;  // of the cluster
+  uint32_t level() const;  // The cluster level.
   const Directory& directory() const;
-  bool ready(std::string* why) const;  // see Node
+  bool ready(std::string* why) const;  // See Node::ready().
   bool cluster_ready(std::string* why) const;
   const HealthSummary& health() const;
-  std::vector<PeerView> peers() const;  // this node too
+  std::vector<PeerView> peers() const;  // All members, including this node.
   PeerReportFacts report_of(NodeId node) const;
-  const RangeFacts* range_facts(RangeId range) const;  // null: no leader has told them
-  std::vector<Job> jobs() const;                       // of the cluster, and the snapshots of this node
+  const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
+  std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
   Advice advice() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
-  KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;  // by the prefix rules
+  // The keyspace to which the prefix rules give the key, for a client that has selected `selected`.
+  KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;
 
   // ---- its data ----
   std::vector<RangeId> local_ranges() const;
-  std::optional<RangeStatus> replica(RangeId range) const;                 // none: it is not on this node
-  TabletFacts tablet(RangeId range) const;                                 // requires a replica on this node
-  std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;  // as they look from here
-  std::optional<uint64_t> digest(RangeId range) const;                     // of the rows of a convergent replica here
+  std::optional<RangeStatus> replica(RangeId range) const;  // None: this node has no replica of the range.
+  TabletFacts tablet(RangeId range) const;                  // Requires: this node has a replica of the range.
+  // The state of each replica of a convergent range, as this node sees it.
+  std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
+  std::optional<uint64_t> digest(RangeId range) const;  // The Merkle root of the local replica of a convergent range.
   std::vector<ShardFacts> shards() const;
-  std::optional<ReplicaReport> own_report(RangeId range) const;  // these two: see ReplicaReports
+  std::optional<ReplicaReport> own_report(RangeId range) const;  // See ReplicaReports::own().
   void gather_reports(RangeId range, std::function<void(RangeReport)> done);
   std::vector<SnapshotTransfer> transfers() const;
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
-  uint64_t disk_bytes() const;  // of footprint()
+  uint64_t disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
   bool has_room() const;        // false: writes are refused because the disk is full
   bool has_memory() const;      // false: writes wait because flushes lag
 
   // ---- transactions across ranges ----
   TransactionFacts transactions() const;
-  void watch_intents();  // the age of an intent counts from the first of these calls that has seen it
+  // Notes the intents that exist now. The age of an intent counts from the first call that has seen it.
+  void watch_intents();
 
   // ---- requests ----
-  void set_facts(NodeFacts facts);  // for the other nodes
-  void set_tls(TlsFacts facts);     // likewise
+  void set_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
+  void set_tls(TlsFacts facts);     // The health reports carry these TLS facts to the other nodes.
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
@@ -147,19 +150,20 @@ class NodeAdmin : NodePart {
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
   // `done` runs when no prefix rule is under way any more and all nodes know, or after some seconds.
   void await_rules(std::function<void()> done);
-  // CAIRN.RANGE with right arguments. `done` gets the elements of its reply, which are valid during that call.
+  // Runs CAIRN.RANGE, whose arguments must be valid. `done` gets the elements of its reply, which are valid during that
+  // call.
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
   SeriesClients& series();
   AdminCommandRunner& admin_commands();
-  bool has_password() const;  // for clients
+  bool has_password() const;  // Whether `requirepass` sets a password for clients.
   Users& users() const;
   const KeyspaceChoices& keyspace_choices() const;
-  void gather_denials(std::function<void(RangeReport)> done);  // ACL LOG of all nodes
+  void gather_denials(std::function<void(RangeReport)> done);  // Collects the ACL LOG of all nodes.
   // See QuorumLossRecovery.
   Result<Losses> losses(const std::set<NodeId>& lost) const;
   Result<void> give_up(const std::set<NodeId>& lost);
-  // These two require a replica on this node.
+  // flush() and compact() require a replica of the range on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);
   bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is under way
@@ -172,7 +176,8 @@ class NodeAdmin : NodePart {
   const PlannerDriver& planner_;
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;
-  std::map<std::string, Instant> intents_seen_;  // by the id of the transaction
+  // When watch_intents() has first seen each intent, by the id of its transaction.
+  std::map<std::string, Instant> intents_seen_;
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,7 @@
-// The row `b` of the system range: schedules, the job, and how the last ones have ended
-// (docs/internals/formats/backups.md). Pure.
+// The backup catalog: the schedule of each store, the job that runs, and how the last jobs have ended. It is the row
+// `b` of the system range (docs/internals/formats/backups.md). Pure.
+//
+// Invariant: at most one job runs, and each job gets a higher serial than all earlier ones.
 #pragma once
 
 #include <map>
@@ -12,7 +14,8 @@ namespace cairn::server {
 
 class Directory;
 
-// 0: not chosen. A backup stays if either rule keeps it, and always if there is no rule.
+// How often a store gets a backup, and which backups it keeps. A field of 0 is not set. A backup stays if either rule
+// keeps it, and always if there is no rule.
 struct BackupSchedule {
   uint64_t every_ms = 0, keep_last = 0, keep_for_ms = 0;
   bool keeps(uint64_t newer_ones, uint64_t age_ms) const;
@@ -21,17 +24,17 @@ struct BackupSchedule {
 struct BackupCatalog {
   struct Store {
     BackupSchedule schedule;
-    uint64_t scheduled_ms = 0;           // since then it has had an `every`
-    uint64_t good_ms = 0, tried_ms = 0;  // the moment of the newest backup; when the last try has ended
-    std::string failure;                 // of that try
+    uint64_t scheduled_ms = 0;           // When the schedule got its `every_ms`.
+    uint64_t good_ms = 0, tried_ms = 0;  // The moment of the newest good backup, and the end of the last attempt.
+    std::string failure;                 // Why the last attempt has failed. Empty: it has succeeded.
 
-    uint64_t next_ms() const;  // 0: never
+    uint64_t next_ms() const;  // When the next scheduled backup is due. 0: never.
     bool overdue(uint64_t now_ms) const;
   };
-  // What else is known of a store. A node of level 13 drops this when it changes the row.
+  // Further facts about a store. A node of cluster level 13 drops them when it changes the row.
   struct StoreNotes {
-    std::string lacks;  // Census::unreadable_text() of its newest backup
-    std::string place;  // where that backup was written
+    std::string lacks;  // The keys that the store's newest backup lacks, as Census::unreadable_text() names them.
+    std::string place;  // Where the store's newest backup was written.
   };
   struct Ended {
     uint64_t serial = 0;
@@ -39,28 +42,30 @@ struct BackupCatalog {
     uint64_t ended_ms = 0;
     bool good = false;
     std::string text;
-    uint64_t bytes = 0;  // that were moved
+    uint64_t bytes = 0;  // The bytes that the job has moved.
   };
   static constexpr size_t kEndedKept = 20;
 
   uint64_t last_serial = 0;
   std::map<std::string, Store> stores;
   std::optional<BackupJob> job;
-  std::vector<Ended> ended;  // the last one last
+  std::vector<Ended> ended;  // The last kEndedKept jobs, oldest first.
   std::map<std::string, StoreNotes> notes;
 
-  Result<void> begin(BackupOrder order, uint64_t now_ms);         // kInUse: there is a job
-  void end(const Result<std::string>& outcome, uint64_t now_ms);  // Requires: there is one.
+  Result<void> begin(BackupOrder order, uint64_t now_ms);         // Starts a job. kInUse: another one runs.
+  void end(const Result<std::string>& outcome, uint64_t now_ms);  // Moves the running job, if any, to `ended`.
   void set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
-  const std::string* due(uint64_t now_ms) const;  // the store that has waited longest; null: none
+  // The store whose scheduled backup has been due for longest, or null if none is due.
+  const std::string* due(uint64_t now_ms) const;
   const Ended* find_ended(uint64_t serial) const;
-  uint64_t good_ms() const;  // of any store
+  uint64_t good_ms() const;  // The moment of the newest good backup in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;
-  // Whether the job still waits for the step that began when it was `then`. `share`: that of the worker, if any.
+  // Whether the job still waits for the step that a worker began when the job looked like `then`. `share` is the index
+  // of that worker's share, if it has one.
   bool waits_for(const BackupJob& then, std::optional<size_t> share) const;
 
   std::string encode() const;
-  static BackupCatalog decode(std::string_view row);  // An empty row is a new book.
+  static BackupCatalog decode(std::string_view row);  // An empty row gives an empty catalog.
   static BackupCatalog of(const Directory& directory);
 };
 

@@ -1,4 +1,9 @@
-// The work on a store that is under way, and who does what of it (docs/internals/decisions/backups.md). Pure.
+// The state machine of one job that creates, verifies, deletes or restores a backup
+// (docs/internals/decisions/backups.md). The leader of group 0 does some stages alone. For the others, each node gets a
+// share of the ranges. The job is stored in the BackupCatalog, so another leader can go on with it. Pure.
+//
+// Invariant: `attempt` and `restored.epoch` never fall, and a new attempt keeps all of `restored`.
+// Invariant: a restored range counts once in `restored.census`, however often it is copied.
 #pragma once
 
 #include <cstdint>
@@ -11,12 +16,14 @@
 
 namespace cairn::server {
 
+// What an operator or a schedule has asked for.
 struct BackupOrder {
   enum class Kind : uint8_t { kCreate, kVerify, kDelete, kRestore };
   Kind kind = Kind::kCreate;
   std::string store = {};
-  std::string backup = {};             // its id. Empty: the newest; a new one gets its id at the start
-  std::string keyspace = {}, as = {};  // to restore only this one, perhaps under another name
+  // The id of the backup. Empty means the newest one. A new backup gets its id when its job begins.
+  std::string backup = {};
+  std::string keyspace = {}, as = {};  // A restore may take only `keyspace`, and may give it the new name `as`.
   bool deep = false, users = false;
 };
 std::string_view to_string(BackupOrder::Kind kind);
@@ -31,24 +38,27 @@ struct BackupJob {
     kFinish,   // The leader ends the job.
     kProve,    // Between kCopy and kFinish of a restore with a fence: the leader takes a census of the cluster.
   };
+  // One range that the job has to copy.
   struct Part {
     RangeId range;
-    std::vector<NodeId> able;  // nodes that could copy it
-    uint64_t copies = 1;       // so many of them must; 0: all that are left
+    std::vector<NodeId> able;  // The nodes that could copy the range.
+    uint64_t copies = 1;       // How many of the able nodes must copy the range. 0: all of them.
   };
+  // The ranges that one node works on.
   struct Share {
     NodeId node;
-    std::vector<RangeId> ranges = {};  // none: they have gone to others
-    bool done = false;                 // with this stage
+    std::vector<RangeId> ranges = {};  // Empty: the node was dropped, and its ranges have gone to others.
+    bool done = false;                 // The node has finished the present stage.
     uint64_t bytes = 0, moved = 0;
   };
   // What a restore keeps from one attempt to the next.
   struct Restored {
-    bool admitted = false;              // The keyspaces are made, and may have keys by now.
-    std::vector<uint64_t> fenced = {};  // databases; none below kSafetyLevel, and none after the proof
-    uint64_t epoch = 0;                 // It rises whenever a worker loses its right to write.
-    std::vector<RangeId> ranges = {};   // These ranges of the backup have been written.
-    Census census = {};                 // The census counts the written keys, by the cluster's databases.
+    bool admitted = false;  // The keyspaces are made, and may have keys by now.
+    // The databases that take only the writes of this restore. Empty below kSafetyLevel, and after the stage kProve.
+    std::vector<uint64_t> fenced = {};
+    uint64_t epoch = 0;                // The epoch rises whenever a worker loses its right to write.
+    std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
+    Census census = {};                // The census counts the written keys, by the cluster's databases.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
@@ -57,30 +67,31 @@ struct BackupJob {
   uint64_t began_ms = 0;
   Stage stage = Stage::kOpen;
   uint64_t attempt = 1;
-  uint64_t cut = 0;  // 0: none
+  uint64_t cut = 0;  // The id of the cut (one moment of the whole cluster) that the job reads. 0: none.
   std::vector<Part> parts = {};
   std::vector<Share> shares = {};
-  uint64_t bytes = 0, moved = 0;  // of the leader's stage
-  std::string trouble = {};       // why a node has last given up
+  uint64_t bytes = 0, moved = 0;  // The progress of the stage that the leader does alone.
+  std::string trouble = {};       // Why a node has last given up its share.
   Restored restored = {};
 
   std::string id() const { return "backup-" + std::to_string(serial); }
   std::string text() const;
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
-  std::pair<uint64_t, uint64_t> progress() const;  // bytes: moved, and all
+  std::pair<uint64_t, uint64_t> progress() const;  // Returns the bytes that are moved so far, and the total.
   bool can_be_cancelled() const { return stage != Stage::kFinish || order.kind == BackupOrder::Kind::kRestore; }
-  RestoreFence fence() const;  // without databases: there is none
+  RestoreFence fence() const;  // A fence without databases means that nothing is fenced.
   bool has_restored(RangeId range) const;
 
   void admit_restore(std::vector<uint64_t> fenced_databases);
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
   void end_proof();
   void open(uint64_t of_cut, std::vector<Part> all);
+  // Records the progress of a share, or of the leader in a stage that is not shared.
   void tell(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void begin_again(std::string why);
-  // The node does no more in this attempt, and others get what it has not copied. If there are none, the next attempt
-  // begins.
+  // Takes the node out of this attempt, and gives the ranges that it has not copied to others. If too few nodes are
+  // left for a range, the next attempt begins.
   void drop(NodeId node, std::string why);
 
  private:

@@ -13,7 +13,7 @@ namespace cairn::server {
 
 // Digests are sums, so they depend neither on the order of the keys nor on the ranges that hold them.
 struct Census {
-  // Some keyspaces delete keys of the second or third class by the clock, even during a restore.
+  // Some keyspaces delete expiring keys or series by the clock, even during a restore, so these are counted apart.
   enum class KeyClass : uint8_t { kLasting, kExpiring, kSeries };
   struct Group {
     uint64_t database = 0;
@@ -28,7 +28,7 @@ struct Census {
 
   std::map<Group, Tally> tallies = {};  // The tallies count the keys that were read. None is empty.
   uint64_t unreadable = 0;
-  std::vector<std::string> unreadable_names = {};  // the first kNamedMax, as key_text() gives them
+  std::vector<std::string> unreadable_names = {};  // The first kNamedMax unreadable keys, as key_text() shows them.
 
   // `checksum` is the CRC-64 of the key's record in an RDB file, which has its name, expiry and value.
   void add_key(Group group, uint64_t checksum);
@@ -40,14 +40,15 @@ struct Census {
   uint64_t keys() const;
   // Says how the tallies differ from those of `expected`. Empty: they are equal.
   std::string difference_from(const Census& expected) const;
-  // Their number, and the first names. Empty: there is none.
+  // A message with the number of unreadable keys and the first names. Empty: all keys were read.
   std::string unreadable_text() const;
 
   std::string encode() const;
   static std::optional<Census> decode(std::string_view bytes);
 };
 
-std::string key_text(uint64_t database, std::string_view key);  // printable, and of bounded length
+// Names a key for a message, in printable characters and with a bounded length.
+std::string key_text(uint64_t database, std::string_view key);
 
 template <class Io>
 void fields(Io& io, Census::Group& group) {

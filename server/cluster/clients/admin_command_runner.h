@@ -43,8 +43,9 @@ struct AdminCommandReply {
 class AdminCommandRunner {
  public:
   static constexpr size_t kSessionsMax = 8;
-  // A reply for each line. With an error no command has run. kInvalidArgument: a line is malformed, or cannot work in
-  // such a session. kUnsupported: the password is missing or wrong. kUnavailable: any other.
+  // The callback gets one reply for each line, or an error if no command has run. kInvalidArgument: a line is
+  // malformed, or cannot work without a connection. kUnsupported: the password is missing or wrong. kUnavailable: any
+  // other cause.
   using Done = std::function<void(Result<std::vector<AdminCommandReply>>)>;
   AdminCommandRunner(const Loop& loop, CommandRouter& router);
   AdminCommandRunner(const AdminCommandRunner&) = delete;

@@ -1,4 +1,6 @@
-// What the connections of a shard ask of their node. The RangeRouter brings their commands to the ranges.
+// The entry point for the commands of a shard's client connections. It decides which way a command takes: to one range
+// (RangeRouter), to a convergent range, to the blocked connections, into a transaction across ranges, or to all ranges.
+// It also answers what sessions want to know about the cluster.
 #pragma once
 
 #include <string>
@@ -23,15 +25,17 @@ class CommandRouter final : ShardPart, public CommandSink {
   CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
                 SharedRows& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
 
-  // Connections of this node. The session outlives its registration.
+  // Registers a connection of this node. The session must live until remove_session().
   void add_session(Session& session) { hub_.add(session); }
   void remove_session(uint64_t id);
   uint64_t new_session_id() { return host_.new_session_id(); }
 
-  bool resume(const CommandCall& waited, Instant deadline);  // see RangeRouter::Resume
+  // Takes up a command that has waited for this node to learn its ranges. False: it has to wait longer.
+  bool resume(const CommandCall& waited, Instant deadline);
   void tick(Instant now) { large_commands_.tick(now); }
   void stop() { blocked_.stop(); }
-  // A command of CommandPlace::kWalk whose arguments are right. `done` gets its reply in a later turn.
+  // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
+  // gets its reply in a later turn.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
   SeriesClients& series() { return series_; }
 
@@ -75,7 +79,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   enum class Admission : uint8_t {
     kGoesOn,
     kRefused,  // The reply has the error.
-    kQueued,   // It waits until this node knows its ranges, and then comes to resume().
+    kQueued,   // The command waits until this node knows its ranges, and then comes to resume().
   };
   // Every command of a client passes this function, whichever way it takes afterwards. A duty that concerns the order
   // or the consistency of a connection belongs here.
@@ -85,14 +89,14 @@ class CommandRouter final : ShardPart, public CommandSink {
     return {{ReplyAddress::Kind::kSession, {}, where.session, where.sequence}, where.consistency};
   }
   bool answers_early(const WrittenSlots& written) const;
-  bool block(const CommandCall& call);  // false: it is no command that waits
+  bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.
 
   // command_router_everywhere.cc
   void run_everywhere(const CommandCall& call, Instant deadline);
   void run_walk(const CommandCall& call, ReplyDone done);
   void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed);
-  // What SCAN, KEYS, RANDOMKEY and DBSIZE go through: everything, or what is advertised here, for clients that put
-  // together what all nodes say.
+  // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
+  // cluster clients, which add up the answers of all nodes.
   bool asks_for_share(const CommandCall& call) const;
   void request(const Request& request, Done done);
 

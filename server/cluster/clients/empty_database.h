@@ -1,4 +1,4 @@
-// What reads see under a number that has no keyspace (docs/internals/decisions/vacant-numbers.md).
+// What reads see in a database number that has no keyspace yet (docs/internals/decisions/vacant-numbers.md).
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,8 @@ namespace cairn::server {
 
 // Evaluates a read, or a transaction of reads, on no rows. So it has the replies and errors that a range would give.
 void read_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply);
-// Of SCAN, CLUSTERSCAN, KEYS, RANDOMKEY, DBSIZE or FLUSHDB, whose arguments are right.
+// The reply of SCAN, CLUSTERSCAN, KEYS, RANDOMKEY, DBSIZE or FLUSHDB in an empty database. Requires: the command's
+// arguments are valid.
 std::string reply_without_keys(const CommandSpec& spec, int proto);
 
 }  // namespace cairn::server

@@ -15,13 +15,13 @@ namespace cairn::server {
 class OrderedWalk final : public RangeWalk {
  public:
   using RangeWalk::RangeWalk;
-  void start(Argv argv, const sharding::RangeMap& map);  // the map outlives the walk
+  void start(Argv argv, const sharding::RangeMap& map);  // The map must outlive the walk.
 
  private:
   struct Item {
     std::string key;
     std::optional<std::string> value = {};
-    bool long_value = false;  // it is still to be asked for
+    bool long_value = false;  // The value was too long for its page, and needs a GET of its own.
   };
   using Step = void (OrderedWalk::*)(std::string_view reply);
 
@@ -37,14 +37,14 @@ class OrderedWalk final : public RangeWalk {
   void finish();
 
   const sharding::RangeMap* map_ = nullptr;
-  std::string tag_;      // in a compound keyspace
-  KeyInterval left_;     // to be looked at
-  uint64_t passed_ = 0;  // CAIRN.RANGE: keys that were looked at and not shown
+  std::string tag_;      // The {tag} whose keys are walked, in a compound keyspace.
+  KeyInterval left_;     // The keys that are still to be looked at.
+  uint64_t passed_ = 0;  // CAIRN.RANGE counts here the keys that it has looked at and not shown.
   bool ended_ = false;
-  bool from_first_ = true;  // RANDOMKEY: it has begun with the first key
+  bool from_first_ = true;  // RANDOMKEY has searched from the first key, so it need not wrap around.
   uint64_t cursor_ = 0;
   std::vector<Item> items_;
-  size_t complete_ = 0;  // items that have their values
+  size_t complete_ = 0;  // The number of leading items that have their values.
   uint64_t bytes_ = 0;
 };
 

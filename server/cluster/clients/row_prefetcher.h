@@ -1,4 +1,5 @@
-// Tells the tablets which rows the next commands of a pipeline read, so that memory brings them side by side.
+// Tells the tablets which rows the next commands of a pipeline will read, so that the processor loads them into its
+// cache in parallel.
 #pragma once
 
 #include <span>
@@ -26,11 +27,11 @@ class RowPrefetcher {
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
 
  private:
-  storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // null: the command runs elsewhere
+  storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // Null: the command runs on another node.
 
   const Ranges& ranges_;
   const uint64_t members_min_;  // Smaller collections get no hints for their members.
-  // These are scratch.
+  // These buffers are kept only to save allocations.
   std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
   std::string meta_key_;
   std::vector<std::string> row_keys_;

@@ -125,7 +125,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
   size_t bytes_ = 0;
 };
 
-// The parcels leave in slices, each in a turn of its own. All ranges get their parts of a slice at once.
+// The batches leave in slices, each in a turn of its own. All ranges get their parts of a slice at once.
 class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
  public:
   Storing(SeriesClients& owner, KeyspaceId keyspace,
@@ -202,8 +202,8 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
   const Selection selected_;
   const std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches_;
   Done<series::Refusals> done_;
-  size_t sent_ = 0;  // parcels
-  size_t open_ = 0;  // questions
+  size_t sent_ = 0;  // The batches that have left.
+  size_t open_ = 0;  // The broadcasts under way.
   series::Refusals refusals_;
   std::optional<Error> error_;
 };

@@ -1,4 +1,4 @@
-// What is asked of the series of many ranges: by TS.MRANGE and its kin, by Prometheus, and by the console.
+// Searches, stores and plots time series across ranges, for TS.MRANGE and related commands, Prometheus and the console.
 #pragma once
 
 #include <functional>
@@ -25,8 +25,8 @@ struct Refusals;
 struct Search;
 }  // namespace series
 
-// The prefix rules of the keyspace hold for all of these, as for a connection that has selected it. Every `done` runs
-// once. An error is kUnavailable if it may pass.
+// Each function follows the prefix rules of its keyspace, as a connection that has selected the keyspace does. Every
+// `done` runs once. An error that a retry may overcome is kUnavailable.
 class SeriesClients : ShardPart {
  public:
   template <class T>
@@ -40,15 +40,15 @@ class SeriesClients : ShardPart {
   // The call is one of kSearchCommands. Its reply is delivered in a later turn.
   void execute(const CommandCall& call);
 
-  // The other functions need a keyspace from this one. kNotFound: it certainly does not exist. kUnsupported: it is
-  // convergent.
+  // Finds the keyspace with this name, for search(), store() and plot(). kNotFound: it certainly does not exist.
+  // kUnsupported: it is convergent.
   void open(const std::string& name, Done<KeyspaceId> done);
   // kInvalidArgument: the pages would take more than `bytes_max`.
   void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
-  // The parcels have different keys, and are sorted by slot. After an error any of them may be stored.
+  // Requires: the batches have different keys, and are sorted by slot. After an error any of them may be stored.
   void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
              Done<series::Refusals> done);
-  // None: the key is no series.
+  // `done` gets no plot if the key is not a time series.
   void plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,
             Done<std::optional<series::Plot>> done);
 

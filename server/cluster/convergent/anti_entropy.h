@@ -18,17 +18,19 @@ class AntiEntropy : ShardPart {
       : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
-  void met(NodeId peer);  // it is back
+  void met(NodeId peer);  // The peer is reachable again, so its replicas are compared at once.
   void forget(RangeId range) { known_.erase(range); }
   void serve(ConvergentRange& range, const Note& request, const Source& source);
 
-  // `ok`: the replica here has all that the other one had at this call. `filled`: that one was.
+  // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica had
+  // every write that counts on it.
   using Fetched = std::function<void(bool ok, bool filled)>;
   void fetch_all(RangeId range, NodeId peer, Fetched done) { start(range, peer, true, std::move(done)); }
 
-  bool has_copied(RangeId range, uint64_t epoch) const;  // what the old replicas of that move have
-  bool lags(RangeId range, NodeId peer) const;           // that replica is not filled
-  // Every comparison with it has succeeded for so long.
+  // Whether the local replica has fetched the rows of the old replicas, for the move that has this epoch.
+  bool has_copied(RangeId range, uint64_t epoch) const;
+  bool lags(RangeId range, NodeId peer) const;  // The peer's replica was not filled at the last comparison.
+  // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
   bool has_compared_for(RangeId range, NodeId peer, Duration time) const;
 
  private:
@@ -37,27 +39,31 @@ class AntiEntropy : ShardPart {
     Instant next_at = 0;
     bool busy = false;
     bool filled = true;
-    std::unique_ptr<Leaves> suspects;  // differed at the last look
+    // The leaves that differed in the last comparison. A routine comparison fetches only leaves that differ twice.
+    std::unique_ptr<Leaves> suspects;
     uint64_t agreed_root = 0;
-    Instant first_compared = kNever, last_compared = 0;  // since the last failure
+    // The times of the first comparison since the last failure, and of the latest one.
+    Instant first_compared = kNever, last_compared = 0;
   };
+  // What this node remembers about the comparisons of one range.
   struct Known {
     std::map<NodeId, Peer> peers;
-    uint64_t actor = 0, epoch = 0;   // for which the next two hold
-    std::map<NodeId, bool> fetched;  // all rows; whether that replica was filled
+    uint64_t actor = 0, epoch = 0;   // `fetched` and `since` hold only for this actor and this epoch.
+    std::map<NodeId, bool> fetched;  // The peers whose rows were all fetched, and whether each of them was filled.
     Instant since = 0;
     uint64_t copied_epoch = 0;
     bool concluding = false;
   };
+  // One comparison with one peer.
   struct Session {
     RangeId range;
     NodeId peer;
-    bool thorough = false;
+    bool thorough = false;  // Leaves that differ are fetched at once.
     Fetched done;
     uint64_t actor = 0, epoch = 0;
     bool filled = true;
-    uint64_t branches = 0;  // that differ
-    Leaves leaves = {};     // to fetch
+    uint64_t branches = 0;  // One bit for each branch of the tree that differs.
+    Leaves leaves = {};     // The leaves whose rows are to be fetched.
     size_t first = 0, end = 0;
     std::string after = {};
     int failures = 0;
@@ -71,7 +77,8 @@ class AntiEntropy : ShardPart {
   void conclude(ConvergentRange& range, Known& known);
 
   void start(RangeId id, NodeId peer, bool thorough, Fetched done);
-  ConvergentRange* range_of(const Session& session);  // null: it has changed
+  // Null: the replica's actor or the range's epoch has changed since the session began.
+  ConvergentRange* range_of(const Session& session);
   void ask(const SessionPointer& session, Note request, Next next);
   void on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
   void on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
@@ -83,7 +90,7 @@ class AntiEntropy : ShardPart {
   ConvergentMetrics& metrics_;
   std::map<RangeId, Known> known_;
   size_t sessions_ = 0;
-  RangeId attended_;  // the last range that got a session
+  RangeId attended_;  // The last range that got a session.
 };
 
 }  // namespace cairn::server

@@ -29,22 +29,29 @@ class Convergent {
   ~Convergent();
 
   // ---- replicas ----
-  void add(Replica& replica, bool born_filled);  // true: it is one of the first replicas of its range
-  void forget(RangeId range);                    // after Replica::abandon()
-  bool keeps(RangeId range);                     // of a replica that has left: it has writes to hand over first
+  void add(Replica& replica, bool born_filled);  // `born_filled`: it is one of the first replicas of its range.
+  void forget(RangeId range);                    // Call it after Replica::abandon().
+  // Whether a replica that has left its range must stay, because it still has writes to hand over.
+  bool keeps(RangeId range);
   RowSteps& row_steps();
   void step_done(uint64_t step, std::string_view reply);
 
   // ---- commands ----
-  // Of a command of this node's clients. May change its consistency. Returns the error that refuses it, or nothing.
+  // Checks a command of this node's clients, and may change its consistency. Returns the error that refuses it, or
+  // nothing.
   std::string admit(CommandCall& call, RangeId range);
-  // The node that runs them: this one where it can. 0: none is reached.
+  // The node that coordinates the commands of this node's clients in the range: this node where it can. 0: no suitable
+  // node is reachable.
   NodeId origin(RangeId range);
-  bool is_behind(const CommandCall& call) const;  // it must run here, to keep the order of its connection
-  bool coordinates(RangeId range);                // commands of other nodes may run here
-  NodeId origin_after_this(RangeId range);        // where they go if not
-  void refused(RangeId range, NodeId other);      // by its origin, which has named another one
-  // Requires coordinates(). False: the replica here answers it by itself. Otherwise the reply is delivered.
+  // An earlier command of the same connection on the same key is under way here, so the call must run here too.
+  bool is_behind(const CommandCall& call) const;
+  bool coordinates(RangeId range);  // Whether the local replica can coordinate commands, also those of other nodes.
+  // The node to which other nodes are sent if this one cannot coordinate their commands.
+  NodeId origin_after_this(RangeId range);
+  // The range's origin has refused a command, and has named `other` instead.
+  void refused(RangeId range, NodeId other);
+  // Starts the call, and delivers its reply. False: the local replica has to answer the call by itself. Requires:
+  // coordinates(range).
   bool execute(const CommandCall& call, RangeId range);
   void session_closed(uint64_t session);
 
@@ -58,10 +65,11 @@ class Convergent {
   bool owes_peers() const;
 
   bool has_carried_out(const sharding::RangeDescriptor& row);
-  std::vector<HealthReport::Copy> copies(RangeId range);  // as they look from here
-  std::optional<uint64_t> digest(RangeId range);          // of the rows here; none: they are not all known
+  std::vector<HealthReport::Copy> copies(RangeId range);  // The state of each replica, as this node sees it.
+  // The root of the local replica's Merkle tree. None: the replica is not filled, or its tree is not built yet.
+  std::optional<uint64_t> digest(RangeId range);
   const ConvergentMetrics& metrics() const;
-  uint64_t hint_bytes() const;  // noted and stored
+  uint64_t hint_bytes() const;  // The size of all hints on this node, in memory and on disk.
 
  private:
   class Parts;

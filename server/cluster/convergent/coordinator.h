@@ -1,5 +1,8 @@
 // Runs the commands of clients on the keys of convergent ranges (docs/using/convergent.md). The replica here is their
 // origin: it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
+//
+// Invariant: the calls of one connection on one key form a line, and run one after another.
+// Invariant: a call leaves its line exactly once, when it is answered or handed back to the router.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -25,9 +28,10 @@ class Coordinator : ShardPart {
               HintedHandoff& hints, ConvergentMetrics& metrics)
       : ShardPart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
-  // Requires: merge_refusal() has none. The reply goes to `done`, or without it to the target; maybe inside this call.
+  // Starts a command that merge_refusal() accepts. The reply goes to `done`, or else to the command's target, maybe
+  // inside this call.
   void start(const CommandCall& command, RangeId range, Done done = {});
-  // An earlier command of that connection on its first key is under way here.
+  // Whether an earlier command of the same connection on the same key is under way here.
   bool is_behind(const CommandCall& command) const;
   bool owes_peers() const { return for_peers_ > 0; }
   void tick(Instant now);
@@ -41,33 +45,36 @@ class Coordinator : ShardPart {
     std::string key;
     RangeId range;
     Done done;
-    Instant deadline = 0;        // It moves on while the calls in front of it succeed.
-    uint64_t line = 0;           // of its connection and key
-    std::shared_ptr<Call> next;  // in that line
-    uint64_t parts = 0;          // of commands with several keys that have entered the line, up to this call
+    Instant deadline = 0;        // The deadline moves on while the calls in front of this one succeed.
+    uint64_t line = 0;           // The hash of the call's connection and key, which names its line.
+    std::shared_ptr<Call> next;  // The call that waits behind this one in the line.
+    // How many calls in the line, up to this one, are parts of larger commands, such as one key of an MGET.
+    uint64_t parts = 0;
 
     Phase phase = Phase::kWaiting;
-    uint64_t round = 0;  // answers of earlier ones are not counted
+    uint64_t round = 0;  // The round rises with each phase or retry. Answers to an earlier round do not count.
     uint64_t epoch = 0, actor = 0;
     Instant asked_at = 0;
     uint64_t ran_at_ms = 0;
-    uint64_t writer = 0;  // the session of a write, for caches
+    uint64_t writer = 0;  // The session that has sent a write, for client-side caching.
     Nodes asked, answered;
     size_t outstanding = 0;
     OtherRows others;
     std::string row, reply;
-    size_t large = 0;       // bytes, if it is too large for the loop
-    bool admitted = false;  // as a large one
+    size_t large = 0;       // The bytes to work on, if they are too many for the range loop. Otherwise 0.
+    bool admitted = false;  // The call is large, and has got its turn.
     bool given_up = false;
     bool evaluated = false;
     bool wrote = false;
     bool restamped = false;
-    uint64_t newer = 0;  // time of a write that a blind one has not replaced
+    // The newest stamp time that a replica has reported beyond this write. A blind write is then stamped again.
+    uint64_t newer = 0;
 
     Consistency level() const { return command.target().consistency; }
     void begin(Phase next_phase);
   };
   using CallPointer = std::shared_ptr<Call>;
+  // The time at which a slow read also asks the remaining replicas.
   struct Speculation {
     Instant at = 0;
     std::weak_ptr<Call> call;
@@ -119,11 +126,12 @@ class Coordinator : ShardPart {
   RangeTable& ranges_;
   HintedHandoff& hints_;
   ConvergentMetrics& metrics_;
-  std::unordered_map<uint64_t, CallPointer> lines_;  // the last call of each
-  std::deque<std::weak_ptr<Call>> begun_;            // the first ones of their lines, and some that are over
+  std::unordered_map<uint64_t, CallPointer> lines_;  // The last call of each line.
+  std::deque<std::weak_ptr<Call>> begun_;            // The first call of each line, and some calls that are over.
   std::deque<CallPointer> large_waiting_;
-  size_t large_bytes_ = 0;      // of the admitted ones
-  Instant large_deadline_ = 0;  // No call that waits for its turn is overdue before it: one has succeeded.
+  size_t large_bytes_ = 0;  // The sum of Call::large over the admitted calls.
+  // No large call that waits for its turn times out before this, because another one has succeeded.
+  Instant large_deadline_ = 0;
   std::deque<CallPointer> first_in_line_;
   bool beginning_ = false;
   bool stopped_ = false;
@@ -131,9 +139,9 @@ class Coordinator : ShardPart {
   size_t for_peers_ = 0;
   std::deque<Speculation> speculations_;
   bool speculating_ = false;
-  Duration usual_read_ = kMillisecond;    // of another replica
-  std::map<NodeId, Instant> slow_until_;  // they are asked last
-  std::vector<std::string_view> argv_;    // scratch
+  Duration usual_read_ = kMillisecond;    // A moving average of the time that another replica takes for a read.
+  std::map<NodeId, Instant> slow_until_;  // Reads ask these nodes last, until the given time.
+  std::vector<std::string_view> argv_;    // This buffer is kept only to save allocations.
 };
 
 }  // namespace cairn::server

@@ -27,13 +27,15 @@ class Handover : ShardPart {
         hints_(hints),
         anti_entropy_(anti_entropy) {}
 
-  bool keeps(RangeId id);  // the replica here has left its range, and must not be destroyed yet
+  // Whether the local replica, which has left its range, must not be destroyed yet. It starts the handover if
+  // necessary.
+  bool keeps(RangeId id);
   void forget(RangeId range) { walks_.erase(range); }
   void tick();
 
  private:
   struct Walk {
-    std::string after;  // row
+    std::string after;  // The next page begins behind this row key.
     Instant next_at = 0;
     bool done = false;
   };
@@ -56,7 +58,7 @@ class Handover : ShardPart {
   RangeTable& ranges_;
   const HintedHandoff& hints_;
   const AntiEntropy& anti_entropy_;
-  std::map<RangeId, std::shared_ptr<Walk>> walks_;  // of the replicas that are kept
+  std::map<RangeId, std::shared_ptr<Walk>> walks_;  // One walk for each replica that still hands its writes over.
 };
 
 }  // namespace cairn::server

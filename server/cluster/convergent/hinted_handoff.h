@@ -25,7 +25,7 @@ class HintedHandoff : ShardPart {
   uint64_t bytes() const { return bytes_; }
   void tick();
 
-  // As a stand-in.
+  // Keeps a row on disk for a replica that does not answer. This node acts as its stand-in.
   void store(ConvergentRange& range, const Note& request, const Source& source);
   bool certainly_none_stored(const ConvergentRange& range);
 

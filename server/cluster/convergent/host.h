@@ -13,29 +13,31 @@ namespace cairn::server {
 class Replica;
 
 struct ConvergentMetrics {
-  Counter reads, writes;  // of keys, coordinated here
-  Counter rounds;         // times that a command has waited for other replicas
+  Counter reads, writes;  // The reads and writes of single keys that this node has coordinated.
+  Counter rounds;         // How often a command has waited for other replicas.
   Counter read_repairs;
   Counter speculative_reads;
   Counter restamps;
-  Counter unavailable;  // commands that found no quorum
+  Counter unavailable;  // The commands that have found no quorum.
   Counter hints_noted, hints_dropped, hints_delivered;
-  Counter hints_stored;   // here, as a stand-in
-  Counter rows_repaired;  // by anti-entropy
+  Counter hints_stored;   // The rows that this node has kept as a stand-in for other replicas.
+  Counter rows_repaired;  // The rows that anti-entropy has changed.
   Counter rows_purged;
 };
 
-// All calls on the range loop.
+// Thread safety: all functions are called on the range loop.
 class ConvergentHost {
  public:
   virtual ~ConvergentHost() = default;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  virtual void redispatch(const CommandCall& call, RangeId range) = 0;  // it has had no effect
-  // It runs at the origin that the range has now. `done` gets its reply.
+  // Routes a call again. It has had no effect here.
+  virtual void redispatch(const CommandCall& call, RangeId range) = 0;
+  // Sends the call to the node that coordinates the range now. `done` gets its reply.
   virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
-  virtual void release_replicas() = 0;                  // those that Convergent::keeps() no longer
-  virtual void renew(RangeId range) = 0;                // destroys the replica, and makes an empty one
-  virtual uint64_t import_of(KeyspaceId keyspace) = 0;  // as in RowView
+  // Destroys the replicas that have left their ranges and that Convergent::keeps() no longer holds.
+  virtual void release_replicas() = 0;
+  virtual void renew(RangeId range) = 0;  // Destroys the local replica, so that an empty one takes its place.
+  virtual uint64_t import_of(KeyspaceId keyspace) = 0;  // The import that the keyspace follows, as in RowView::import.
 };
 
 }  // namespace cairn::server

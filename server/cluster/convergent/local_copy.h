@@ -1,5 +1,5 @@
-// The replica of a convergent range on this node: its rows, their Merkle tree, and whether it may be believed. Every
-// change of a row goes through it.
+// The replica of a convergent range on this node: its rows, their Merkle tree, and whether it has every write that
+// counts on it. Every change of a row goes through this class, which keeps the tree in step with the rows.
 #pragma once
 
 #include <functional>
@@ -21,7 +21,7 @@
 
 namespace cairn::server {
 
-// A step of RowSteps, and its end.
+// One piece of work on the replica's rows (see RowSteps), and the callback for its end.
 struct RowStep {
   std::move_only_function<bool(RowView&)> run;
   StepDone done;
@@ -36,16 +36,18 @@ class LocalCopy : ShardPart {
   LocalCopy(const LocalCopy&) = delete;
   LocalCopy& operator=(const LocalCopy&) = delete;
 
-  void begin();  // RowSteps::begins()
+  void begin();  // Starts a new actor, and builds the Merkle tree again. RowSteps::begins() calls it.
   void tick();
-  void end();  // after Replica::abandon()
+  void end();  // Fails the large changes that wait. Call it after Replica::abandon().
 
   Replica& replica() const { return replica_; }
   uint64_t actor() const { return actor_; }
-  bool open() const;                                                      // it takes steps
-  bool filled() const { return open() && control_ && control_->filled; }  // it has every write that counts on it
-  bool surveyed() const { return open() && control_ && surveyed_; }       // tree() and hints() are whole
-  bool about_to_begin() const;  // It is one of the first replicas of its range, and will be filled in a moment.
+  bool open() const;  // Whether the replica takes steps.
+  // Whether the replica has every write that counts on it.
+  bool filled() const { return open() && control_ && control_->filled; }
+  // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
+  bool surveyed() const { return open() && control_ && surveyed_; }
+  bool about_to_begin() const;  // The replica is one of the first of its range, and will be filled in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 
@@ -71,17 +73,19 @@ class LocalCopy : ShardPart {
   void merge(Merge merge);
   void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done);
 
-  // The rows of the leaves from `first` below `end`, behind the row `after`. `next`: where they go on; empty: nowhere.
+  // A page has the rows of the Merkle leaves from `first` up to but without `end`, behind the row key `after`. `next`
+  // is the `after` of the next page, or empty if this page is the last.
   using PageDone = std::move_only_function<void(bool ok, KeyRows rows, std::string next)>;
   void page(size_t first, size_t end, std::string after, PageDone done);
 
   void set_filled(StepDone done);
   void note_purge(uint64_t epoch, StepDone done);
 
-  // Another replica may lack writes that were made here since that time. The time outlives a restart.
+  // A debt says that another replica may lack writes that were made here since `since_ms`. That time outlives a
+  // restart.
   struct Debt {
     uint64_t since_ms = 0;
-    bool has_hints = false;  // one for each of those writes
+    bool has_hints = false;  // HintedHandoff has a hint for each of the missing writes.
   };
   using Debts = std::map<NodeId, Debt>;
   bool knows_debts() const { return open() && control_; }
@@ -90,13 +94,14 @@ class LocalCopy : ShardPart {
   void lose_hints(NodeId node);
   void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
 
-  // The first leaves in a row that may have a deleted or expired key; they count as looked at. None: no such leaf.
+  // Returns the next run of Merkle leaves that may have a deleted or expired key, and clears their marks. None: there
+  // is no such leaf from `from` on.
   std::optional<std::pair<size_t, size_t>> take_dead_leaves(size_t from, size_t count_max);
-  void note_dead(size_t first, size_t end);  // they are to be looked at again
+  void note_dead(size_t first, size_t end);  // Marks these leaves, so that a later purge looks at them again.
   void note_dead(std::string_view key, std::string_view row);
 
-  // Rows that this replica keeps for other ranges, as a stand-in.
-  const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }  // bytes
+  // The bytes of the rows that this replica keeps as a stand-in, for each other range.
+  const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
   void change_hint(RangeId range, std::string_view key, Edit edit, StepDone done);
   void page_hints(RangeId range, PageDone done);
 
@@ -105,10 +110,14 @@ class LocalCopy : ShardPart {
     bool filled = false;
     uint64_t purged_epoch = 0;
   };
+  // What is known about all rows. One scan builds it, and each change keeps it up to date.
   struct Survey {
-    uint64_t first = 0, leaf_width = 1;  // in positions: slot << 32 | hash of the key
+    // The first position of the range, and the positions in each leaf. The position of a key is (slot << 32) + its
+    // hash.
+    uint64_t first = 0, leaf_width = 1;
     consensus::MerkleTree tree = {};
-    std::vector<uint64_t> dead_at = {};  // for each leaf: when it has a row to purge; empty: no leaf ever had one
+    // For each leaf, the wall time from which it has a row to purge. Empty: no leaf has ever had one.
+    std::vector<uint64_t> dead_at = {};
     std::map<RangeId, uint64_t> hints = {};
     size_t leaf_of(std::string_view row_key) const;
     void replace(std::string_view row_key, std::string_view before, std::string_view after, uint64_t now_ms);
@@ -139,7 +148,7 @@ class LocalCopy : ShardPart {
   bool debts_unsaved_ = false, saving_debts_ = false;
   Survey survey_;
   bool surveyed_ = false;
-  Instant restart_at_ = kNever;  // after a survey has failed
+  Instant restart_at_ = kNever;  // When the replica starts over, because the scan of its rows has failed.
   LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
                         edit_row(change.key, change.row_key, std::move(edit), std::move(done), change.writer);
                       }};

@@ -1,4 +1,5 @@
-// Requests to other nodes and their answers. Nothing is sent twice.
+// Sends the requests of convergent replicas to other nodes, and matches the answers. The notes of one turn for one node
+// share a frame. Nothing is sent twice.
 #pragma once
 
 #include <functional>
@@ -19,12 +20,13 @@ class PeerExchange : ShardPart {
   explicit PeerExchange(const ShardPart& part) : ShardPart(part) {}
 
   NodeId self() const;
-  uint32_t level() const;             // of the cluster
-  bool reaches(NodeId node) const;    // true for this one
-  std::vector<NodeId> nodes() const;  // of the cluster
+  uint32_t level() const;             // The cluster level.
+  bool reaches(NodeId node) const;    // This node always reaches itself.
+  std::vector<NodeId> nodes() const;  // All members of the cluster.
   // The newest time in a row that some node has purged. Every new stamp lies behind it.
   consensus::StampClock& purged() { return purged_; }
-  Source source(uint64_t epoch);  // of what is read now
+  // Names this node and the present moment, for rows that are read now. Each call gives a later mark.
+  Source source(uint64_t epoch);
 
   // `answered` runs once, never inside this call; with a refusal if no answer comes. False: nothing was sent, and it
   // never runs.

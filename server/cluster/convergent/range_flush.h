@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop. It lives until it has answered.
+// Thread safety: on the range loop. The object keeps itself alive until it has answered.
 class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
  public:
   RangeFlush(const ShardPart& part, ConvergentHost& host, const PeerExchange& exchange, RangeTable& ranges,
@@ -40,7 +40,7 @@ class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
   AntiEntropy& anti_entropy_;
   const RangeId range_;
   const OwnedCommand command_;
-  Instant deadline_;  // Each key that is deleted moves it, so only time without progress counts.
+  Instant deadline_;  // Each deleted key moves the deadline, so only time without progress counts.
   const Duration patience_;
 };
 

@@ -21,30 +21,33 @@ struct ConvergentRange {
   RangeId id;
   KeyspaceId keyspace;
   consensus::ReplicaSet replicas;
-  std::vector<std::pair<NodeId, ReplicaId>> members;  // of `replicas.present`
-  std::optional<Replication> chosen;                  // none: this node has not read the row of the keyspace yet
-  std::unique_ptr<LocalCopy> copy;                    // null: none here
-  bool retired = false;                               // it has left the range, and is about to be destroyed
-  Marks purged_before;                                // what was read earlier may hold keys whose deletion is purged
+  std::vector<std::pair<NodeId, ReplicaId>> members;  // The nodes of `replicas.present`, with their replica ids.
+  std::optional<Replication> chosen;  // The keyspace's choices. None: this node has not read its row yet.
+  std::unique_ptr<LocalCopy> copy;    // Null: this node has no replica of the range.
+  bool retired = false;               // The local replica has left the range, and is about to be destroyed.
+  // Rows that a node has read before its mark here are refused, because they may hold keys whose deletion is purged.
+  Marks purged_before;
 
   bool has_sites() const { return consensus::protocol_of(keyspace) == consensus::Protocol::kSites; }
-  bool takes_minority_writes() const;  // by the choices of its keyspace
+  bool takes_minority_writes() const;  // Whether the keyspace lets a write succeed without a majority of the replicas.
   bool coordinates() const {
     return chosen && copy && !retired && copy->filled() && copy->purged_epoch() <= replicas.epoch;
   }
-  // False: merging the rows could bring back a deleted key, or count for a quorum of replicas that have moved on.
+  // Whether rows from this source may be merged. False: they could bring back a deleted key, or count for a quorum of
+  // replicas that have moved on.
   bool admits(const Source& source) const;
 
  private:
   friend class RangeTable;
-  uint64_t rows_version_ = 0, own_serial_ = 0;  // of what `replicas` was made from
+  // The versions of the directory and of the local replica's order from which `replicas` was made.
+  uint64_t rows_version_ = 0, own_serial_ = 0;
   NodeId origin_, hint_;
   uint64_t origin_version_ = 0;
   Instant hint_until_ = 0;
 };
 
-// Thread safety: on the range loop. A range stays where it is for as long as it has a row or a replica here, and a step
-// of that replica ends before it goes.
+// Thread safety: on the range loop. A ConvergentRange keeps its address as long as the range has a row in the directory
+// or a replica here. The steps of that replica end before the replica is removed.
 class RangeTable : ShardPart {
  public:
   RangeTable(const ShardPart& part, const PeerExchange& exchange) : ShardPart(part), exchange_(exchange) {}
@@ -56,21 +59,23 @@ class RangeTable : ShardPart {
   void remove(RangeId id);
   void tick();
   void nodes_changed() { ++version_; }
-  void record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);  // if a replica is here
+  // Adds the event to the history of the range's local replica, if there is one.
+  void record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);
 
   // The node that runs the commands of this node's clients: this one where it can, or the leader of the site. 0: none.
   NodeId origin(ConvergentRange& range);
-  NodeId origin_after_this(const ConvergentRange& range) const;  // for a node whose command is refused here
+  // The node to which another node is sent when this one refuses its command. 0: none.
+  NodeId origin_after_this(const ConvergentRange& range) const;
   void refused(ConvergentRange& range, NodeId other);
 
   consensus::Quorum quorum(const ConvergentRange& range, Consistency level, bool reading) const;
   consensus::Quorum::Nodes reached(const ConvergentRange& range) const;
-  Duration silent_for(NodeId node) const;  // 0: it is reached
+  Duration silent_for(NodeId node) const;  // For how long the node has been unreachable. 0: it is reachable.
   bool same_site(NodeId a, NodeId b) const;
   bool in_other_site(RangeId id, NodeId node) const;  // false in a keyspace without sites
-  // Nodes with other replicas of the keyspace, that can keep hints.
+  // The reachable nodes that can keep hints for the range: they have replicas of its keyspace, but none of the range.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
-  // No write of that node is waited for any more.
+  // Whether the node counts as lost, so that hints, handovers and purges no longer wait for it.
   bool is_written_off(const ConvergentRange& range, NodeId node) const;
 
  private:
@@ -88,9 +93,9 @@ class RangeTable : ShardPart {
 
 struct MergedRows {
   size_t changed = 0;
-  std::string richer;  // keys of which the replica here had more, each as bytes
+  std::string richer;  // The keys for which the local replica had more than the other one, each encoded by put_bytes().
 };
-// Merges rows of another node into the replica here. `done`: they all are durable.
+// Merges rows of another node into the local replica. `done` gets true if all of them are merged and durable.
 void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
                std::move_only_function<void(bool ok, const MergedRows& merged)> done);
 

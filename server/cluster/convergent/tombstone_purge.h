@@ -28,14 +28,15 @@ class TombstonePurge : ShardPart {
  private:
   struct Sweep {
     RangeId range;
-    size_t first = 0, end = 0;  // leaves
+    size_t first = 0, end = 0;  // The sweep covers the Merkle leaves from `first` up to but without `end`.
     Instant began = 0;
-    std::string next = {};  // row
+    std::string next = {};  // The next page begins behind this row key.
     Source source = {};
     KeyRows rows = {};
-    std::set<std::string> differing = {};  // keys of which a replica has more
+    std::set<std::string> differing = {};  // The keys for which some replica has more than the buried row.
     Marks marks = {};
-    bool empties = false;  // every replica tells the keys that differ
+    // The cluster level is high enough that all replicas report `differing`, so expired rows can become deletions.
+    bool empties = false;
   };
   using SweepPointer = std::shared_ptr<Sweep>;
   using Served = std::move_only_function<void(bool ok, std::string_view differing)>;
@@ -55,7 +56,7 @@ class TombstonePurge : ShardPart {
   HintedHandoff& hints_;
   ConvergentMetrics& metrics_;
   Instant next_at_ = 0;
-  RangeId range_;  // where the next sweep begins
+  RangeId range_;  // The next sweep begins in this range, at `leaf_`.
   size_t leaf_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// Which of the ranges that this node leads it gives to others: those that the slot map advertises elsewhere, and all of
-// them before it stops.
+// Hands the leadership of ranges to other nodes: of a range that the slot map advertises on another node, and of all
+// ranges before this node stops.
 #pragma once
 
 #include <map>
@@ -15,16 +15,18 @@ class LeadershipTransfers : NodePart {
  public:
   LeadershipTransfers(const NodePart& part, const Health& health) : NodePart(part), health_(health) {}
 
-  // To the caught-up replica that the slot map advertises, a few ranges at a time. Call it often.
+  // Hands leaderships to the nodes that the slot map advertises, if their replicas have caught up. It takes a few
+  // ranges at a time, so call it often.
   void hand_back();
-  // True: this node leads something that another one could lead. Call it until then.
+  // Hands away every leadership that another voter could take. Call it again as long as it returns true.
   bool hand_over_all();
 
  private:
   NodeId successor(const Replica& replica) const;
 
   const Health& health_;
-  std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;  // not again before
+  // A handover of this range to this node is not tried again before the given time.
+  std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,5 @@
 // Asks the planner what to do while this node leads group 0, and does it. Answers the requests of operators.
+// Invariant: at most one write to the system range is under way, and nothing is planned meanwhile.
 #pragma once
 
 #include <deque>
@@ -22,11 +23,12 @@ class PlannerDriver : NodePart {
   void tick();
   void request(std::string_view encoded, const ReplyTarget& target);
 
-  // Nothing is planned until they are written. Requires: this node leads group 0, and is not writing().
+  // Writes the rows to the system range. Nothing is planned until that has ended. Requires: this node leads group 0,
+  // and is not writing().
   void write(SystemRows step, std::function<void(bool written)> done = {});
   bool writing() const { return writing_; }
 
-  // On any node; without `group0`. Valid until the end of the task.
+  // What the planner decides by, without `group0`. It works on any node, and is valid until the end of the task.
   PlannerFacts facts() const;
 
  private:
@@ -41,7 +43,7 @@ class PlannerDriver : NodePart {
   Planner planner_;
   bool writing_ = false;
   bool later_ = false;
-  bool checking_ = false;  // the keys of a rule
+  bool checking_ = false;  // A search for keys with the prefix of a new rule is under way.
   struct Checked {
     Term term;
     KeyspaceId keyspace;
@@ -50,7 +52,7 @@ class PlannerDriver : NodePart {
   };
   std::optional<Checked> checked_;
   std::deque<std::pair<Request, ReplyTarget>> requests_;
-  std::map<NodeId, Instant> heard_at_;  // by this node or one that it reaches
+  std::map<NodeId, Instant> heard_at_;  // When this node, or a node that it reaches, has last heard each member.
 };
 
 }  // namespace cairn::server

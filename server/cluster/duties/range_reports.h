@@ -20,12 +20,12 @@ class RangeReports : NodePart {
 
   void tick(Instant now);
   void on_frame(NodeId from, std::string_view frame);
-  void met() { tell_all_at_ = 0; }  // a node was out of reach, or has restarted
+  void met() { tell_all_at_ = 0; }  // A peer is reachable again or has restarted, so all facts are sent again.
 
   const FactsByRange& facts() const { return facts_; }
   const std::map<NodeId, std::string>& zones() const { return zones_; }
   const TrafficWatch& traffic() const { return traffic_; }
-  uint64_t version() const { return version_; }  // rises with every change of these three
+  uint64_t version() const { return version_; }  // Rises whenever facts(), zones() or traffic() may have changed.
 
  private:
   struct Measured {

@@ -1,4 +1,4 @@
-// The FT commands of this node's connections (docs/using/search.md).
+// Runs the FT.* commands (secondary indexes) of this node's connections (docs/using/search.md).
 #pragma once
 
 #include <set>
@@ -18,10 +18,11 @@ class IndexClients : ShardPart {
       : ShardPart(part), asker_{loop_, ranges, range_router}, shared_rows_(shared_rows) {}
 
   void execute(const CommandCall& call) { execute(call, false); }
-  // For a flush. `done` gets an error, or nothing.
+  // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
   bool has_named(KeyspaceId keyspace) const;
   void drop_named(KeyspaceId keyspace, ReplyDone done);
-  void want_labels(KeyspaceId keyspace);  // a search has filtered its series
+  // Asks group 0 for an index of series labels, because a search has filtered by them.
+  void want_labels(KeyspaceId keyspace);
 
  private:
   using Index = IndexRecord::Index;
@@ -34,14 +35,15 @@ class IndexClients : ShardPart {
   void inform(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void query(const CommandCall& call, const Index& index);
-  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);  // the reply is for a client
+  // Sends a request to group 0. `done` gets a reply for the client.
+  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
   ReplyDone delivery(const CommandCall& call);
   void answer(const CommandCall& call, std::string reply);
   void refuse(const CommandCall& call, std::string_view error);
 
   const IndexAsker asker_;
   SharedRows& shared_rows_;
-  std::set<KeyspaceId> labels_asked_;  // just now
+  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,6 @@
-// Has the ranges that this node leads build their indexes and publish their terms
-// (server/commands/index/maintenance_step.h). All progress is in their rows, so the next leader goes on with it.
+// Drives the background work on the indexes of the ranges that this node leads: passes that build an index, and drains
+// that publish terms from the outbox (server/commands/index/maintenance_step.h). All progress is in the ranges' rows,
+// so the next leader goes on with it.
 #pragma once
 
 #include <deque>
@@ -23,17 +24,18 @@ class IndexMaintenance : ShardPart {
         shared_rows_(shared_rows),
         transactions_(transactions) {}
 
-  // The range may have work. `all`: also for a pass. It calls no replica.
+  // Schedules a drain of the range's outbox, and with `all` also a pass over its rows. It calls no replica.
   void wake(RangeId range, bool all);
 
  private:
-  using Name = std::pair<RangeId, bool>;  // true: its pass
-  // It goes through its range once, and once more if it is woken meanwhile.
+  // Names a chore. The flag is true for the range's pass, and false for its drain.
+  using Name = std::pair<RangeId, bool>;
+  // A pass or a drain. It goes through its range once, and once more if it is woken meanwhile.
   struct Chore {
     std::string position = {};
     bool again = false;
-    std::vector<std::string> published = {};  // by the last step
-    std::string trouble = {};                 // the last error that was logged
+    std::vector<std::string> published = {};  // The keys whose terms the last step has published.
+    std::string trouble = {};                 // The last error that was logged.
   };
 
   void add(Name name);
@@ -51,7 +53,7 @@ class IndexMaintenance : ShardPart {
   SharedRows& shared_rows_;
   TransactionCoordinator& transactions_;
   std::map<Name, Chore> chores_;
-  std::array<std::deque<Name>, 2> queued_;  // drains, and passes
+  std::array<std::deque<Name>, 2> queued_;  // Index 0 is for drains, and index 1 for passes.
   std::array<size_t, 2> running_{};
   uint64_t publications_ = 0, evaluations_ = 0;
 };

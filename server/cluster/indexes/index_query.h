@@ -1,4 +1,4 @@
-// One query at the node of its connection: which ranges it asks, and how their pages become the reply.
+// Runs one index query on the node of its connection: it chooses the ranges to ask, and makes the reply of their pages.
 #pragma once
 
 #include <map>
@@ -11,13 +11,13 @@ namespace cairn::server {
 // The exact terms that every hit has. A global index finds its documents by any one of them; the unique ones are first.
 std::vector<std::string> required_terms(const search::SearchRequest& question);
 
-// Its callbacks keep it alive. Thread safety: on the range loop.
+// The query's callbacks keep it alive. Thread safety: on the range loop.
 class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
  public:
   struct Plan {
     std::shared_ptr<const search::SearchRequest> question;
     std::string encoded;
-    bool by_terms = false;  // the index is global, and built
+    bool by_terms = false;  // The index is global and built, so documents can be found by their terms.
     bool profiles = false, deletes = false;
   };
 
@@ -30,7 +30,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     uint64_t pages = 0, documents = 0;
     bool by_scan = false;
   };
-  using Keys = std::shared_ptr<const std::vector<std::string>>;  // by slot
+  using Keys = std::shared_ptr<const std::vector<std::string>>;  // The keys are sorted by slot.
 
   void ask_next_term();
   void ask_keys(std::vector<std::string> keys);
@@ -38,22 +38,23 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   void ask(const CommandSpec& spec, std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
   RangeBroadcast::Part page(const std::string& from, const std::string& to);
   RangeBroadcast::Part page(const Keys& keys, size_t first, size_t end);
-  std::string take(std::string_view reply, std::string& next, uint64_t& keys);  // the result is an error
+  // Adds one page to the result. Returns an error reply, or nothing.
+  std::string take(std::string_view reply, std::string& next, uint64_t& keys);
   void make_reply();
   std::string with_profile(const std::string& reply) const;
   void end(std::string_view reply);
 
   const IndexAsker asker_;
-  const CommandCall call_;  // without arguments
+  const CommandCall call_;  // The client's call, without its arguments.
   const Plan plan_;
   ReplyDone done_;
   const std::unique_ptr<search::ReplyMaker> maker_;
   const Instant began_;
   TimerId timeout_ = 0;
-  std::vector<std::string> terms_;  // still to be tried, the next one last
+  std::vector<std::string> terms_;  // The terms that are still to be tried, the next one last.
   std::string_view way_ = "all ranges";
   std::vector<RangeId> asked_for_terms_;
-  std::map<uint64_t, Asked> asked_;  // by range
+  std::map<uint64_t, Asked> asked_;  // What FT.PROFILE shows for each range id.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// Asks all ranges of a keyspace how far an index is.
+// Asks all ranges of a keyspace how far they have built an index.
 #pragma once
 
 #include "server/cluster/router/range_broadcast.h"
@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-// What a question about an index needs of its shard.
+// The parts of a shard that are needed to ask ranges about an index.
 struct IndexAsker {
   const Loop& loop;
   const Ranges& ranges;
@@ -16,7 +16,7 @@ struct IndexAsker {
 inline constexpr std::string_view kUnreadableIndexPage =
     "-ERR internal error: the answer of a range could not be read\r\n";
 
-// `call` has the keyspace, and whom the answer is for. `done` runs in a later turn; the error is a whole reply.
+// The callback of ask_index_status() runs in a later turn. `error` is a whole RESP reply, or empty.
 using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
 void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
                       IndexStatusDone done);

@@ -1,4 +1,4 @@
-// The leader of group 0 follows the indexes that are being built, and writes down how far they are.
+// On the leader of group 0, this class polls the indexes that are being built, and records their progress.
 #pragma once
 
 #include "server/cluster/indexes/index_status.h"
@@ -20,7 +20,8 @@ class IndexWatch : ShardPart {
   Ranges& ranges_;
   RangeRouter& range_router_;
   SharedRows& shared_rows_;
-  std::map<std::pair<KeyspaceId, uint32_t>, Instant> next_look_;  // kNever: one is under way
+  // When each index is polled next. kNever: a poll is under way.
+  std::map<std::pair<KeyspaceId, uint32_t>, Instant> next_look_;
 };
 
 }  // namespace cairn::server

@@ -16,8 +16,8 @@ namespace {
 constexpr Duration kTellPause = kSecond;
 }  // namespace
 
-// What those say that a node asks before it takes part again.
-struct Joining::InDoubtQuery {
+// What the peers answer to a restarted node before it takes part again.
+struct Joining::ReturnCheck {
   size_t open = 0;    // questions without an answer
   std::string twin;   // where another process is this node; empty: nowhere
   Incarnation newer;  // life of this node that its directory does not know; 0: none
@@ -41,10 +41,10 @@ Result<void> Joining::come_back() {
       for (const PeerHint& peer : peers_) addresses.insert(peer.address);
       addresses.erase(state_.options.addresses.peer);
       addresses.erase("");
-      const auto inquiry = std::make_shared<InDoubtQuery>();
-      inquiry->open = addresses.size();
-      for (const std::string& address : addresses) inquire(address, inquiry);
-      if (addresses.empty()) decide(*inquiry);
+      const auto check = std::make_shared<ReturnCheck>();
+      check->open = addresses.size();
+      for (const std::string& address : addresses) inquire(address, check);
+      if (addresses.empty()) decide(*check);
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
     // Earlier versions did not note it apart. The rows of a restored copy name the original's.
@@ -68,22 +68,22 @@ Result<void> Joining::come_back() {
   return {};
 }
 
-void Joining::inquire(const std::string& address, const std::shared_ptr<InDoubtQuery>& inquiry) {
-  who_is_at(address, [this, address, inquiry](const std::optional<LifeReplyFrame>& reply) {
-    if (reply && is_this_node(*reply)) inquiry->twin = address;
-    if (reply) inquiry->newer = std::max(inquiry->newer, reply->newer);
-    if (--inquiry->open == 0) decide(*inquiry);
+void Joining::inquire(const std::string& address, const std::shared_ptr<ReturnCheck>& check) {
+  who_is_at(address, [this, address, check](const std::optional<LifeReplyFrame>& reply) {
+    if (reply && is_this_node(*reply)) check->twin = address;
+    if (reply) check->newer = std::max(check->newer, reply->newer);
+    if (--check->open == 0) decide(*check);
   });
 }
 
-void Joining::decide(const InDoubtQuery& inquiry) {
+void Joining::decide(const ReturnCheck& check) {
   const std::string& dir = state_.options.data_dir;
-  if (!inquiry.twin.empty()) {
+  if (!check.twin.empty()) {
     return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,
-                                                        inquiry.twin, kCopyAdvice)},
+                                                        check.twin, kCopyAdvice)},
                         {});
   }
-  if (inquiry.newer.value != 0) return refuse_start(outlived_error(dir, state_.identity), inquiry.newer);
+  if (check.newer.value != 0) return refuse_start(outlived_error(dir, state_.identity), check.newer);
   if (const auto adopted = take_part(); !adopted) return env_.fatal(adopted.error());
 }
 
@@ -99,7 +99,7 @@ void Joining::refuse_start(const Error& why, Incarnation outlived) {
 
 void Joining::serve_life(const LifeFrame& frame, Transport::CallDone done) {
   const Identity& self = state_.identity;
-  founding_.asked_by(frame);
+  bootstrap_check_.asked_by(frame);
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
   const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
   if (member && state_.given_up(frame.node)) {

@@ -1,4 +1,4 @@
-// What a surviving node does when its operator gives other nodes up (recovery.h).
+// What a surviving node does when its operator declares other nodes lost for good (planner/recovery.h).
 #pragma once
 
 #include <set>
@@ -17,8 +17,9 @@ class QuorumLossRecovery : NodePart {
       : NodePart(part), planner_(planner), joining_(joining) {}
 
   Result<Losses> losses(const std::set<NodeId>& lost) const;
-  Result<void> give_up(const std::set<NodeId>& lost);  // for good; requires that losses() has no objection
-  bool recovers() const;                               // nodes were given up here, and the cluster does not go on yet
+  // Declares the nodes lost for good. Requires: losses() has no objection.
+  Result<void> give_up(const std::set<NodeId>& lost);
+  bool recovers() const;  // Nodes were given up on this node, and group 0 has not recorded that yet.
   void tick(Instant now);
 
  private:

@@ -1,4 +1,4 @@
-// Copies of data directories: one becomes part of a cluster of its own, or it must not run.
+// Turns a copy of a node's data directory into a member of a separate cluster. Otherwise a copy must not run.
 #pragma once
 
 #include <string>
@@ -14,23 +14,24 @@ inline constexpr std::string_view kCopyAdvice =
     "this is a copy of its directory. Stop that node first, or give the copies a cluster of their own: run `cairnd "
     "restore --data-dir DIR --name NAME` on each";
 
-// Of a directory that is older than what the peers have seen of its node.
+// The error for a data directory that is older than what the peers have seen of its node.
 Error outlived_error(const std::string& data_dir, const Identity& identity);
 
-// The id of the copy called `name` of a cluster: the same on all nodes, without a word between them.
+// The cluster id for the copy `name` of a cluster. Every node computes the same id without asking the others.
 std::string copy_cluster_id(std::string_view cluster, std::string_view name);
 
 struct RestoredCopy {
   Identity identity;
-  bool changed = false;   // false: it was this copy already
-  std::string corrected;  // the name that it had instead; empty: none
+  bool changed = false;   // False: the directory belonged to this copy already.
+  std::string corrected;  // The earlier name that this call has corrected, or empty.
 };
 // Makes the directory of a member part of the copy `name` of its cluster, and forgets the addresses of the original.
 // Until the directory has served in its copy, another name corrects the first one.
 // kInUse: a node runs on it. kNotFound: it holds no member. kInvalidArgument: the name.
 Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name);
-// The directory serves in its copy: its name can be corrected no more.
+// Makes the name of the copy final. It is called once the directory serves in its copy.
 Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir);
-std::string mistyped_name_advice(const Identity& identity);  // for a copy that meets another cluster
+// Advice for a restored copy that meets a node of another cluster.
+std::string mistyped_name_advice(const Identity& identity);
 
 }  // namespace cairn::server

@@ -1,5 +1,5 @@
-// What a node answers to others while it loads its data: who it is, so that no copy of it starts meanwhile, and who is
-// an older copy of another node.
+// Answers other nodes while this one still loads its data. It tells who this node is, so that no copy of it starts
+// meanwhile, and it tells a caller that runs on an outdated copy of its directory.
 #pragma once
 
 #include <string>
@@ -11,12 +11,13 @@
 
 namespace cairn::server {
 
-// The life of the asking node that is newer than its own, or has its number and is another one; 0: none.
+// Returns the known incarnation of the asking node if that shows the asker to be an outdated copy: it is newer than the
+// asker's, or has the same number but was another process. Otherwise 0.
 Incarnation newer_life(const PeerHint& known, const LifeFrame& asking);
 
 class StartupResponder final : public TransportEvents {
  public:
-  // `life`: random, not 0.
+  // `life` is a random number other than 0, which tells this process from every other one.
   StartupResponder(Identity identity, std::vector<PeerHint> peers, uint64_t life)
       : identity_(std::move(identity)), peers_(std::move(peers)), life_(life) {}
 

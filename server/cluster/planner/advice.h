@@ -18,31 +18,33 @@ struct AdviceFacts {
     NodeId id;
     std::string zone = {};
     bool stays = true;
-    std::string version = {};  // empty: not known
-    uint32_t level = 0;        // that its build can read
+    std::string version = {};  // Empty: the node's version is not known.
+    uint32_t level = 0;        // The highest cluster level that the node's build can read.
     bool stale_users = false;
   };
   struct Range {
     RangeId id;
     std::vector<NodeId> voters;
   };
-  // A keyspace with the policy dynamic.
+  // A keyspace whose rebalancing policy is `dynamic`.
   struct Keyspace {
     std::string name;
     TrafficWatch::Verdict verdict = {};
     size_t ranges = 0, ranges_min = 0;
-    uint64_t bytes = 0, largest_bytes = 0;  // of all its ranges, and of the largest one
-    uint64_t hot_load = 0;  // of the busiest range that has been too busy for long and could be halved; 0: none
+    uint64_t bytes = 0, largest_bytes = 0;  // The size of all ranges of the keyspace, and of the largest one.
+    // The commands a second of the busiest range that has been too busy for long and could be split. 0: there is none.
+    uint64_t hot_load = 0;
   };
   std::vector<Node> nodes;
-  std::vector<Range> ranges;  // that need a majority; group 0 among them
+  std::vector<Range> ranges;  // The ranges that need a majority, including group 0.
   std::vector<Job> jobs;
-  std::set<NodeId> given_up;            // by this node
-  std::vector<std::string> unanswered;  // peer addresses that new nodes have named lately, where nobody answers
-  std::string own_address_doubt;        // what a member has said of this node's peer address; empty: nothing
+  std::set<NodeId> given_up;            // The nodes that the operator has declared lost on this node.
+  std::vector<std::string> unanswered;  // Peer addresses that new nodes have named lately, at which nobody answers.
+  std::string own_address_doubt;        // A member's complaint about this node's peer address, or empty.
   std::string own_address;
-  bool own_address_untold = false;  // it is new, and this node reaches nobody to tell
-  // Of a node that was restarted and finds no majority, so that it cannot read its rows: members that it remembers.
+  bool own_address_untold = false;  // This node has a new address, and reaches nobody to tell.
+  // The remembered members that do not answer a restarted node, while it finds no majority and so cannot read the
+  // system range.
   std::map<NodeId, std::string> silent_peers;
   std::vector<Keyspace> keyspaces;
   uint64_t split_bytes = 0;
@@ -53,7 +55,7 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts);
 
 struct Advice {
   std::vector<HealthMessage> warnings;
-  std::vector<HealthMessage> notes;  // worth knowing, and nothing to mend in this cluster as it is
+  std::vector<HealthMessage> notes;  // Notes are worth knowing, but name nothing that has to be mended now.
 };
 
 Advice advise(const AdviceFacts& facts);

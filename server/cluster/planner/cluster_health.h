@@ -1,4 +1,5 @@
-// How the cluster is, from what its nodes have reported: are there copies enough, and what would one more failure cost.
+// Judges the health of the cluster from what its nodes have reported: whether there are enough copies, and what one
+// more failure would cost.
 #pragma once
 
 #include <cstddef>
@@ -13,60 +14,61 @@
 
 namespace cairn::server {
 
-inline constexpr Duration kReportGood = 3 * kSecond;  // for how long a report holds, and a range may have no leader
-inline constexpr int64_t kClockTolerance = 1000;      // ms between the clocks of two nodes
+// For how long a health report holds, and for how long a range may lack a leader.
+inline constexpr Duration kReportGood = 3 * kSecond;
+inline constexpr int64_t kClockTolerance = 1000;  // The clocks of two nodes may differ by so many ms.
 
 struct HealthView {
   struct Node {
     NodeId id;
-    std::string address;                   // for people
-    bool reachable = false;                // from here
-    Instant changed_at = 0;                // when that last changed, or the node started again
-    const HealthReport* report = nullptr;  // null: none yet, or its build sends none
+    std::string address;                   // The address that messages show for the node.
+    bool reachable = false;                // This node reaches it.
+    Instant changed_at = 0;                // When `reachable` last changed, or the node started again.
+    const HealthReport* report = nullptr;  // Null: the node has not reported yet, or its build sends no reports.
     Instant reported_at = 0;
-    std::optional<int64_t> clock_ms;  // ahead of the clock here
-    bool stands_still = false;        // that is why it is not reachable
-    std::string peer_address;         // where this node calls it
+    std::optional<int64_t> clock_ms;  // How far the node's clock is ahead of the local one.
+    bool stands_still = false;        // The node counts as unreachable because its disk or its loop is stuck.
+    std::string peer_address;         // The address at which this node calls it.
     bool leaves = false;
-    bool given_up = false;  // by a recovery, or another node has its place: it must not come back
+    bool given_up = false;  // A recovery has given the node up, or another one has its place. It must not come back.
   };
   struct Range {
     RangeId id;
-    std::vector<NodeId> members;  // as far as is known here: its leader knows better
-    NodeId leader;                // as the replica here knows it; 0: it knows none, or there is none here
-    NodeId hint;                  // without a replica here: who led when it was last asked; 0: not known
-    uint32_t copies = 0;          // that its keyspace wants; 0: HealthView::copies
+    std::vector<NodeId> members;  // The members as this node knows them. The range's leader knows better.
+    NodeId leader;        // The leader that the local replica knows. 0: it knows none, or there is no local replica.
+    NodeId hint;          // Without a local replica: the node that led the range when it was last asked. 0: not known.
+    uint32_t copies = 0;  // The replication factor of the range's keyspace. 0: that of HealthView::copies.
     Replication replication = {};
   };
   Instant now = 0;
   NodeId self;
-  Instant settled_at = 0;  // from then on a range that nobody leads is one without a leader
-  uint32_t copies = 1;     // wanted of each range
+  Instant settled_at = 0;  // Before this time a range without a known leader is not reported as leaderless.
+  uint32_t copies = 1;     // The default replication factor.
   std::vector<Node> nodes;
-  std::vector<Range> ranges;  // ascending
+  std::vector<Range> ranges;  // The ranges are sorted by id.
 };
 
 struct HealthMessage {
   std::string name;
-  bool error = false;  // some commands are not served
+  bool error = false;  // The problem keeps some commands from being served.
   std::string text, hint;
 };
 
 struct HealthSummary {
   size_t ranges = 0;
   size_t leaderless = 0;
-  size_t refusing = 0;                  // led, but too few of their copies can take a write
-  size_t short_of_copies = 0;           // a copy is lost or was never made
-  size_t led_short_of_copies = 0;       // of these, led from this node
-  size_t at_risk = 0;                   // take writes, and the loss of one node may end that
-  std::map<NodeId, size_t> decisive;    // for how many of these that is so of a node
-  std::vector<HealthMessage> messages;  // errors first
+  size_t refusing = 0;                  // Ranges that have a leader, but too few copies that can take a write.
+  size_t short_of_copies = 0;           // Ranges of which a copy is lost or was never made.
+  size_t led_short_of_copies = 0;       // The ranges in `short_of_copies` that this node leads.
+  size_t at_risk = 0;                   // Ranges that take writes, but may stop if one more node is lost.
+  std::map<NodeId, size_t> decisive;    // For each node, the number of ranges in `at_risk` that depend on it.
+  std::vector<HealthMessage> messages;  // The errors come first.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }
 };
 
-// Pure.
+// Counts the ranges that are in trouble, and words the messages for the operator. Pure.
 HealthSummary summarize(const HealthView& view);
 
 }  // namespace cairn::server

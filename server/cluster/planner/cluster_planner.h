@@ -16,11 +16,11 @@
 
 namespace cairn::server {
 
-// Rows of the system range, written as one.
+// Changes to rows of the system range, which are written atomically.
 struct SystemRows {
   std::vector<std::pair<std::string, std::string>> rows;
-  std::vector<std::string> events = {};   // for the log of the node
-  std::vector<std::string> removed = {};  // keys
+  std::vector<std::string> events = {};   // Lines for the log of the node.
+  std::vector<std::string> removed = {};  // The keys of the rows to delete.
 };
 using PlannedStep = std::variant<std::monostate, consensus::ChangeConfig, consensus::Transfer, SystemRows>;
 
@@ -30,7 +30,7 @@ class Planner {
   PlannedStep next(const PlannerFacts& facts);
   void carried_out(const Request& report) { director_.carried_out(report); }
   Recovery& recovery() { return recovery_; }
-  // With the slot map that goes with them.
+  // Encodes a change as rows of the system range, and adds the slot maps that follow from it.
   SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
 
  private:
@@ -40,11 +40,12 @@ class Planner {
 
   RangeDirector director_;
   Recovery recovery_;
-  std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
-  std::vector<uint64_t> mapped_;                        // all that the slot map was last found right for
-  std::pair<Term, uint32_t> readable_;                  // the level that all members can read, as seen in this term
+  // Whether each node is up, reached by a quorum and has room on its disk, and since when that is so or not so.
+  std::map<NodeId, std::pair<bool, Instant>> serving_;
+  std::vector<uint64_t> mapped_;        // The inputs for which the slot map was last found to need no change.
+  std::pair<Term, uint32_t> readable_;  // The cluster level that all members can read, as seen in this term.
   Instant readable_since_ = 0;
-  Instant transfer_at_ = 0;  // not before
+  Instant transfer_at_ = 0;  // The leadership of group 0 is not transferred again before this time.
 };
 
 }  // namespace cairn::server

@@ -11,18 +11,20 @@
 
 namespace cairn::server {
 
-// Part of a refusal that the next report of the range's leader may end, as just after a split or an election.
+// A refusal contains these words if the next report of the range's leader may end it, as just after a split or an
+// election.
 inline constexpr std::string_view kJustNow = " just now";
 
 // The change has one event, which says what will happen; it has no rows if that is so already. kNotFound: no such range
 // or node. Any other error: it cannot be, for the reason in the message.
 Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts);
 
-std::string reply_of(const Result<DirectoryChange>& granted);  // RESP: a simple string, or an error of requests.h
+// The RESP reply for a result of grant(): a simple string, or an error of requests.h.
+std::string reply_of(const Result<DirectoryChange>& granted);
 
-// Why a node that leaves does not get empty just now, in sentences.
+// The reasons, as sentences, why a leaving node cannot give its replicas away just now.
 std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts);
-// The same for the order of a range.
+// The reasons, as sentences, why the order of a range cannot be carried out just now.
 std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

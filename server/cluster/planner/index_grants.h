@@ -1,4 +1,4 @@
-// Indexes that come, fail and go (docs/using/search.md). Pure.
+// Decides the requests that create or drop an index, or report its progress or failure (docs/using/search.md). Pure.
 #pragma once
 
 #include "base/result.h"
@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // of one keyspace
+inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // Both limits hold for each keyspace.
 
 // As grant(), for the requests about an index. The message of an error is the text of a client's reply.
 Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);

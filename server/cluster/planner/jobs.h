@@ -1,4 +1,4 @@
-// What is under way in a cluster, for people, and how a job is taken back. Pure.
+// Lists the long-running work of a cluster for operators, and says how a job is cancelled. Pure.
 #pragma once
 
 #include <cstdint>
@@ -32,10 +32,10 @@ struct Job {
   std::string text = {};
   RangeId range = {};
   NodeId node = {};
-  uint64_t serial = 0;           // of the order, or the id of the snapshot, index or backup job
-  uint64_t done = 0, total = 1;  // bytes of a snapshot or backup, percent of an index, else ranges
+  uint64_t serial = 0;           // The serial of a range's order, or the id of the snapshot, index or backup job.
+  uint64_t done = 0, total = 1;  // Progress: bytes of a snapshot or backup, percent of an index, otherwise ranges.
   std::vector<std::string> blocked_by = {};
-  KeyspaceId keyspace = {};  // of an index
+  KeyspaceId keyspace = {};  // Only the job of an index has a keyspace.
 
   bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup; }
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
@@ -43,14 +43,14 @@ struct Job {
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
-std::string job_id(RangeId range, uint64_t serial);  // of an order
-// The text of a decision ends so if its order takes the place of this job's.
+std::string job_id(RangeId range, uint64_t serial);  // The id of the job that carries out this order.
+// The words with which the text of a decision ends if its order replaces that of this job.
 std::string taken_back_mark(std::string_view job);
 
 // A recovery, the nodes that leave or have left, the orders of ranges, and the indexes that are being built.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
-// What to ask of the leader of group 0 to take one of these back. An error says why it is too late.
+// The request to the leader of group 0 that cancels a job of cluster_jobs(). An error says why it is too late.
 Result<Request> cancellation(const Job& job);
 
 }  // namespace cairn::server

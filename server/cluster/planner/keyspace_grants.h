@@ -1,4 +1,5 @@
-// Keyspaces that come, change and go, and their prefix rules (docs/using/keyspaces.md). Pure.
+// Decides the requests that create, change or delete keyspaces, and advances their prefix rules
+// (docs/using/keyspaces.md). Pure.
 #pragma once
 
 #include <optional>
@@ -19,19 +20,23 @@ class RangeEdits;
 inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;
 inline constexpr uint32_t kNewRangesMax = 1024;
 
-Result<void> check_keyspace_name(std::string_view name);  // its form only
+Result<void> check_keyspace_name(std::string_view name);  // Checks only the form of the name, not whether it is free.
 
 // As grant(), for the requests that name a keyspace.
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
-// The same for Request::Kind::kFillVacancy. The change is empty if the number has a keyspace.
+// Creates a keyspace for a database number that has none (Request::Kind::kFillVacancy). The change is empty if the
+// number has one.
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
 
-// Orders for the ranges whose fences are not those of the rules, or whose indexes are not those of their keyspace.
+// Gives an order to each range whose fenced prefixes differ from the prefix rules, or whose indexes differ from those
+// of its keyspace.
 void follow_rules(const Directory& directory, RangeEdits& edits);
-bool fences_stand(const Directory& directory, KeyspaceId keyspace);  // all its ranges have those of the rules
-// A rule that waits for a search. First: its keyspace.
+// Whether all ranges of the keyspace refuse exactly the prefixes that rules take from it.
+bool fences_stand(const Directory& directory, KeyspaceId keyspace);
+// A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);
-// `found`: the old keyspace has such a key, so the rule goes. Else it gets its next state.
+// Ends the search for a prefix rule. If a key was `found` in the old keyspace, the rule is dropped. Otherwise it gets
+// its next state.
 DirectoryChange conclude_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule, bool found);
 
 }  // namespace cairn::server

@@ -17,15 +17,15 @@
 
 namespace cairn::server {
 
-// A node, as it looks from here.
+// A node, as the planning node sees it.
 struct PlannedNode {
   bool reachable = false;
-  bool leaving = false;                  // it is being stopped in order
-  bool has_room = true;                  // false: its disk is full
-  std::vector<NodeId> hears = {};        // whom it reaches itself
-  uint32_t level = kFirstLevel;          // that its build can read
-  Duration silent_for = 0;               // no node that is reached from here has heard it for so long
-  std::optional<std::string> zone = {};  // as it has said
+  bool leaving = false;            // The node is shutting down gracefully.
+  bool has_room = true;            // False: the node's disk is full.
+  std::vector<NodeId> hears = {};  // The nodes that this one reaches.
+  uint32_t level = kFirstLevel;    // The highest cluster level that the node's build can read.
+  Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
+  std::optional<std::string> zone = {};  // The zone that the node has reported.
 };
 
 struct PlannerFacts {
@@ -35,13 +35,16 @@ struct PlannerFacts {
   const Directory* directory = nullptr;
   const consensus::Status* group0 = nullptr;
   const config::NodeSettings* settings = nullptr;
-  // Of a node that was told to create a cluster: what to write about the cluster and about itself.
+  // Only a node that was told to create a cluster has this: the first records of the cluster and of the node.
   std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
-  std::map<NodeId, PlannedNode> nodes;  // this one among them, without `reachable`, `leaving` and `hears`
-  std::function<NodeId(RangeId)> leader_of = [](RangeId) { return NodeId{}; };  // as far as it is known here
-  const std::set<NodeId>* given_up = nullptr;  // by the operator of this node; null: none
+  // The planning node is among them, but without `reachable`, `leaving` and `hears`.
+  std::map<NodeId, PlannedNode> nodes;
+  // The last leader of a range that this node has heard of, or 0.
+  std::function<NodeId(RangeId)> leader_of = [](RangeId) { return NodeId{}; };
+  // The nodes that the operator has declared lost on this node. Null: none.
+  const std::set<NodeId>* given_up = nullptr;
   const FactsByRange* ranges = nullptr;
-  uint64_t ranges_version = 0;  // rises when they change
+  uint64_t ranges_version = 0;  // This number rises when `ranges` changes.
   const TrafficWatch* traffic = nullptr;
 
   const PlannedNode& node(NodeId id) const {
@@ -51,7 +54,8 @@ struct PlannerFacts {
   }
   bool reaches(NodeId id) const { return id == self || node(id).reachable; }
   bool is_dead(NodeId id) const { return node(id).silent_for >= settings->replace_after; }
-  // Null: no leader that is reached has reported the range as its row has it.
+  // The facts that the range's leader has reported. Null: no reachable leader has reported the range in its present
+  // generation.
   const RangeFacts* led(const sharding::RangeDescriptor& row) const {
     const auto found = ranges->find(row.id);
     const bool holds =
@@ -65,14 +69,14 @@ struct PlannerFacts {
   }
 };
 
-// Rows that are written as one.
+// A change of the directory, which is written atomically.
 struct DirectoryChange {
-  std::map<RangeId, std::optional<sharding::RangeDescriptor>> ranges;  // none: the row goes
+  std::map<RangeId, std::optional<sharding::RangeDescriptor>> ranges;  // An empty optional deletes the range's row.
   std::vector<NodeRecord> nodes;
   std::map<KeyspaceId, std::optional<KeyspaceRecord>> keyspaces;
   std::map<KeyspaceId, IndexRecord> indexes;
   std::optional<ClusterRecord> cluster;
-  std::vector<std::string> events;  // for people
+  std::vector<std::string> events;  // Sentences that describe the change, for the log and for the operator.
   bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && !cluster; }
 };
 

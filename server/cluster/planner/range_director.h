@@ -1,5 +1,6 @@
-// How the leader of group 0 keeps the ranges in shape: it records what they have carried out, gives the orders that
-// sharding/planner.h plans, and lets nodes go that are empty. Pure. What it remembers may be lost at any time.
+// The part of the planner that looks after ranges. It records the orders that ranges have carried out, gives the orders
+// that sharding/planner.h plans, and removes leaving nodes once they are empty. Pure. Its members may be lost at any
+// time, as when group 0 changes its leader.
 #pragma once
 
 #include <map>
@@ -17,13 +18,14 @@ class RangeEdits;
 class RangeDirector {
  public:
   void carried_out(const Request& report);
-  DirectoryChange next(const PlannerFacts& facts);  // empty: nothing to do now
+  DirectoryChange next(const PlannerFacts& facts);  // An empty change means that there is nothing to do now.
 
  private:
   struct Progress {
     uint64_t serial = 0;
     Instant since = kNever;
-    std::map<NodeId, storage::AppliedPosition> done;  // by who has said so
+    // The nodes that have carried out the order, and where their replicas stood.
+    std::map<NodeId, storage::AppliedPosition> done;
   };
   // A merge stops its two ranges for a moment. So after one has failed, the next try waits, and longer each time.
   struct MergePause {
@@ -38,9 +40,10 @@ class RangeDirector {
   bool plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes);
 
   std::map<RangeId, Progress> progress_;
-  std::map<RangeId, MergePause> merge_pauses_;  // by the left range
+  std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.
   Instant planned_at_ = 0;
-  uint64_t planned_rows_ = 0, planned_facts_ = 0;  // versions
+  // The versions of the directory's ranges and of their facts at the last plan.
+  uint64_t planned_rows_ = 0, planned_facts_ = 0;
   std::vector<sharding::NodeCondition> planned_nodes_;
 };
 

@@ -12,17 +12,18 @@ class RangeEdits {
  public:
   RangeEdits(const PlannerFacts& facts, bool by_operator) : facts_(facts), by_operator_(by_operator) {}
 
-  // `why` may be empty. The ranges have no order, but move() may replace one.
+  // In all functions `why` may be empty. Requires: the ranges have no order yet; only move() may replace one.
   void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
   void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
   void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
-  // The right one moves to the nodes of the left one first, if it is elsewhere.
+  // Orders a merge. If the right range is on other nodes, it first moves to those of the left one.
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
   void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
-  void freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);  // without a new decision
+  // Orders both ranges to freeze for their merge. They keep the decision that `right` has.
+  void freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
   void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
-  RangeId new_id();  // never used before
+  RangeId new_id();  // Returns a range id that was never used before.
 
   DirectoryChange change;
 
@@ -34,6 +35,6 @@ class RangeEdits {
   RangeId last_id_;
 };
 
-std::string nodes_text(const std::vector<NodeId>& nodes);  // "1, 2, 4"
+std::string nodes_text(const std::vector<NodeId>& nodes);  // Lists the ids, as in "1, 2, 4".
 
 }  // namespace cairn::server

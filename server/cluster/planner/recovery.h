@@ -29,24 +29,25 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
 // What giving up these nodes means for a range, as far as its row tells.
 struct RangeLoss {
   RangeId range;
-  std::vector<NodeId> survivors;  // none: it begins empty
+  std::vector<NodeId> survivors;  // Empty: no copy survives, and the range begins again without data.
   std::string keyspace;
   std::string bounds;
 };
 struct Losses {
-  std::vector<RangeLoss> ranges;    // those that cannot elect or accept, group 0 first
-  std::vector<std::string> others;  // admin addresses of the other survivors
+  std::vector<RangeLoss> ranges;    // The ranges that can no longer elect a leader or accept writes, group 0 first.
+  std::vector<std::string> others;  // The admin addresses of the other survivors.
 };
 // An error says why the nodes cannot be given up.
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts);
 
-// Nodes were given up here, and the rows do not say so yet.
+// Whether some of these nodes are given up on this node, but not yet in the system range.
 bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory);
 
 class Recovery {
  public:
   void told(NodeId node, std::vector<SurvivingReplica> replicas) { held_[node] = std::move(replicas); }
-  // Requires recovery_is_due(). Empty: it waits for survivors, or for their elections.
+  // Rebuilds the rows of the ranges from what the survivors hold. An empty change means that it still waits for
+  // survivors, or for their elections. Requires: recovery_is_due().
   DirectoryChange next(const PlannerFacts& facts);
 
  private:
@@ -56,7 +57,7 @@ class Recovery {
   Instant all_told_at_ = kNever;
 };
 
-// Orders that take the nodes which were given up out of the ranges that they left without a majority.
+// Orders moves for the ranges that have lost their majority, so that the lost nodes are no longer their members.
 void shed_given_up(const Directory& directory, RangeEdits& edits);
 
 }  // namespace cairn::server

@@ -24,10 +24,10 @@ class TrafficWatch {
   struct Verdict {
     sharding::Traffic traffic = {};
     bool too_large = false;   // Within the settle time a crossing command has exceeded the limits of a transaction.
-    std::string prefix = {};  // of the commands that have crossed last
+    std::string prefix = {};  // The key prefix of the last commands that used several slots.
   };
 
-  // It is called once a second. Keyspaces that `seconds` lacks are forgotten.
+  // Records one second of traffic. Keyspaces that `seconds` lacks are forgotten.
   void sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
 
   // `recorded` says that group 0 lists the keyspace as crossing. That holds until this node has watched it for the

@@ -18,15 +18,17 @@ class LogPurge {
 
   explicit LogPurge(Ranges& ranges) : ranges_(ranges) {}
 
-  // Once each. Their logs keep what followers lack.
+  // Queues one flush for each range. The logs of these ranges keep the entries that followers lack.
   void flush_in_turn(const std::vector<RangeId>& ranges) { waiting_.insert(ranges.begin(), ranges.end()); }
-  // `pinning`: those that hold the log above its budget. Their logs keep nothing for followers.
+  // `pinning` names the ranges that hold the shared log above its budget. They are flushed first, and their logs keep
+  // nothing for followers.
   void tick(const std::vector<RangeId>& pinning);
 
  private:
   Ranges& ranges_;
   std::set<RangeId> waiting_;
-  std::vector<std::pair<RangeId, LogIndex>> flushing_;  // and up to where
+  // The flushes under way, each with the index that it has to reach.
+  std::vector<std::pair<RangeId, LogIndex>> flushing_;
 };
 
 }  // namespace cairn::server

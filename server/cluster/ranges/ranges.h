@@ -1,5 +1,8 @@
-// The replicas of one shard: made when the node starts and when group 0 names them, destroyed when it names them no
-// more.
+// The replicas of one shard. They are made when the node starts and when group 0 assigns them to it, and destroyed when
+// group 0 no longer does.
+//
+// Invariant: a shard has at most one replica of a range.
+// Invariant: the tablet of a destroyed replica is dropped only when its tombstone is durable in the log.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -31,14 +34,15 @@ class ReplicaHost;
 class SplitsAndMerges;
 struct ConsensusFrame;
 
-// The rest of a shard learns by these what has become of its replicas.
+// These callbacks tell the rest of a shard what has become of its replicas.
 class RangeEvents {
  public:
   virtual ~RangeEvents() = default;
   virtual void replica_added(Replica& replica) = 0;
-  virtual void replica_removed(Replica& replica) = 0;  // it is about to be destroyed
+  virtual void replica_removed(Replica& replica) = 0;  // The replica is about to be destroyed.
   virtual void snapshot_installed(Replica& replica) = 0;
-  virtual void ranges_changed(const std::vector<RangeId>& changed) = 0;  // sorted: those that have lost slots
+  // `changed` is sorted, and names the ranges that have lost slots.
+  virtual void ranges_changed(const std::vector<RangeId>& changed) = 0;
 };
 
 // Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
@@ -52,44 +56,48 @@ class Ranges : ShardPart {
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
   Result<void> recover(storage::LogRecovery& recovery);
-  Result<void> begin_system();  // the replica of the system range, unless there is one
-  void reconcile();             // with what the directory says
-  void shapes_changed();        // of replicas here; before any command runs
+  Result<void> begin_system();  // Makes the replica of the system range, unless there is one.
+  void reconcile();             // Creates and destroys replicas until they match the directory.
+  void shapes_changed();        // Call it when the bounds of a local replica have changed, before any command runs.
   void tick();
 
   const Replicas& all() const { return replicas_; }
-  Replica* find(RangeId range) const;  // null: it is not in this shard
-  // The rows of group 0, or what replicas here know better.
+  Replica* find(RangeId range) const;  // Null: this shard has no replica of the range.
+  // The bounds of all ranges: from the rows of group 0, or from local replicas that know newer ones.
   const sharding::RangeMap& map() const { return map_; }
-  // Null: none here, or not known yet.
+  // The local replica that has the slot. Null: there is none, or the range is not known yet.
   Replica* at(KeyPlace place) const {
     for (const auto& [keyspace, slots] : by_place_) {
       if (keyspace == place.keyspace) return slots[place.slot];
     }
     return nullptr;
   }
-  Replica* at(KeyPlace place, std::string_view key) const;  // also in an ordered keyspace
-  // It has had the time to learn its leader, and is not about to go.
+  // Finds the local replica of a key, also in an ordered keyspace.
+  Replica* at(KeyPlace place, std::string_view key) const;
+  // Whether the replica has had the time to learn its leader, and is not about to be destroyed.
   bool established(const Replica& replica) const;
-  // Of a convergent one. False: it has left, although its node may have got another one.
+  // Whether the row still names this convergent replica. False: it has left, although its node may have got another
+  // one.
   bool is_named(const Replica& replica, const sharding::RangeDescriptor& row) const;
 
   // The replicas that periodic work looks at: the busy ones, and some idle ones in turn. Those behind `after` come
   // first.
   std::vector<Replica*> attended(RangeId after = {}) const;
-  void attend(const Replica& replica);          // it has worked
-  void stir() { hurried_ = replicas_.size(); }  // the cluster has changed: idle ones have their turns sooner
+  void attend(const Replica& replica);          // The replica has worked, so periodic work looks at it.
+  void stir() { hurried_ = replicas_.size(); }  // The cluster has changed, so idle replicas get their turns sooner.
 
   // The replica of the range on another node that a message is for; 0: not known yet.
   ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
   // The replica that a message is for. Null: an unknown range, or another life of a replica: it is dropped.
   Replica* addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
 
-  // For SplitsAndMerges. The replica of this node in `range` has never been here, and nothing stands in its way.
+  // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
+  // in the way.
   bool may_make(const sharding::RangeDescriptor& range) const;
-  void record(const sharding::RangeDescriptor& range);  // in the log, before its tablet is made
+  void record(const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
-  void add_born(const sharding::RangeDescriptor& range, Birth birth);  // a split or merge has made its tablet
+  // Starts a replica whose tablet a split or merge has made.
+  void add_born(const sharding::RangeDescriptor& range, Birth birth);
   void destroy(RangeId range) { destroy_all({&range, 1}); }
 
  private:
@@ -104,9 +112,10 @@ class Ranges : ShardPart {
   Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                storage::Tablet& tablet);
   void begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
-  Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);  // one that the log does not know
+  // Starts a replica that the log does not know yet.
+  Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);
   Result<void> create(const sharding::RangeDescriptor& row);
-  Result<bool> prepare_tablets();  // true: more are to be made
+  Result<bool> prepare_tablets();  // True: more tablets are to be made.
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
   bool is_needless(const Replica& replica) const;
@@ -123,19 +132,23 @@ class Ranges : ShardPart {
   Repairs& repairs_;
   SplitsAndMerges& reshapes_;
   Instant started_at_ = 0;
-  boost::unordered_flat_map<uint64_t, Replica*> by_id_;  // replicas_ again: a forwarded command asks several times
+  // A faster index of `replicas_`, because a forwarded command looks up its replica several times.
+  boost::unordered_flat_map<uint64_t, Replica*> by_id_;
   Replicas replicas_;
   sharding::RangeMap map_;
   std::vector<std::pair<KeyspaceId, SlotReplicas>> by_place_;
-  uint64_t reconciled_ = 0;  // version of the directory's ranges; 0: something is left to do
+  // The version of the directory's ranges that the replicas match. 0: reconcile() has work left.
+  uint64_t reconciled_ = 0;
   std::map<RangeId, ReplicaId> tombstones_;
-  std::map<RangeId, LogPosition> dropping_;  // tablets that go when the log is durable up to there
-  std::set<RangeId> prepared_;               // tablets that were made ahead of their replicas
+  // These tablets are dropped when the log is durable up to the given position.
+  std::map<RangeId, LogPosition> dropping_;
+  std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.
   std::set<RangeId> newborn_;
-  std::map<RangeId, bool> attended_;                       // true: it has worked since the last tick
-  size_t hurried_ = 0;                                     // turns of idle ones
-  RangeId visited_;                                        // the last idle one that had its turn
-  std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;  // replicas that the configuration here does not know yet
+  std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
+  size_t hurried_ = 0;                // So many more turns of idle replicas come at the faster pace.
+  RangeId visited_;                   // The last idle replica that had its turn.
+  // Remote replicas that have sent messages, but that the local configuration does not know yet.
+  std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;
 };
 
 }  // namespace cairn::server

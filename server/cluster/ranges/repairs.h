@@ -21,14 +21,17 @@ class Repairs : ShardPart {
       : ShardPart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
   void tablet_damaged(RangeId range, const Error& error);
-  void tick();  // asks whoever leads for snapshots, until they are installed
-  bool mended(RangeId range) { return asked_.erase(range) > 0; }  // a snapshot was installed; true: it was asked for
+  void tick();  // Asks the leaders for snapshots of the damaged replicas, until these are installed.
+  // Notes that a snapshot was installed. True: it was asked for as a repair.
+  bool mended(RangeId range) { return asked_.erase(range) > 0; }
 
-  void forget(RangeId range);  // its replica goes
+  void forget(RangeId range);  // The range's replica is being destroyed.
 
-  // Once, when the replicas are there and nothing was written yet.
+  // Looks for manifests that were set aside as damaged. Call it once at the start, when the replicas exist and nothing
+  // was written yet.
   Result<void> find_leftovers();
-  bool keeps_files() const { return !manifests_.empty(); }  // SSTables that only a damaged manifest names
+  // True: SSTables that only a damaged manifest names must not be deleted yet.
+  bool keeps_files() const { return !manifests_.empty(); }
 
   // The log is a new one in place of a damaged one: replicas that it does not know may have been in that.
   bool log_damaged = false;
@@ -42,12 +45,12 @@ class Repairs : ShardPart {
   ShardStorage& storage_;
   Ranges& ranges_;
   Snapshots& snapshots_;
-  std::map<RangeId, Instant> asked_;         // damaged replicas, and when to ask for a snapshot again
-  std::set<RangeId> suspect_;                // replicas whose log has lost something
-  std::map<RangeId, Instant> lonely_since_;  // damaged replicas, and when that was first seen
-  std::set<RangeId> hopeless_;               // damaged replicas of which there is no other one
-  std::vector<std::string> manifests_;       // damaged ones that were set aside
-  std::vector<std::string> orphans_;         // SSTables that no tablet has
+  std::map<RangeId, Instant> asked_;         // The damaged replicas, and when to ask for a snapshot again.
+  std::set<RangeId> suspect_;                // The replicas whose log has lost something.
+  std::map<RangeId, Instant> lonely_since_;  // When each replica was first seen damaged.
+  std::set<RangeId> hopeless_;               // The damaged replicas of which no other node has a copy.
+  std::vector<std::string> manifests_;       // The paths of the damaged manifests that were set aside.
+  std::vector<std::string> orphans_;         // The SSTables that belong to no tablet.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// The log and the tablets of a shard, and who waits for that log.
+// Owns the shared log and the tablet store of a shard, and runs the tasks that wait for that log to be durable.
 #pragma once
 
 #include <map>
@@ -41,7 +41,7 @@ class ShardStorage : ShardPart {
   // `task` runs once the log is durable up to its present end, and never inside this call.
   void when_log_durable(Task task);
   void on_log_durable(LogPosition position);
-  bool log_moves() const;  // false: records have waited for the disk for seconds
+  bool log_moves() const;  // False: records have waited for the disk for seconds.
   bool log_rests() const { return loop_.now() > durable_moved_ + 3 * kSecond; }
   void watch_log_from_now() { durable_moved_ = loop_.now(); }
 

@@ -17,7 +17,7 @@ class Replica;
 
 class SlotReplicas {
  public:
-  // `replica_of`: of a range; null: this node has none.
+  // `replica_of(range)` returns the local replica of a range, or null.
   template <class ReplicaOf>
   SlotReplicas(std::span<const sharding::RangeMap::Span> spans, const ReplicaOf& replica_of) {
     uint32_t boundaries = sharding::kSlots;
@@ -34,8 +34,8 @@ class SlotReplicas {
 
  private:
   std::vector<Replica*> replicas_{nullptr};
-  std::vector<uint16_t> places_;  // by slot >> shift_
-  int shift_ = 0;                 // every range begins at a multiple of 1 << shift_
+  std::vector<uint16_t> places_;  // For each slot >> shift_, an index into `replicas_`.
+  int shift_ = 0;                 // Every range begins at a multiple of 1 << shift_.
 };
 
 }  // namespace cairn::server

@@ -19,8 +19,8 @@ class ImportWatch : ShardPart {
   ImportWatch(const ShardPart& part, Ranges& ranges, SharedRows& shared)
       : ShardPart(part), ranges_(ranges), shared_(shared) {}
 
-  uint64_t import_for(const Replica& replica) const;  // as in RowView
-  void confirm_leaders();                             // asks group 0 for those that have kUnconfirmedImport
+  uint64_t import_for(const Replica& replica) const;  // The import that the replica follows, as in RowView::import.
+  void confirm_leaders();  // Catches up with group 0, for the leaders that still have kUnconfirmedImport.
   void forget(RangeId range) { confirmed_.erase(range); }
 
  private:

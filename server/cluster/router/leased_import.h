@@ -7,7 +7,8 @@
 
 namespace cairn::server {
 
-// As in RowView::import. A node that has no lease on its copy of group 0 may have missed the end of the import.
+// Returns the import as in RowView::import. A node without a lease on its copy of group 0 may have missed the end of
+// the import, so it gets kUnconfirmedImport.
 inline uint64_t leased_import(KeyspaceId keyspace, SessionHub& hub) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   if (followed == hub.keyspaces.imports.end()) return 0;

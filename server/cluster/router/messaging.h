@@ -1,4 +1,5 @@
-// Notices between the nodes: who listens where, and the way of messages to them (docs/internals/decisions/messages.md).
+// Carries notices between the nodes: who subscribes to what, published messages, and changed keys for client-side
+// caches (docs/internals/decisions/messages.md).
 #pragma once
 
 #include <map>
@@ -44,28 +45,31 @@ class Messaging final : ShardPart, public Peers {
   // `done` runs when every member has applied the system range up to `index`, or after `limit`.
   void when_applied(LogIndex index, Duration limit, Task done);
 
-  // From the leader of a range, here. `client_node`: where the command came from; 0: here. It calls no replica.
+  // Sends the notices of a range's local leader to their listeners. `client_node` is where the command came from, or 0
+  // for this node. It calls no replica.
   void send(RangeId range, NodeId client_node, Notices notices);
-  bool congested() const;  // a node takes messages more slowly than they come
+  bool congested() const;  // Whether some node takes messages more slowly than they come.
 
   void on_frame(const PeerIdentity& from, std::string_view frame);
-  void met(NodeId node);  // it was out of reach, or it has restarted
+  void met(NodeId node);  // The node is reachable again or has restarted.
   void tick(Instant now);
-  void send_homewards();  // at the end of a turn; replicas may get work
-  void end_turn();        // then
+  // Sends the waiting messages to the home ranges of their channels. Call it at the end of a turn; replicas may get
+  // work.
+  void send_homewards();
+  void end_turn();  // Sends the pending notices. Call it after send_homewards().
 
  private:
   struct Peer {
-    uint64_t sent = 0;  // frames
+    uint64_t sent = 0;  // The number of the last frame that was sent to the peer.
     Instant sent_at = 0;
-    std::string pending;           // notices of the next one
-    bool precede_replies = false;  // some of them do
+    std::string pending;           // The encoded notices for the next frame.
+    bool precede_replies = false;  // Some pending notices must leave before the next reply to the peer.
 
     Incarnation life;
     uint64_t received = 0;
     Instant heard_at = 0;
     bool silent = false;
-    std::vector<std::string> changed;  // keys of a write whose last one has not come yet
+    std::vector<std::string> changed;  // The keys of a write whose last notice has not come yet.
   };
   // A kConfirm may carry a question, whose kind is its `slot`. Older builds confirm it without an answer.
   enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
@@ -91,7 +95,7 @@ class Messaging final : ShardPart, public Peers {
   std::set<NodeId> nodes_within_reach() const;
   void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
   std::string answer_to(const Notice& request);
-  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // by node 0: the time is over
+  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
 
   // messaging_delivery.cc
   void send_message(RangeId range, Notice message);
@@ -109,12 +113,13 @@ class Messaging final : ShardPart, public Peers {
   const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();
   std::map<NodeId, Peer> peers_;
   std::map<uint64_t, Confirmation> confirmations_;
-  uint64_t last_number_ = 0;  // of a confirmation or a message
+  uint64_t last_number_ = 0;  // The last number that was given to a confirmation or a message.
   std::map<uint16_t, Homeward> homeward_;
   size_t homeward_bytes_ = 0;
-  std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;  // sender -> number of its last message
+  // The number of each sender's last message, by which repeated messages are dropped.
+  std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;
   Instant seen_since_ = 0;
-  std::vector<NodeId> receivers_;  // scratch
+  std::vector<NodeId> receivers_;  // This buffer is kept only to save allocations.
 };
 
 }  // namespace cairn::server

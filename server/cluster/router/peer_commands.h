@@ -25,7 +25,8 @@ class PeerCommands : ShardPart {
   void answer(const ReplyTarget& target, std::string_view reply);
   void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
-  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }  // its stream
+  // Refuses the commands that follow this one in its stream, and sends no answer itself.
+  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 
  private:
@@ -38,9 +39,11 @@ class PeerCommands : ShardPart {
   Ranges& ranges_;
   Relay& relay_;
   RefusedStreams refused_;
-  std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;  // their replies would pile up
+  // The frames that wait because too many replies are queued already.
+  std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
   LongReplies long_replies_;
-  std::map<std::pair<NodeId, RangeId>, LogIndex> told_;  // by tell_log()
+  // The commit index that tell_log() has last sent to each node for each range.
+  std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
   std::vector<std::string_view> spare_argv_;
   bool deferred_armed_ = false, long_replies_armed_ = false;
 };

@@ -18,22 +18,24 @@ namespace cairn::server {
 // sent in each turn of the loop.
 struct RangeBroadcast {
   struct Part {
-    const CommandSpec* spec = nullptr;  // null: the range is left out, or its chain ends
+    const CommandSpec* spec = nullptr;  // Null: the range is left out, or its chain ends.
     std::vector<std::string> arguments = {};
     uint16_t slot = 0;
-    // A page has this. It takes the reply, unless that is an error, and makes the next part of the chain.
+    // Only a page has `next`. It takes the reply, unless that is an error, and makes the next part of the chain.
     std::function<Part(std::string_view reply)> next = {};
-    std::string error = {};  // A part with an error reply ends the question.
+    std::string error = {};  // A part with an error reply ends the whole broadcast.
   };
-  CommandCall call;           // without arguments; its parts run behind the earlier commands of its connection
-  Instant deadline = kNever;  // The first parts look for their leaders no longer, if the command has waited before.
+  // The client's call, without arguments. Its parts run behind the earlier commands of its connection.
+  CommandCall call;
+  // If the command has waited before, the first parts look for their leaders only until this time.
+  Instant deadline = kNever;
   std::function<Part(const sharding::RangeMap::Span& span)> part_for;
-  // It runs in a later turn, with the replies but pages as they have come, and with the error of the whole question
-  // (error_of_parts()) if a part has failed.
+  // `done` runs in a later turn. It gets the replies of all parts that are no pages, in the order of their arrival. If
+  // a part has failed, it also gets the error of the whole broadcast (error_of_parts()).
   std::function<void(const std::vector<std::string>& replies, std::string_view error)> done;
   bool repeatable = false;  // The write may run twice, so it is asked again like a read.
 };
-// The rows of the span lie from the first row key on, and below the second.
+// The row keys that bound a span: the first is included, the second is not.
 std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
 void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question);
 

@@ -1,5 +1,5 @@
-// The way of a call to its range, and the way back of its reply: for this node's clients, for peers and for the node
-// itself.
+// Brings a call to its range, and its reply back: for this node's clients, for peers and for the node itself. A call
+// runs in the local replica if that leads, may go to FollowerReads if it only reads, and otherwise goes to Forwarding.
 #pragma once
 
 #include <functional>
@@ -14,11 +14,11 @@ namespace cairn::server {
 
 class Convergent;
 
-inline constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
+inline constexpr RangeId kAnyRange{~uint64_t{0}};  // The range of a call that has to find its range by its slot.
 
 class RangeRouter final : ShardPart, private ForwardingHost {
  public:
-  // It takes up a command of a client that has waited for its range. See ForwardingHost::resume().
+  // This callback takes up a command of a client that has waited for its range. See ForwardingHost::resume().
   using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
   RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
               Resume resume);
@@ -34,19 +34,22 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void serve(RangeId range, const CommandCall& call, bool behind_refusal);
   // `done` gets the reply of whoever leads the range, once: never inside this call unless that is here.
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
-  // The same for a call that finds its range by its place.
+  // Asks the leader of the range that has the call's place. `done` gets its reply once.
   void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
-  void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
-  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply);  // see ReplicaHost
-  void hold_behind(const ReplyTarget& script, RangeId range);                                        // likewise
+  // Routes a call again that a local replica has handed back without any effect.
+  void redispatch(const CommandCall& call, RangeId range);
+  // Has Forwarding find out whether a write was applied. See ReplicaHost::doubt().
+  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply);
+  void hold_behind(const ReplyTarget& script, RangeId range);  // See ReplicaHost::hold_behind().
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
   ReplyAddress callback(ReplyDone done);
-  bool awaited(const ReplyAddress& address) const;  // false: it names a connection that is gone
+  bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
   void deliver(const ReplyTarget& target, std::string_view reply) override;
-  // Their commands leave the replicas at the end of the turn, those of all clients at once.
+  // Notes that a client has closed its connection. The commands of all such clients leave the replicas together, at the
+  // end of the turn.
   void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
   void withdraw_closed();
   void session_closed(uint64_t session);
@@ -56,10 +59,10 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   std::optional<RangeId> range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
   bool ranges_known(KeyspaceId keyspace = {}) const;
   bool deleted(KeyspaceId keyspace) const;
-  bool has_sole_range(KeyspaceId keyspace) const;  // It is a hash keyspace, and one range has all its slots.
+  bool has_sole_range(KeyspaceId keyspace) const;  // Whether it is a hash keyspace in which one range has all slots.
   // The place needs a sole range, and the keyspace is known to have several.
   bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
-  // The node has last heard of this leader. 0: of none.
+  // The last leader of the range that this node has heard of, or 0.
   NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
 
   void leader_changed(const Replica& replica);
@@ -70,8 +73,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   // range learns the commit anew before its next write there.
   void outdate_logs();
   void tick();
-  void fail_all();        // shutdown: clients
-  void fail_own_calls();  // and what the node itself has asked
+  void fail_all();        // At shutdown, this answers the waiting commands of clients with an error.
+  void fail_own_calls();  // At shutdown, this fails the calls that the node itself has made.
 
   Forwarding& forwarding() { return forwarding_; }
   FollowerReads& follower_reads() { return follower_reads_; }
@@ -110,12 +113,13 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   std::map<RangeId, KnownLog> known_logs_;
   std::string spare_reply_;
   ClosedClients withdrawn_;
-  Instant redispatch_by_ = kNever;  // for what a replica hands on now
+  // The deadline of the calls that a stalled replica is handing back. Otherwise kNever.
+  Instant redispatch_by_ = kNever;
   std::map<uint64_t, ReplyDone> callbacks_;
   uint64_t next_callback_ = 1;
 };
 
-// A call of the node's own has a stream of its own, so none waits for another.
+// The stream in which a call keeps its order. Each call of the node itself has its own, so none waits for another.
 inline uint64_t stream_of(const ReplyAddress& address) {
   return address.kind == ReplyAddress::Kind::kCallback ? uint64_t{1} << 63 | address.id : address.id;
 }

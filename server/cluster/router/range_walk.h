@@ -13,28 +13,33 @@
 
 namespace cairn::server {
 
-inline constexpr Duration kRangesChangePause = 5 * kMillisecond;  // before a changed range is asked again
-inline constexpr Duration kRangesChangeMax = 5 * kSecond;         // for one page
+// The pause before a range that has split or merged is asked again.
+inline constexpr Duration kRangesChangePause = 5 * kMillisecond;
+// For so long one page is asked again while its range changes.
+inline constexpr Duration kRangesChangeMax = 5 * kSecond;
 
 // A walk lives until its reply is given, or nobody wants it any more. Thread safety: on the range loop.
 class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
  public:
-  // It runs the call in the range of its place. `done` runs in a later turn, and only if the reply is still wanted.
+  // This callback runs the call in the range of its place. `done` runs in a later turn, and only if the reply is still
+  // wanted.
   using Ask = std::function<void(const CommandCall& call, ReplyDone done)>;
-  // Requires: the arguments of `call` are right. `done` gets the reply, never inside start().
+  // Requires: the arguments of `call` are valid. `done` gets the reply, never inside start().
   RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done);
   virtual ~RangeWalk() = default;
 
  protected:
-  static constexpr uint64_t kReplyMax = 256U << 20;  // bytes
+  static constexpr uint64_t kReplyMax = 256U << 20;  // The largest reply, in bytes.
   static constexpr std::string_view kBadPage = "ERR internal error: the keys of a range could not be read";
 
-  virtual void ask() = 0;  // for the page at the cursor
-  // `next` gets the reply. An error ends the walk instead, and after a change of the range ask() is called again.
+  virtual void ask() = 0;  // Asks for the page at the cursor.
+  // Sends one command, whose reply goes to `next`. An error ends the walk instead, and after a change of the range
+  // ask() is called again.
   void send(Argv argv, KeyPlace place, ReplyDone next);
-  // A position that no number can hold stays in the keyspace `cursors` for an hour. `next` gets a cursor of that slot.
+  // Stores a position that does not fit into a cursor's number, for an hour, in the keyspace `cursors`. `next` gets a
+  // cursor of that slot which names it.
   void keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
-  // `next` gets the position. A cursor without one ends the walk instead.
+  // Gives `next` the position that keep_position() has stored for the cursor. If there is none, the walk fails.
   void find_position(uint64_t cursor, ReplyDone next);
   void filter_by(const ScanOptions& options);
   bool scan_goes_on(uint64_t keys_left, uint64_t bytes);

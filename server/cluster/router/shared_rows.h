@@ -30,8 +30,10 @@ class SharedRows final : ShardPart, public SharedValues {
   bool has_lease() const { return loop_.now() < lease_end_; }
   ImportWatch& import_watch() { return import_watch_; }
   void follow_directory();
-  std::function<void()> followed = [] {};  // a whole directory
-  // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
+  // This hook runs at the end of follow_directory(), if the directory is fully loaded.
+  std::function<void()> followed = [] {};
+  // `done` gets true when this node has applied the system range up to `index`, perhaps in this call. It gets false if
+  // that takes more than a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 
   // `done` gets the reply of the leader of group 0; after a grant, once the directory here shows it.
@@ -54,10 +56,12 @@ class SharedRows final : ShardPart, public SharedValues {
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   Libraries libraries_;
-  uint64_t libraries_hash_ = 0;      // of their row
-  std::vector<ReplyDone> learners_;  // for the next question: the one under way is older than they are
+  uint64_t libraries_hash_ = 0;  // The hash of the row from which `libraries_` was decoded.
+  // These callers wait for the next catch-up, because the one under way began before they came.
+  std::vector<ReplyDone> learners_;
   bool learning_ = false;
-  std::map<uint32_t, std::vector<ReplyDone>> fillers_;  // by the number that group 0 is asked for
+  // The callers of fill_vacancy(), by the database number for which they wait.
+  std::map<uint32_t, std::vector<ReplyDone>> fillers_;
 };
 
 }  // namespace cairn::server

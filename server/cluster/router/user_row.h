@@ -24,17 +24,18 @@ class UserRow final : ShardPart, public UserStore {
  private:
   void follow_directory();
   void mend_databases();
-  bool renew();  // true: the lease holds
+  bool renew();  // True: this node has the lease on its copy of group 0.
   void tick();
   bool outdated() const;
 
   SharedRows& shared_;
   SessionHub& hub_;
-  uint64_t row_hash_ = 0;                     // The table was made of this row,
-  std::map<uint32_t, KeyspaceId> by_number_;  // and these keyspaces.
+  uint64_t row_hash_ = 0;                     // The hash of the row from which the user table was made.
+  std::map<uint32_t, KeyspaceId> by_number_;  // The keyspaces for which the user table was made.
   bool behind_ = false;                       // The node has started with a newer table than its directory has.
   bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
-  Duration unanswered_ = 0;  // in ticks, so a pause of the process does not count
+  // For how long group 0 has not answered. It grows by ticks, so a pause of the process does not count.
+  Duration unanswered_ = 0;
   Instant used_at_ = 0, current_at_ = 0;
 };
 

@@ -12,17 +12,18 @@
 
 namespace cairn::server {
 
-// It counts the time in which a write is late. A busy loop learns late that a write has ended, which is no fault of the
+// Measures the time in which writes are late. A busy loop learns late that a write has ended, which is no fault of the
 // disk. So a write counts only from one look of the loop to the next, or if it has held the loop itself. Pure.
 class DiskGauge {
  public:
   void began(Instant now, size_t bytes);
   void ended(Instant now, bool held_the_loop);
-  void look(Instant now);  // every 50 to 100 ms
+  void look(Instant now);  // Call it every 50 to 100 ms.
   DiskPace pace() const;
 
  private:
-  // Late time, less a share of all time. It is raised when it is full, until it is empty.
+  // A leaky bucket: late time fills it, and a share of all time drains it. It is `raised` from when it is full until it
+  // is empty.
   struct Bucket {
     Duration size;
     uint64_t leak_percent;
@@ -34,10 +35,10 @@ class DiskGauge {
   static constexpr uint64_t kSlowPercent = 10, kStrainedPercent = 2;
 
   bool writing_ = false;
-  bool seen_ = false;        // the last look has found the present write
-  Instant due_at_ = 0;       // of the present write, by its size
-  Duration write_late_ = 0;  // likewise
-  Duration late_ = 0;        // since the last look
+  bool seen_ = false;        // The present write was overdue at the last look.
+  Instant due_at_ = 0;       // When the present write should end, judged by its size.
+  Duration write_late_ = 0;  // For how long the present write has been late.
+  Duration late_ = 0;        // The late time of all writes since the last look.
   Instant looked_at_ = 0, late_at_ = 0;
   Bucket slow_{kSlowBucket, kSlowPercent}, strained_{kStrainedBucket, kStrainedPercent};
 };
@@ -52,7 +53,7 @@ class DiskWatch final : public storage::DurableWriter {
   DiskPace pace() const { return state_->gauge.pace(); }
 
  private:
-  struct State {  // a write may end after the watch
+  struct State {  // The state is shared, because a write may end after the DiskWatch is destroyed.
     DiskGauge gauge;
     bool in_call = false;
   };

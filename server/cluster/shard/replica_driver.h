@@ -1,5 +1,5 @@
-// The host of a shard's replicas. It gives them their turns and timers, and brings what they ask for to the part that
-// does it.
+// The ReplicaHost of a shard's replicas. It gives them their turns and timers, and passes what they ask for to the part
+// of the shard that does it.
 #pragma once
 
 #include <map>
@@ -38,13 +38,14 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         cut_images_(cut_images) {}
 
   bool any_touched() const { return !touched_.empty(); }
-  void end_turns();  // of the replicas that were touched
+  void end_turns();  // Ends the turn of each replica that was touched.
   void arm_deadline_timer();
   void on_log_durable(LogPosition position);
   void touch_those_with_orders();
   void expire_keys();
-  void forget(Replica& replica);                               // it is about to be destroyed
-  uint64_t status_changes() const { return status_changes_; }  // and events of the replicas
+  void forget(Replica& replica);  // The replica is about to be destroyed.
+  // Counts the replicas' changes of status, their events and their removals.
+  uint64_t status_changes() const { return status_changes_; }
 
   // ReplicaHost
   const Loop& loop() const override { return loop_; }
@@ -101,15 +102,16 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   CutImages& cut_images_;
   uint64_t status_changes_ = 0;
   std::vector<RangeId> touched_;
-  std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done
+  std::set<RangeId> gathering_;  // The effects of these ranges are proposed when the running log write is done.
   std::vector<Replica*> awaiting_log_;
   std::set<std::pair<Instant, RangeId>> deadlines_;
   std::map<RangeId, Instant> deadline_of_;
   TimerId deadline_timer_ = 0;
   Instant deadline_armed_ = kNever;
-  std::set<std::pair<RangeId, uint64_t>> told_;  // group 0 has heard a moment ago that these orders are carried out
-  bool expiring_ = false;                        // a timer will call expire_keys()
-  RangeId expired_last_;                         // the next pass begins behind it
+  // The orders, by range and serial, that were just reported to group 0 as carried out.
+  std::set<std::pair<RangeId, uint64_t>> told_;
+  bool expiring_ = false;  // A timer will call expire_keys().
+  RangeId expired_last_;   // The next pass of expire_keys() begins behind this range.
 };
 
 }  // namespace cairn::server

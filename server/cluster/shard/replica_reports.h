@@ -1,5 +1,5 @@
-// Tells operators how far the replicas of a range are and what they have done lately, and what the nodes have denied.
-// It works only when it is asked.
+// Collects reports from the nodes for operators: how far the replicas of a range are, what they have done lately, and
+// which commands the nodes have denied. It does nothing until it is asked.
 #pragma once
 
 #include <functional>
@@ -23,10 +23,11 @@ class ReplicaReports : ShardPart {
   ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, const DenialLog& denials)
       : ShardPart(part), ranges_(ranges), relay_(relay), denials_(denials) {}
 
-  std::optional<ReplicaReport> own(RangeId range) const;  // none: no replica of it is here
-  // `done` runs once, after a second at most, and maybe inside this call.
+  std::optional<ReplicaReport> own(RangeId range) const;  // None: this node has no replica of the range.
+  // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside
+  // this call.
   void gather(RangeId range, Done done);
-  void gather_denials(Done done);  // likewise
+  void gather_denials(Done done);  // Collects the ACL LOG of all nodes. `done` runs as in gather().
 
   void on_request(NodeId from, std::string_view frame);
   void on_report(NodeId from, std::string_view frame);

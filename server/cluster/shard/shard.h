@@ -31,11 +31,11 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
         std::map<RangeId, Replica*>& all_replicas);
   ~Shard() override { loop_.stop(); }
 
-  Result<void> open();  // recovers the log, the tablets and the replicas
+  Result<void> open();  // Recovers the log, the tablets and the replicas.
   // Proposes, sends, syncs and answers what the turn has brought. The loop calls it after each batch of events.
   void end_turn();
   void tick(Instant now);
-  void stop();  // answers every command that waits; nothing runs afterwards
+  void stop();  // Answers every command that waits. Nothing runs afterwards.
 
   // The node calls these after it has changed its state.
   void options_changed();
@@ -43,7 +43,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
   void peer_lost(NodeId peer);
 
-  CommandRouter& router() { return router_; }  // the commands of this shard's connections go here
+  CommandRouter& router() { return router_; }  // The commands of this shard's connections go here.
   RangeRouter& range_router() { return range_router_; }
   Ranges& ranges() { return ranges_; }
   Convergent& convergent() { return convergent_; }
@@ -64,8 +64,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
 
   uint64_t status_changes() const { return driver_.status_changes(); }
   DiskPace disk_pace() const { return disk_watch_.pace(); }
-  bool owes_peers();                            // answers to their commands
-  void hand_over(Replica& replica, NodeId to);  // its leadership
+  bool owes_peers();                            // Whether other nodes still wait for answers or frames from this shard.
+  void hand_over(Replica& replica, NodeId to);  // Transfers the replica's leadership to that node.
 
  private:
   // TransportEvents (shard_frames.cc)
@@ -74,7 +74,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   void on_unsent(NodeId peer, Channel channel) override;
   void on_call(std::string request, Transport::CallDone done) override;
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
-  void on_command_frame(const PeerIdentity& from, const SharedBytes& frame);  // it may have come through a relay
+  // Handles a frame about forwarded commands or notices. It may have come through a relay.
+  void on_command_frame(const PeerIdentity& from, const SharedBytes& frame);
 
   // RangeEvents
   void replica_added(Replica& replica) override;
@@ -105,7 +106,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   ShardMetrics counters_;
   FrameSender sender_{*env_.data, counters_.frames};
   const ShardPart part_{loop_, node_, sender_, counters_};
-  // The replicas use what stands above them until they are destroyed.
+  // The order of the members matters: those above `ranges_` outlive the replicas, which use them.
   Repairs repairs_{part_, storage_, ranges_, snapshots_};
   Relay relay_{part_};
   Messaging messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
@@ -122,17 +123,17 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   SplitsAndMerges reshapes_{part_, storage_, ranges_, driver_};
   LogPurge purge_{ranges_};
   SessionHub hub_{node_.options.parameters};
-  UserRow user_row_{part_, shared_rows_, hub_};  // It enters itself into both.
+  UserRow user_row_{part_, shared_rows_, hub_};  // The constructor registers it with `shared_rows_` and `hub_`.
   RangeRouter range_router_;
   TransactionCoordinator transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
   IndexMaintenance index_maintenance_{part_, ranges_, range_router_, shared_rows_, transactions_};
   IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
   CutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
-  Exports exports_{part_, cuts_, hub_};  // It enters itself into the hub.
+  Exports exports_{part_, cuts_, hub_};  // The constructor registers it with `hub_`.
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
   AdminCommandRunner admin_commands_{loop_, router_};
-  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as directory_changed() has last seen them.
   bool ending_turn_ = false;
 };
 

@@ -44,7 +44,7 @@ struct TabletFacts {
   storage::TabletStats stats;
   storage::TreeShape shape;
   std::vector<storage::SstableInfo> tables;
-  std::optional<storage::CompactionPlan> next;  // what the strategy would pick if no compaction were running
+  std::optional<storage::CompactionPlan> next;  // The compaction that the strategy would pick if none were running.
 };
 
 }  // namespace cairn::server

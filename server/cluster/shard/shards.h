@@ -19,19 +19,19 @@ class Shards {
   Shard& of(RangeId range) const { return *shards_[state_.shard_number(range)]; }
   Shard& system() const { return of(kSystemRange); }
   void send(NodeId to, std::string frame) const { system().sender().send(to, std::move(frame)); }
-  void send_to_all(const std::string& frame) const;  // that the links reach
+  void send_to_all(const std::string& frame) const;  // Sends the frame to every reachable peer.
 
   const std::map<RangeId, Replica*>& replicas() const { return replicas_; }
   Replica* find_replica(RangeId range) const { return of(range).ranges().find(range); }
   Replica* system_replica() const { return find_replica(kSystemRange); }
-  std::vector<Replica*> attended() const;  // see Ranges
+  std::vector<Replica*> attended() const;  // Ranges::attended() of all shards.
   NodeId last_leader(RangeId range) const { return of(range).range_router().last_leader(range); }
   bool leads_system() const;
-  bool hears_system_leader() const;  // or is it
+  bool hears_system_leader() const;  // Whether this node leads group 0, or reaches its leader.
 
   bool has_room() const;  // false: a shard refuses writes because the disk is full
   bool logs_have_room() const;
-  bool logs_rest() const;  // nothing was written for some seconds
+  bool logs_rest() const;  // Whether no log has been written for some seconds.
 
  private:
   const NodeState& state_;

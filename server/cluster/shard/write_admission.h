@@ -1,4 +1,4 @@
-// When a shard lets writes through: room on the disk, memory, and the pace of flushes.
+// Decides when a shard lets writes through, by the room on the disk, the memory, and the pace of flushes.
 #pragma once
 
 #include "server/cluster/ranges/ranges.h"
@@ -19,8 +19,8 @@ class WriteAdmission : ShardPart {
   bool admits(Replica& replica);
   void wrote(Replica& replica, size_t bytes);
 
-  void resume();               // the writes that were held
-  double write_delay() const;  // nanoseconds a byte, so that the flushes keep up
+  void resume();               // Lets the replicas go on with the writes that they have held.
+  double write_delay() const;  // The delay of writes that lets the flushes keep up, in nanoseconds for each byte.
 
   // A follower here does not take entries if its flushes lag, or if the log has no room and the others do without this
   // copy. Its leader sends them again.
@@ -36,9 +36,9 @@ class WriteAdmission : ShardPart {
   const Ranges& ranges_;
   const ShardHost& host_;
   storage::WritePacer pacer_{kMillisecond};
-  bool memory_stalled_ = false;  // writes wait for memory
-  bool pacing_ = false;          // a timer will call resume()
-  RangeId resumed_first_;        // the next pass begins behind it
+  bool memory_stalled_ = false;  // Writes are waiting for memory.
+  bool pacing_ = false;          // A timer will call resume().
+  RangeId resumed_first_;        // The next pass of resume() begins behind this range.
 };
 
 }  // namespace cairn::server

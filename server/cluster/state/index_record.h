@@ -9,21 +9,23 @@ struct IndexRecord {
   static constexpr uint8_t kBuilt = 100;
   struct Index {
     search::Definition definition;
-    uint8_t percent = 0;       // kBuilt: every range has had all its rows once, and has published its terms
-    std::string failure = {};  // A failed index has only this row.
+    // How far the index is built. At kBuilt every range has indexed all its rows once, and has published its terms.
+    uint8_t percent = 0;
+    // Why the index has failed, or empty. A failed index stays in this record, but not in the catalog.
+    std::string failure = {};
   };
-  uint64_t version = 0;  // of its catalog
+  uint64_t version = 0;  // The version of the catalog. It rises when an index is created, is dropped or fails.
   uint32_t last_id = 0;
-  std::vector<Index> indexes = {};  // by id
+  std::vector<Index> indexes = {};  // The indexes are sorted by id.
 
-  const Index* find(std::string_view name) const;  // null: there is none
+  const Index* find(std::string_view name) const;  // Null: no index has that name.
   indexing::Catalog catalog() const;
 
   std::string encode() const;
   static std::optional<IndexRecord> decode(std::string_view bytes);
 };
 
-// With what follows from it.
+// The IndexRecord of a keyspace, with the catalog that is made from it.
 struct KnownIndexes {
   IndexRecord record;
   std::shared_ptr<const indexing::Catalog> catalog;  // null: the keyspace has never had an index

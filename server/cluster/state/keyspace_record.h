@@ -24,14 +24,15 @@ std::string_view to_string(Sharding sharding);
 
 // The keys with this prefix belong to the keyspace that has the rule.
 struct PrefixRule {
-  // It goes on when a search has found no such key in `from`, and is dropped when it has found one.
+  // A rule moves to its next state when a search finds no key with its prefix in `from`. It is dropped if the search
+  // finds one.
   enum class State : uint8_t {
     kAsked,
-    kFenced,  // the ranges of `from` refuse these keys
+    kFenced,  // The ranges of `from` are ordered to refuse keys with the prefix.
     kActive,
   };
   std::string prefix;
-  KeyspaceId from = {};  // had them before
+  KeyspaceId from = {};  // The keyspace to which these keys belonged before.
   State state = State::kAsked;
   bool active() const { return state == State::kActive; }
   friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
@@ -46,29 +47,31 @@ struct Replication {
   bool siblings = false;
   friend bool operator==(const Replication&, const Replication&) = default;
 };
-// Where none is chosen it is `quorum`, under the name that the first version has answered.
+// The name of the keyspace's durability. If none is chosen, it is `quorum` under its name of the first version,
+// "always".
 inline std::string_view durability_name(const Replication& chosen) {
   return chosen.gate ? to_string(chosen.gate->mode) : "always";
 }
 
-// What the owner of a keyspace has chosen; what it has not, each node's configuration says.
+// The settings that the owner of a keyspace has chosen. For the others, each node's configuration decides.
 struct KeyspaceRecord {
   std::optional<storage::StrategyKind> strategy;
   std::optional<storage::Compression> compression = std::nullopt;
   std::optional<sharding::Rebalancing> rebalancing = std::nullopt;
-  uint32_t replication_factor = 0;  // 0: as the cluster was created
+  uint32_t replication_factor = 0;  // 0: the factor with which the cluster was created.
 
-  // The row of `default` has none of these.
+  // The row of the keyspace `default` leaves name, number, sharding, ranges and rules unset.
   std::string name = {};
-  uint32_t number = 0;  // 0: SELECT cannot choose it
+  uint32_t number = 0;  // The number by which SELECT chooses the keyspace. 0: it has none.
   Sharding sharding = Sharding::kHash;
-  uint32_t ranges = 0;  // at its creation
+  uint32_t ranges = 0;  // The number of ranges with which the keyspace was created.
   std::vector<PrefixRule> rules = {};
 
   Replication replication = {};
 
-  uint64_t window_ms = 0;     // of twcs; 0: it follows from the retention, or is a day
-  uint64_t retention_ms = 0;  // of samples; 0: for ever
+  // The time window of the compaction strategy twcs. 0: it follows from the retention, or is a day.
+  uint64_t window_ms = 0;
+  uint64_t retention_ms = 0;  // For how long the samples of time series stay. 0: for ever.
 
   uint32_t ranges_min = 0;  // From kSoleRangeLevel on; 0: as the keyspace was created.
 

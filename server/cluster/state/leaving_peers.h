@@ -1,4 +1,4 @@
-// Peers that are being stopped in order (LeavingFrame), until their next life.
+// The peers that have announced a graceful shutdown (LeavingFrame). A peer counts as leaving until it has restarted.
 #pragma once
 
 #include <map>
@@ -23,14 +23,14 @@ class LeavingPeers {
     const auto found = peers_.find(node);
     if (found != peers_.end() && found->second.incarnation < incarnation) peers_.erase(found);
   }
-  // It gives away what it leads.
+  // Whether the peer is shutting down, and gives its leaderships away.
   bool leaving(NodeId node) const { return !peers_.empty() && peers_.contains(node); }
-  // It takes no commands any more.
+  // Whether the peer is so far in its shutdown that it takes no commands any more.
   bool closing(NodeId node) const {
     const auto found = peers_.find(node);
     return found != peers_.end() && found->second.stage == LeavingFrame::Stage::kClosing;
   }
-  // It has answered that it sends this node, which is closing, no more commands.
+  // Whether the peer has confirmed that it sends no more commands to this node, which is closing.
   bool noted(NodeId node) const { return noted_.contains(node); }
 
  private:

@@ -18,10 +18,10 @@
 
 namespace cairn::server {
 
-// Health writes it. The disk or the log of a peer is full until the instant beside it.
+// Which disks and logs are full. Health writes it. A peer's disk or log counts as full until the instant in its map.
 struct FullDisks {
-  bool own = false;
-  bool any_log = false;  // of a peer, however long ago it has said so
+  bool own = false;      // This node's disk is full, or was a moment ago.
+  bool any_log = false;  // Some peer's last report, however old, says that its log is full.
   std::map<NodeId, Instant> disks, logs;
 
   static bool holds(const std::map<NodeId, Instant>& reports, NodeId node, Instant now) {
@@ -34,9 +34,10 @@ struct NodeState final : consensus::LivenessView {
 
   NodeOptions options;
   Identity identity;
-  bool first_life = false;  // the data directory was empty when this process started
+  bool first_life = false;  // The data directory was empty when this process started.
   bool draining = false;
-  // The cluster port of this process is open there, or it has none. Until that is known, the node's record stands.
+  // The address of this process's cluster port, or empty if it has none. While this is unset, the node's record in
+  // group 0 holds.
   std::optional<std::string> cluster_address;
   Directory directory;
   bool directory_loaded = false;
@@ -45,10 +46,11 @@ struct NodeState final : consensus::LivenessView {
   LeavingPeers leaving;
   AgreedTime time;
   FullDisks full;
-  std::map<NodeId, uint64_t> users_versions;  // of the peers' tables, as they have reported them
+  std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
   const size_t shards;
 
-  size_t shard_number(RangeId range) const { return range.value % shards; }  // that has or gets the range's replica
+  // The shard that has or gets the range's replica.
+  size_t shard_number(RangeId range) const { return range.value % shards; }
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
   bool has_room(NodeId node, Instant now) const {
     return node == identity.node ? !full.own : !FullDisks::holds(full.disks, node, now);
@@ -61,7 +63,7 @@ struct NodeState final : consensus::LivenessView {
   bool reaches(NodeId node) const { return node == identity.node || peer(node).reachable; }
   bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
   AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
-  // Of a keyspace: its own choice, or else that of the configuration.
+  // The compaction strategy and the compression are the keyspace's own choice, or else those of the configuration.
   storage::StrategyKind compaction_strategy(KeyspaceId id = {}) const {
     return directory.keyspace(id).strategy.value_or(options.store.strategy);
   }

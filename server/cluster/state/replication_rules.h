@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-size_t count_sites(const Directory& directory);  // of the nodes that stay
+size_t count_sites(const Directory& directory);  // The number of zones among the nodes that are not leaving.
 
 // Why the keyspace cannot be replicated as its record says. Empty: it can.
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory);

@@ -9,11 +9,11 @@
 
 namespace cairn::server {
 
-// The fence lies in the row of its job, so one change of that row ends both.
+// The fence is stored in the same row as its job, so one change of that row ends both.
 struct RestoreFence {
   static constexpr uint8_t kRowFormat = 2;  // A row of format 1 has no fence.
 
-  std::string import = {};  // the id that the writes of the restore must bring
+  std::string import = {};  // The id that the writes of the restore must bring.
   std::vector<uint64_t> databases = {};
 
   static RestoreFence of_row(std::string_view row);

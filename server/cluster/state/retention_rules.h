@@ -8,12 +8,12 @@
 
 namespace cairn::server {
 
-// Both a retention and a window lie between these.
+// The limits of both a retention and a window, in ms.
 inline constexpr uint64_t kKeptMsMin = 1000;
 inline constexpr uint64_t kKeptMsMax = uint64_t{100} * 365 * 24 * 60 * 60 * 1000;
 
-// Why the keyspace cannot have the retention and the window of `record`; empty: it can. `retained`: it was made with a
-// retention, or is being made with one. `level`: of the cluster.
+// Why the keyspace cannot have the retention and the window of `record`, or empty if it can. `retained` says that it
+// was created with a retention, or is being created with one. `level` is the cluster level.
 std::string retention_objection(const KeyspaceRecord& record, bool retained, uint32_t level);
 
 storage::TimeWindows windows_of(KeyspaceId id, const KeyspaceRecord& record);

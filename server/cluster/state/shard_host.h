@@ -17,18 +17,19 @@ class ShardHost {
  public:
   virtual ~ShardHost() = default;
 
-  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // for the leader of group 0
-  virtual void system_applied(std::string_view operations) = 0;                   // group 0 has applied them
-  virtual void system_replaced() = 0;                                             // by a snapshot
+  // Hands a Request to the planner, because this node leads group 0.
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
+  virtual void system_applied(std::string_view operations) = 0;  // The replica of group 0 has applied these writes.
+  virtual void system_replaced() = 0;                            // A snapshot has replaced the rows of group 0.
 
-  virtual uint64_t new_session_id() = 0;  // unique among all shards
+  virtual uint64_t new_session_id() = 0;  // The id is unique among all shards.
 
   // The shards share a disk, and the space that is kept back on it.
   virtual bool holds_reserve() const = 0;
-  virtual bool use_reserve() = 0;  // true: the disk was full, and there is space now
+  virtual bool use_reserve() = 0;  // Frees the reserve. True: the disk was full, and there is space now.
   virtual void check_reserve() = 0;
 
-  virtual void hear_links() = 0;  // takes what they have to say and did not wake the loop for
+  virtual void hear_links() = 0;  // Takes the reports of the node links that were not urgent enough to wake the loop.
   virtual Topology topology() const = 0;
   virtual InfoSections info_sections() const = 0;
 

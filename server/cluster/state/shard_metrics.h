@@ -8,50 +8,50 @@
 namespace cairn::server {
 
 struct KeyspaceMetrics {
-  uint64_t messages = 0;     // of replication, sent to other nodes
-  uint64_t syncs = 0;        // durable writes of the log that one of its replicas waited for
-  uint64_t repairs = 0;      // read repairs, delivered hints, rows changed by anti-entropy, mended replicas
-  uint64_t unavailable = 0;  // commands that found no quorum
+  uint64_t messages = 0;     // The replication messages that were sent to other nodes.
+  uint64_t syncs = 0;        // The durable log writes for which a replica of the keyspace has waited.
+  uint64_t repairs = 0;      // Read repairs, delivered hints, rows changed by anti-entropy, and mended replicas.
+  uint64_t unavailable = 0;  // The commands that have found no quorum.
   LogPosition last_sync = {};
 };
 
-// Of the transactions across ranges whose clients are here. A command, an EXEC and a script count as one each.
+// Counts the transactions across ranges of this shard's clients. A command, an EXEC and a script count as one each.
 struct TransactionMetrics {
-  Counter committed, read, failed;  // `read`: it has changed nothing
-  Counter groups;                   // commits; each serves one or more transactions
-  Counter retries;                  // attempts that met a conflict, or lost their locks
-  Counter settled;                  // intents of ranges that are led here, whose anchor had to be asked
+  Counter committed, read, failed;  // `read` counts the transactions that have changed nothing.
+  Counter groups;                   // The commits. Each one serves one or more transactions.
+  Counter retries;                  // The attempts that have met a conflict, or lost their locks.
+  Counter settled;  // The intents in ranges that are led here, whose outcome had to be asked of their anchor range.
   DurationHistogram duration;
 };
 
 struct IndexMetrics {
-  Counter queries;    // of the shard's connections
-  Counter steps;      // of tending, in ranges that are led here
-  Counter published;  // documents whose terms have left an outbox
+  Counter queries;    // The index queries of the shard's connections.
+  Counter steps;      // The steps of index maintenance in ranges that are led here.
+  Counter published;  // The documents whose terms have left an outbox.
 };
 
-// Replies INDETERMINATE to the shard's connections.
+// Counts the INDETERMINATE replies to the shard's connections, by their cause.
 struct IndeterminateMetrics {
   Counter no_majority, durability, cannot_tell;
 };
 
 struct ShardMetrics {
-  ByKeyspace<KeyspaceMetrics> keyspaces;  // these two are read on the loop only
-  KeyspaceMetrics of_no_keyspace;         // of the system range, and of ranges that have left the directory
+  ByKeyspace<KeyspaceMetrics> keyspaces;  // `keyspaces` and `of_no_keyspace` may be read only on the shard's loop.
+  KeyspaceMetrics of_no_keyspace;         // The counts of the system range, and of ranges that have left the directory.
   ReplicaMetrics replica;
   TransactionMetrics transactions;
   IndexMetrics indexes;
   IndeterminateMetrics indeterminate;
-  Counter commands;        // of the shard's connections that reached a range
-  Counter commands_local;  // those of them that a replica here answered
-  Counter frames;          // sent to other nodes for replication and for commands
+  Counter commands;        // The commands of the shard's connections that have reached a range.
+  Counter commands_local;  // The commands that a local leader has taken directly.
+  Counter frames;          // The frames sent to other nodes, for replication and for commands.
   Counter handovers;
-  Counter messages;                 // sent to their subscribers from here
-  Counter messages_dropped;         // times that messages could not reach the home of their channel
-  Counter notice_gaps;              // times that frames of notices from another node were lost
-  DurationHistogram pace_waits[2];  // of writes: for the own flushes, and for those of followers
-  Counter memory_stalls;            // times that writes stopped because the memtables took all their memory
-  Counter repairs;                  // damaged replicas that a snapshot has mended
+  Counter messages;                 // The published messages that were sent to their subscribers from here.
+  Counter messages_dropped;         // How often messages could not reach the home range of their channel.
+  Counter notice_gaps;              // How often frames of notices from another node were lost.
+  DurationHistogram pace_waits[2];  // How long writes were slowed: [0] for local flushes, [1] for those of followers.
+  Counter memory_stalls;            // How often writes stopped because the memtables took all their memory.
+  Counter repairs;                  // The damaged replicas that were mended.
 };
 
 }  // namespace cairn::server

@@ -17,7 +17,7 @@ class ShardPart {
       : loop_(loop), node_(node), sender_(sender), counters_(counters) {}
 
  protected:
-  KeyspaceMetrics& counters_of(RangeId range) const;  // of its keyspace
+  KeyspaceMetrics& counters_of(RangeId range) const;  // The counters of the range's keyspace.
 
   const Loop& loop_;
   const NodeState& node_;

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-// "host:port"; the host may be a bracketed IPv6 address.
+// Splits "host:port". The host may be an IPv6 address in brackets, which are removed.
 inline std::pair<std::string, uint16_t> split_address(const std::string& address) {
   const size_t colon = address.rfind(':');
   if (colon == std::string::npos) return {address, 0};

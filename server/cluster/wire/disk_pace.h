@@ -7,9 +7,9 @@ namespace cairn::server {
 
 enum class DiskPace : uint8_t {
   kFine = 0,
-  kStrained = 1,  // some writes are late: it keeps its leaderships, and gets none from a slow node
-  kSlow = 2,      // writes are late for much of the time
-  kHung = 3,      // a write has not ended for seconds
+  kStrained = 1,  // Some writes are late. The node keeps its leaderships, but gets none from a slow node.
+  kSlow = 2,      // Writes are late for much of the time.
+  kHung = 3,      // A write has not ended for seconds.
 };
 
 }  // namespace cairn::server

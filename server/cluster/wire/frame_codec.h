@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-inline constexpr uint64_t kListMax = kForwardArgumentsMax;  // items of any list in a frame
+inline constexpr uint64_t kListMax = kForwardArgumentsMax;  // No list in a frame has more items.
 
 inline std::string begin(FrameKind kind) {
   std::string out;

@@ -17,19 +17,19 @@ namespace cairn::server {
 
 enum class CopyState : uint8_t {
   kWhole = 0,
-  kUnreachable = 1,  // its leader does not hear its node
-  kLagging = 2,      // it has lacked an entry for some seconds
-  kSnapshot = 3,     // it waits for a snapshot or receives one
+  kUnreachable = 1,  // The leader does not hear the copy's node.
+  kLagging = 2,      // The copy has lacked a log entry for some seconds.
+  kSnapshot = 3,     // The copy waits for a snapshot or receives one.
   kDamaged = 4,
-  kFull = 5,      // its node has no disk space
-  kReadOnly = 6,  // what its memory holds cannot be written to its disk
-  kOther = 7,     // lost in a way that only a later version knows
-  kHalted = 8,    // it is elected, but has taken no commands for some seconds
+  kFull = 5,      // The copy's node has no disk space.
+  kReadOnly = 6,  // The copy cannot write its memtables to its disk.
+  kOther = 7,     // The copy is unusable in a way that only a later version knows.
+  kHalted = 8,    // The copy is the elected leader, but has taken no commands for some seconds.
 };
 
 struct TlsFacts {
   config::PeerTls peer_step = config::PeerTls::kOff;
-  bool certificate_ends = false;  // soon, or one has ended
+  bool certificate_ends = false;  // A certificate of the node expires soon, or has expired.
   friend bool operator==(const TlsFacts&, const TlsFacts&) = default;
 };
 
@@ -41,24 +41,24 @@ struct HealthReport {
   };
   // Ranges whose voters live on the same nodes and fare alike. Thousands of ranges have a few groups.
   struct Group {
-    std::vector<Copy> copies;  // the leader's among them
+    std::vector<Copy> copies;  // The leader's own copy is among them.
     std::vector<RangeId> ranges;
     friend bool operator==(const Group&, const Group&) = default;
   };
-  struct Lag {  // of the copies on one node, the largest over the ranges that the sender leads
+  struct Lag {  // The largest lag of one node's copies, over all ranges that the sender leads.
     NodeId node;
     uint64_t entries = 0;
-    uint64_t ms = 0;  // for how long
+    uint64_t ms = 0;  // For how long the copies have lagged.
     friend bool operator==(const Lag&, const Lag&) = default;
   };
-  struct Unwell {  // copies on the sender
+  struct Unwell {  // The sender's own copies that are in one bad state.
     CopyState state = CopyState::kDamaged;
     std::vector<RangeId> ranges;
     friend bool operator==(const Unwell&, const Unwell&) = default;
   };
 
   bool has_room = true;
-  bool log_full = false;  // it takes no entries that the others can do without
+  bool log_full = false;  // The sender's log is full, so it takes only entries that no majority can commit without it.
   bool draining = false;
   DiskPace disk = DiskPace::kFine;
   TlsFacts tls;
@@ -66,9 +66,9 @@ struct HealthReport {
   std::vector<Group> led;
   std::vector<Lag> lags;
   std::vector<Unwell> unwell;
-  std::optional<NodeFacts> facts;  // nullopt: an earlier version, or the sender does not know them yet
+  std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
 
-  // Lists of ranges are ascending.
+  // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth
   // Bytes behind the known fields are those of a later version.
   static std::optional<HealthReport> decode(std::string_view frame);

@@ -1,4 +1,4 @@
-// Things that wait for their end under a number. No number is given twice, and none is 0.
+// A table that stores values under ids that it chooses. No id is given twice, and none is 0.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace cairn::server {
 
-// Thread safety: none. A thing stays where it is until it is taken.
+// Thread safety: none. A value keeps its address until it is taken.
 template <class Thing>
 class IdTable {
  public:
@@ -47,7 +47,7 @@ class IdTable {
  private:
   static constexpr uint64_t kPlaces = uint64_t{1} << 24;
   struct Entry {
-    uint64_t id = 0;  // its place, and how often that was used
+    uint64_t id = 0;  // The entry's index, plus kPlaces for each time that it was used.
     std::optional<Thing> thing;
   };
   std::deque<Entry> entries_;

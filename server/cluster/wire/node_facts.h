@@ -1,4 +1,4 @@
-// How a node fares, for its card on the console page.
+// The figures that a node reports about itself, which the console shows.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-// Of the transactions across ranges, since the start of the node. See TransactionMetrics.
+// Counts the transactions across ranges since the start of the node. See TransactionMetrics.
 struct TransactionFacts {
   static constexpr size_t kHotLocksMax = 10;
   struct HotLock {
@@ -18,30 +18,32 @@ struct TransactionFacts {
     uint64_t waits = 0;
     friend bool operator==(const HotLock&, const HotLock&) = default;
   };
-  uint64_t committed = 0, read = 0, failed = 0, commits = 0, retries = 0;  // of its clients
-  uint64_t settled = 0, lock_waits = 0;                                    // in the ranges that it has led
-  uint64_t intents = 0, decisions = 0, oldest_intent_ms = 0;               // now, in the ranges that it leads
-  std::vector<uint64_t> durations = {};                                    // the counts of a HistogramView
-  std::vector<HotLock> hot_locks = {};                                     // the hottest first
+  // These count the transactions of the node's own clients.
+  uint64_t committed = 0, read = 0, failed = 0, commits = 0, retries = 0;
+  uint64_t settled = 0, lock_waits = 0;  // These count in the ranges that the node has led.
+  // These describe the present state of the ranges that the node leads.
+  uint64_t intents = 0, decisions = 0, oldest_intent_ms = 0;
+  std::vector<uint64_t> durations = {};  // The bucket counts of a HistogramView of the transactions' durations.
+  std::vector<HotLock> hot_locks = {};   // The keys with the most lock waits come first.
   friend bool operator==(const TransactionFacts&, const TransactionFacts&) = default;
 };
 
 struct UsersFacts {
-  uint64_t version = 0;  // of its table; 0: it has no stored users
-  bool stale = false;    // group 0 does not answer it
+  uint64_t version = 0;  // The version of the node's user table. 0: it has no stored users.
+  bool stale = false;    // Group 0 does not answer the node, so its users may be outdated.
   friend bool operator==(const UsersFacts&, const UsersFacts&) = default;
 };
 
 struct NodeFacts {
   std::string version;
   uint64_t uptime_s = 0;
-  uint64_t commands_per_s = 0;   // of its clients
-  uint64_t memory_bytes = 0;     // resident
-  uint64_t disk_bytes = 0;       // that the node takes
-  uint64_t disk_free_bytes = 0;  // on its file system
+  uint64_t commands_per_s = 0;   // The commands that the node's clients send each second.
+  uint64_t memory_bytes = 0;     // The resident memory of the process.
+  uint64_t disk_bytes = 0;       // The disk space that the node uses.
+  uint64_t disk_free_bytes = 0;  // The free space on the node's file system.
   uint64_t disk_size_bytes = 0;
-  uint32_t level = kBuildLevel;                       // the highest that its build can read
-  std::optional<TransactionFacts> transactions = {};  // none: an earlier version
+  uint32_t level = kBuildLevel;                       // The highest cluster level that the node's build can read.
+  std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

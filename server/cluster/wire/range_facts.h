@@ -11,25 +11,26 @@
 
 namespace cairn::server {
 
-inline constexpr size_t kSplitKeyMax = 1024;  // bytes of a bound in an ordered keyspace
+inline constexpr size_t kSplitKeyMax = 1024;  // The most bytes of a key at which a range of an ordered keyspace splits.
 
 // What kinds of commands a range serves. It is sent from kSoleRangeLevel on.
 struct CommandMix {
-  uint64_t writes = 0;      // a second, without transactions
-  uint64_t crossing = 0;    // commands a second that use several slots or list keys
-  bool too_large = false;   // One of them has just exceeded the limits of a transaction.
-  std::string prefix = {};  // that most of them share
+  uint64_t writes = 0;      // The writes in a second, without transactions.
+  uint64_t crossing = 0;    // The commands in a second that use several slots or list keys.
+  bool too_large = false;   // A crossing command has just exceeded the limits of a transaction.
+  std::string prefix = {};  // The key prefix that most crossing commands share.
   friend bool operator==(const CommandMix&, const CommandMix&) = default;
 };
 
 struct RangeFacts {
   uint64_t generation = 0;
-  uint64_t bytes = 0;       // of live rows, as they lie on the disk
-  uint64_t load = 0;        // commands a second
-  uint64_t hot_split = 0;   // see sharding::RangeCondition
-  bool healthy = false;     // all its voters are reached and keep up
-  std::string middle = {};  // in an ordered keyspace: the key that halves the load if it is hot, else the bytes
-  NodeId leader = {};       // who has said it; not sent
+  uint64_t bytes = 0;      // The size of the range's live rows, as they lie on the disk.
+  uint64_t load = 0;       // The commands in a second.
+  uint64_t hot_split = 0;  // Where a range that is too busy should split. See sharding::RangeCondition.
+  bool healthy = false;    // All voters of the range are reachable and keep up.
+  // In an ordered keyspace: the key that halves the range's load if it is hot, and otherwise its bytes.
+  std::string middle = {};
+  NodeId leader = {};  // The node that has reported these facts. The receiver fills it in.
   CommandMix mix = {};
 };
 using FactsByRange = std::map<RangeId, RangeFacts>;
@@ -42,9 +43,10 @@ struct TransactionTally {
 using TransactionTallies = std::map<RangeId, TransactionTally>;
 
 struct RangeFactsFrame {
-  std::string zone;                      // of the sender
-  FactsByRange ranges;                   // that have changed
-  TransactionTallies transactions = {};  // for the leaders of their ranges, from kSoleRangeLevel on
+  std::string zone;     // The sender's zone.
+  FactsByRange ranges;  // The ranges whose facts have changed, and now and then all that the sender leads.
+  // The leaders of these ranges add the tallies to their load. They are sent from kSoleRangeLevel on.
+  TransactionTallies transactions = {};
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);
 };

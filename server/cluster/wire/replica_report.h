@@ -17,14 +17,14 @@ struct ReplicaReport {
   struct Event {
     uint64_t seq = 0, time_ms = 0, last_ms = 0, count = 0;
     uint64_t term = 0;
-    uint64_t to = 0, from = 0;  // the node at the other end of a message; 0: none
+    uint64_t to = 0, from = 0;  // The node at the other end of a message. 0: none.
     std::string kind, text;
     friend bool operator==(const Event&, const Event&) = default;
   };
   NodeId node;
   std::string role;
   uint64_t term = 0, leader = 0;
-  uint64_t first = 0, last = 0, commit = 0, applied = 0;  // of its log
+  uint64_t first = 0, last = 0, commit = 0, applied = 0;  // These are indexes in the replica's log.
   std::vector<Event> events;
   friend bool operator==(const ReplicaReport&, const ReplicaReport&) = default;
 };
@@ -36,23 +36,23 @@ struct ReportedDenial {
 };
 
 struct RangeReport {
-  std::vector<ReplicaReport> replicas;       // by node
-  std::vector<NodeId> unreachable;           // they have not answered, or their build cannot
-  std::vector<ReportedDenial> denials = {};  // if they were asked for, in place of replicas
+  std::vector<ReplicaReport> replicas;       // The reports are sorted by node.
+  std::vector<NodeId> unreachable;           // The nodes that have not answered, or whose build cannot.
+  std::vector<ReportedDenial> denials = {};  // If denials were asked for, they come in place of `replicas`.
 };
 
 struct ReportRequestFrame {
   uint64_t request = 0;
   RangeId range;
-  bool of_denials = false;  // and of no range
+  bool of_denials = false;  // The request asks for the node's ACL LOG, and `range` is unused.
   std::string encode() const;
   static std::optional<ReportRequestFrame> decode(std::string_view frame);
 };
 
 struct ReportFrame {
   uint64_t request = 0;
-  std::optional<ReplicaReport> report;       // none: the sender has no such replica
-  std::vector<ReportedDenial> denials = {};  // only without a report
+  std::optional<ReplicaReport> report;       // None: the sender has no replica of the range.
+  std::vector<ReportedDenial> denials = {};  // A frame has denials only if it has no report.
   std::string encode() const;
   static std::optional<ReportFrame> decode(std::string_view frame);
 };

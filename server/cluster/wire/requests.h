@@ -14,24 +14,25 @@ namespace cairn::server {
 
 struct Request {
   enum class Kind : uint8_t {
-    kCarriedOut,    // the replica of `range` on `node` has carried out the order `serial`, and stands at `position`
-    kSplit,         // `range`, before `slot`, or before the key `text`; neither: in the middle
-    kMerge,         // `range`, with its right neighbour
-    kMove,          // the replica of `range` on `from`, to `node`; with `serial` instead: takes that order back
-    kTransfer,      // the leadership of `range`, to `node`
-    kDrain,         // `node`
-    kResume,        // `node`, after a drain or in a decommission
-    kDecommission,  // `node`
+    kCarriedOut,  // The replica of `range` on `node` has carried out the order `serial`, and stands at `position`.
+    kSplit,       // Splits `range` before `slot`, or before the key `text`, or without either in the middle.
+    kMerge,       // Merges `range` with its right neighbour.
+    // Moves the replica of `range` from the node `from` to `node`. With `serial`, it cancels that order instead.
+    kMove,
+    kTransfer,      // Gives the leadership of `range` to `node`.
+    kDrain,         // `node` gives its leaderships away, and keeps its copies.
+    kResume,        // Ends the drain or the decommission of `node`.
+    kDecommission,  // `node` gives all its copies away, and leaves for good.
     // `text` is a KeyspaceRecord. A change takes its choices and adds its rules; a deletion takes only its name.
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
-    kSurvivors,    // `node` holds the replicas in `text` (recovery.h)
-    kFillVacancy,  // the number `serial` gets a keyspace like `default`, unless it has one
-    // `slot` is the id of a keyspace.
-    kCreateIndex,  // `text` is its definition
-    kDropIndex,    // `serial` is its id; 0: all that have a name
-    kTellOfIndex,  // `serial` is its id. It has failed for the reason in `text`, or else is built to `node` percent
+    kSurvivors,    // In a recovery, `node` reports the replicas that it holds, in `text` (planner/recovery.h).
+    kFillVacancy,  // The database number `serial` gets a keyspace like `default`, unless it has one.
+    // In the requests about indexes, `slot` is the id of the keyspace.
+    kCreateIndex,  // `text` is the definition of the index.
+    kDropIndex,    // `serial` is the id of the index. 0 drops all indexes that have a name.
+    kTellOfIndex,  // The index `serial` has failed for the reason in `text`, or else is built to `node` percent.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -66,7 +67,7 @@ struct Request {
   }
 };
 
-// The codes of the errors that refuse one.
+// The error replies that refuse a Request begin with one of these codes.
 inline constexpr std::string_view kNoSuchThing = "-NOTFOUND ", kCannotBe = "-CONFLICT ";
 
 }  // namespace cairn::server

@@ -13,13 +13,13 @@
 namespace cairn::server {
 
 struct SnapshotBeginFrame {
-  uint64_t transfer = 0;  // of the sending node
+  uint64_t transfer = 0;  // The number that the sending node has given to this transfer.
   RangeId range;
   ReplicaId from;
   ReplicaId to;
-  Term term;  // of the sending leader
+  Term term;  // The term of the sender.
   storage::AppliedPosition position;
-  std::string configuration;  // in force at position.index
+  std::string configuration;  // The group's configuration at position.index.
   std::string manifest;
   std::vector<storage::SnapshotFile> files;
   std::string encode() const;
@@ -29,7 +29,7 @@ struct SnapshotChunkFrame {
   uint64_t transfer = 0;
   uint32_t file = 0;
   uint64_t offset = 0;
-  uint32_t crc = 0;  // crc32c of data
+  uint32_t crc = 0;  // The CRC-32C of `data`.
   std::string_view data;
   std::string encode() const;
   static std::optional<SnapshotChunkFrame> decode(std::string_view frame);
@@ -38,20 +38,21 @@ struct SnapshotReplyFrame {
   enum class Status : uint8_t { kContinue = 0, kInstalled = 1, kFailed = 2, kResumeAt = 3 };
   uint64_t transfer = 0;
   Status status = Status::kContinue;
-  uint64_t bytes = 0;  // kContinue: written so far, so the window moves. kResumeAt: received so far
+  // With kContinue, the bytes written so far, which lets the sender go on. With kResumeAt, the bytes received so far.
+  uint64_t bytes = 0;
   std::string encode() const;
   static std::optional<SnapshotReplyFrame> decode(std::string_view frame);
 };
 
-// Of a sender whose connection was lost: how much has come? The answer is kResumeAt or kFailed.
+// A sender whose connection was lost asks with this frame how much has arrived. The answer is kResumeAt or kFailed.
 struct SnapshotResumeFrame {
   uint64_t transfer = 0;
   std::string encode() const;
   static std::optional<SnapshotResumeFrame> decode(std::string_view frame);
 };
 
-// Of a replica that is blank or whose files are damaged, to whoever leads its group: it wants a snapshot, which
-// kSnapshotBegin begins. There is no answer otherwise; it asks again.
+// A replica that is blank or has damaged files asks its leader for a snapshot with this frame. The only answer is a
+// SnapshotBeginFrame, so the replica asks again until one comes.
 struct SnapshotRequestFrame {
   RangeId range;
   ReplicaId from;

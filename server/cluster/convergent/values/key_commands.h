@@ -12,24 +12,25 @@ namespace cairn::server {
 
 // The error for a command that no merge can express, or that brings more than a key holds. Empty: it may run.
 std::string merge_refusal(const CommandSpec& spec, Argv argv);
-// Its arguments behind the key, with what half a part takes besides for each.
+// Estimates the bytes that a command adds to its key: the arguments behind the key, with an overhead for each.
 size_t brought_bytes(Argv argv);
-// The key of a command that may run, or the first of several.
+// The key of a command that merge_refusal() accepts, or its first key if it has several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
-// Neither its reply nor the state that it leaves depends on what the key held.
+// A write is blind if neither its reply nor the state that it leaves depends on what the key held.
 bool is_blind(const CommandSpec& spec, bool siblings);
 
 struct KeyContext {
-  uint64_t after = 0;  // new stamps lie behind this time, and behind those of the key
+  uint64_t after = 0;  // New stamps lie behind this time, and behind all stamps of the key.
   uint64_t actor = 0;
   uint64_t now_ms = 0;
-  bool siblings = false;  // the keyspace keeps them
+  bool siblings = false;  // The keyspace keeps concurrent values of a string as siblings.
   uint64_t seed = 0;
-  uint32_t level = kBuildLevel;  // of the cluster
-  uint64_t import = 0;           // as in RowView
+  uint32_t level = kBuildLevel;  // The cluster level.
+  uint64_t import = 0;           // The import that the keyspace follows, as in RowView::import.
 };
 
-// `argv` names one key, whose row is `row`; empty: it has none. Returns the next row; empty: it stays.
+// Runs a command on one key. `row` is the key's row, or empty if it has none. Returns the new row, or an empty string
+// if the row stays as it is.
 std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
                        RespWriter& reply);
 

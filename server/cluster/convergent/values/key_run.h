@@ -1,4 +1,4 @@
-// One command on the rows that a read quorum has of its key. Pure.
+// Runs one command on the rows that a read quorum has for its key. Pure.
 #pragma once
 
 #include <optional>
@@ -13,17 +13,18 @@
 
 namespace cairn::server {
 
-using OtherRows = std::vector<std::pair<Source, std::string>>;  // that differ from the one here
+// The rows of other replicas that differ from the local one.
+using OtherRows = std::vector<std::pair<Source, std::string>>;
 
 struct KeyRun {
   std::string reply;
-  std::optional<std::string> next;  // none: the row here stays
+  std::optional<std::string> next;  // The new local row. None: it stays as it is.
   bool wrote = false;
 };
 
 KeyRun run_on_rows(const CommandCall& command, std::string_view own, const OtherRows& others,
                    const KeyContext& context);
-// The bytes that run_on_rows() would take apart; 0: so few that the loop may do it.
+// The bytes that run_on_rows() would decode, or 0 if they are so few that the range loop can do it.
 size_t large_bytes(const CommandCall& command, std::string_view own, const OtherRows& others, bool siblings);
 
 }  // namespace cairn::server

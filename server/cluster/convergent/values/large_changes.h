@@ -1,5 +1,5 @@
-// Changes of rows that are too large to be taken apart on the loop. A background thread works on a copy of the row, and
-// its result counts only if the row is still the same. The changes of one row take turns, so that holds as a rule.
+// Changes of rows that are too large to be decoded on the range loop. A background thread works on a copy of the row,
+// and its result counts only if the row is still the same. The changes of one row take turns, so it usually is.
 #pragma once
 
 #include <deque>
@@ -16,16 +16,18 @@ namespace cairn::server {
 
 // `error`: empty, or the reply that says why the step may not be durable.
 using StepDone = std::move_only_function<void(std::string_view error)>;
-// It gets the row, empty if there is none. It may return the next one, which is empty to remove it.
+// An edit gets the row, which is empty if there is none. It returns the new row, an empty one to remove it, or nothing
+// to leave it as it is.
 using RowEdit = std::move_only_function<std::optional<std::string>(std::string_view row)>;
 
 struct LargeChange {
   std::string key, row_key;
   uint64_t writer = 0;
-  size_t bytes = 0;  // that it holds while it waits
-  // On the loop: the work on this row, which outlives it. It may be asked again. Null: nothing is to be changed.
+  size_t bytes = 0;  // The memory that the change holds while it waits.
+  // Runs on the loop, and returns the background work for this row, or null if nothing is to be changed. The row
+  // outlives the work. If the row changes meanwhile, `prepare` is called again.
   std::move_only_function<Task(const std::string& row)> prepare;
-  RowEdit edit;  // after that work, with the same row
+  RowEdit edit;  // Runs after the background work, if the row is still the same.
   StepDone done;
 };
 
@@ -36,8 +38,8 @@ class LargeChanges {
   LargeChanges(const Loop& loop, EditRow edit_row) : loop_(loop), edit_row_(std::move(edit_row)) {}
 
   void add(LargeChange change);
-  size_t bytes() const { return bytes_; }  // of those that have not made their edit
-  // Those that wait or work end with the error, and so do all later ones. Requires: no step is under way.
+  size_t bytes() const { return bytes_; }  // The memory of the changes that have not made their edit yet.
+  // Fails all changes that wait or work, and all later ones, with this error. Requires: no step is under way.
   void end(std::string_view error);
 
  private:
@@ -49,7 +51,7 @@ class LargeChanges {
 
   const Loop& loop_;
   EditRow edit_row_;
-  std::map<std::string, std::deque<Change>> by_row_;  // the first one has the turn
+  std::map<std::string, std::deque<Change>> by_row_;  // The first change of each row has the turn.
   size_t bytes_ = 0;
   std::string ended_;
   std::shared_ptr<LargeChanges*> self_ = std::make_shared<LargeChanges*>(this);

@@ -16,10 +16,10 @@ namespace cairn::server {
 
 struct Note {
   enum class Kind : uint8_t {
-    kDone,  // the answers
+    kDone,  // The first three kinds are answers.
     kSame,
     kRefused,
-    kMerge,  // the requests
+    kMerge,  // This kind and all later ones are requests.
     kRead,
     kHint,
     kBranches,
@@ -31,28 +31,30 @@ struct Note {
   };
   Kind kind = Kind::kRefused;
   RangeId range = {};
-  uint64_t epoch = 0;     // of the replica set, as the asking node knows it
-  uint64_t sequence = 0;  // the sender's count when it read the rows of this note
+  uint64_t epoch = 0;     // The epoch of the replica set, as the asking node knows it.
+  uint64_t sequence = 0;  // The sender's Mark::sequence when it read the rows of this note.
   uint64_t number = 0;
   std::string_view key = {};
   std::string_view body = {};
-  uint64_t id = 0;  // of the request
+  uint64_t id = 0;  // The number of the request, which its answer repeats.
 
   bool is_answer() const { return kind <= Kind::kRefused; }
   bool refused() const { return kind == Kind::kRefused; }
 };
 
 struct NotesFrame {
-  Incarnation to_life;  // what a replica remembers of purges ends with its process
+  // The frame is for this process of the receiver only, because what a replica remembers of purges ends with its
+  // process.
+  Incarnation to_life;
   uint64_t clock = 0;
-  std::vector<Note> notes;  // views into the frame
+  std::vector<Note> notes;  // The keys and bodies of the notes point into the frame.
 
   static void begin(std::string& out, Incarnation to_life, uint64_t clock);
   static void add(std::string& out, const Note& note);
   static std::optional<NotesFrame> decode(std::string_view frame);
 };
 
-// When a node has read a row.
+// The moment at which a node has read a row. The marks of one node only rise.
 struct Mark {
   Incarnation life;
   uint64_t sequence = 0;

@@ -48,7 +48,7 @@ class ScratchRows final : public RowView {
     std::erase_if(rows_, [&](const auto& row) { return row.first.starts_with(prefix); });
   }
   void clear_all() override { rows_.clear(); }
-  // Never called: whole_bytes_max() has no bound, and there are no transactions.
+  // The chunk and watch functions are never called: whole_bytes_max() has no bound, and there are no transactions.
   ChunksWritten write_chunks(std::string_view /*key_prefix*/, uint64_t /*owner*/, std::string_view /*head*/,
                              std::string_view /*tail*/) override {
     return {kChunksToCome, 1};

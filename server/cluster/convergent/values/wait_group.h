@@ -1,4 +1,4 @@
-// The common end of several pieces of work.
+// Waits for several pieces of asynchronous work.
 #pragma once
 
 #include <cstddef>
@@ -7,12 +7,13 @@
 
 namespace cairn::server {
 
-// Runs `done` when all that were begun have ended.
+// Runs `done` once, when all pieces have ended. `done` gets true if all of them have succeeded.
+// Invariant: no piece begins or ends after `done` has run.
 class WaitGroup {
  public:
   explicit WaitGroup(std::move_only_function<void(bool ok)> done) : done_(std::move(done)) {}
   void begin() { ++left_; }
-  // Its maker ends one too, after beginning the others.
+  // The creator of the group counts as one piece. It calls end() after it has begun all others.
   void end(bool ok) {
     ok_ = ok_ && ok;
     if (--left_ == 0) done_(ok_);
