@@ -16,7 +16,7 @@ enum class Consistency : uint8_t { kDefault, kStrong, kAll, kQuorum, kLocal, kTh
 inline constexpr std::array<std::string_view, 9> kConsistencyNames{"DEFAULT", "STRONG", "ALL", "QUORUM", "LOCAL",
                                                                    "THREE",   "TWO",    "ONE", "SESSION"};
 constexpr std::string_view to_string(Consistency level) { return kConsistencyNames.at(static_cast<size_t>(level)); }
-std::optional<Consistency> parse_consistency(std::string_view name);  // in any case
+std::optional<Consistency> parse_consistency(std::string_view name);  // The name may be in any case.
 
 // The error for a level that the protocol cannot give. Empty: it can.
 std::string_view consistency_refusal(consensus::Protocol protocol, Consistency level);

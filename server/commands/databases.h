@@ -25,33 +25,36 @@ inline constexpr std::string_view kNoSuchDatabase = "ERR DB index is out of rang
 
 bool has_databases(const sharding::RangeDescriptor& range);
 bool has_databases(const EvalContext& ctx);
-// What SELECT calls the place of the evaluation.
+// The database number, as SELECT takes it, in which the evaluation runs.
 uint32_t number_of(const EvalContext& ctx);
 
-// Goes on with `ctx` in that database. Requires has_databases(ctx).
+// Switches `ctx` to that database. Requires: has_databases(ctx).
 Answered enter_database(EvalContext& ctx, uint8_t database);
 // Enters a database by the number that a client has sent. A keyspace without databases takes only its own number.
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
 // Whether a prefix rule gives the key to another keyspace.
 bool is_fenced(const EvalContext& ctx, std::string_view key);
-// Before a command of a client runs, also in a script or transaction. It is refused if a key is fenced.
+// Checks a client's command before it runs, also in a script or transaction. It is refused if a key is fenced.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
 Answered admit_write(EvalContext& ctx, std::string_view key);  // Does what admit() does, for the write of one key.
 
 Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
-// How every replica begins an evaluation.
+// Evaluates a command at its place. Every evaluation of a replica begins here.
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups);
 
-// SELECT, SWAPDB and FLUSHDB in a transaction. Null: it is none of them. They leave `ctx` where later commands run.
+// The evaluator of SELECT, SWAPDB or FLUSHDB inside a transaction, or null for any other command. It leaves `ctx` in
+// the database where later commands run.
 EvaluateFn database_command(const CommandSpec& spec);
-// A swap or a flush, also in a transaction. Such commands run one after another, as if kDatabasesRow were their key.
+// Whether the command swaps or flushes databases, also in a transaction. Such commands run one after another, as if
+// kDatabasesRow were their key.
 bool changes_databases(const CommandSpec& spec, Argv argv);
 EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
-// Empty, or the error in Redis' words.
+// Parses the arguments of SWAPDB. Returns the error in Redis' words, or nothing.
 std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
 
-extern const CommandSpec kSwapDatabasesCommand;  // arguments as SWAPDB
-extern const CommandSpec kCountDatabaseCommand;  // reply: integer; scripting/keyless_commands.cc counts
+extern const CommandSpec kSwapDatabasesCommand;  // Its arguments are those of SWAPDB.
+// Replies with the number of keys. scripting/keyless_commands.cc counts them.
+extern const CommandSpec kCountDatabaseCommand;
 
 }  // namespace cairn::server

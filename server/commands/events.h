@@ -26,8 +26,8 @@ enum EventClass : uint32_t {
   kNewKeyEvent = 1u << 12,       // n
   kKeyMissEvent = 1u << 13,      // m
 };
-std::optional<uint32_t> parse_event_classes(std::string_view letters);  // none: a letter is unknown
-std::string event_classes_text(uint32_t classes);                       // as CONFIG GET answers
+std::optional<uint32_t> parse_event_classes(std::string_view letters);  // None: a letter is unknown.
+std::string event_classes_text(uint32_t classes);                       // Returns the letters as CONFIG GET shows them.
 
 void send_event(EvalContext& ctx, std::string_view event, std::string_view key);
 

@@ -17,26 +17,28 @@ inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
 // Deletes the chunk rows of a value that is replaced or deleted.
 void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value);
 
-// After fields were deleted, perhaps the last one.
+// Sends the keyspace events after fields were deleted, and `del` if the last one has gone.
 inline void announce_deleted_fields(EvalContext& ctx, const KeyAccess& hash, std::string_view event) {
   notify(ctx, kHashEvent, event, hash.user_key());
   if (!hash.found()) notify(ctx, kGenericEvent, "del", hash.user_key());
 }
 
-// Times are milliseconds since 1970, and 0 is none. Without a value, or with false, rows are missing.
+// Reads and writes the expiries of a hash's fields. Times are Unix milliseconds, and 0 is no expiry. If a function
+// returns nothing or false, rows are missing.
 class FieldExpiries {
  public:
   FieldExpiries(EvalContext& ctx, KeyAccess& loaded_hash) : ctx_(ctx), key_(loaded_hash) {}
 
   std::optional<uint64_t> find(std::string_view name);
   struct Ahead {
-    uint64_t due = 0;      // fields that are still to be deleted
-    uint64_t next_ms = 0;  // the earliest expiry of the others
+    uint64_t due = 0;      // The number of expired fields that are still to be deleted.
+    uint64_t next_ms = 0;  // The earliest expiry of the fields that have not expired.
   };
   std::optional<Ahead> look_ahead();
-  // These may write the meta row, which `loaded_hash` does not notice. Removing an expiry never does.
+  // set() and delete_due() may write the meta row, which `loaded_hash` does not notice. Removing an expiry never writes
+  // it.
   bool set(std::string_view name, uint64_t ms);
-  bool delete_due(size_t most);  // the last field takes the key with it
+  bool delete_due(size_t most);  // Deletes at most so many expired fields, and the key with its last field.
 
  private:
   std::string prefix(char part) const;

@@ -29,16 +29,17 @@ inline constexpr auto kImportCommands = std::to_array<CommandSpec>({
 using Imports = std::map<KeyspaceId, std::string>;
 std::string encode_imports(const Imports& imports);
 Imports decode_imports(std::string_view row);
-uint64_t import_number(std::string_view id);  // stands for it in steps and rows; never 0
+// The number that stands for an import's id in steps and rows. It is never 0.
+uint64_t import_number(std::string_view id);
 // In RowView::import: the keyspace follows an import, but this node cannot be sure which. No import has an even number,
 // so all writes are refused.
 inline constexpr uint64_t kUnconfirmedImport = 2;
 inline constexpr std::string_view kRestoreIdPrefix = "restore:";  // No import of `cairnd import` has such an id.
 
-// It is never run: EXEC takes it for its ImportStep.
+// This command never runs: EXEC decodes it as its ImportStep.
 extern const CommandSpec kImportStepCommand;
 
-// It stands before the one command of an EXEC, or before its token.
+// Marks a write as part of an import. It stands before the one command of an EXEC, or before its token.
 struct ImportStep {
   std::string_view key;  // With an offset it is key_of_slot(): the slot's offset lies among its rows.
   uint64_t import = 0;
@@ -49,7 +50,8 @@ struct ImportStep {
   static std::optional<ImportStep> decode(std::string_view command);
 };
 
-// Before the command runs. It answers if that has run already, or must not run yet. Else it notes the offset.
+// Checks the step before its command runs. It answers if the command has run already, or must not run yet. Otherwise it
+// records the offset.
 std::optional<EvalStatus> take_step(EvalContext& ctx, const ImportStep& step);
 
 inline bool bars_writes(const RowView& rows) { return rows.import != 0 && !rows.importing; }

@@ -12,7 +12,8 @@
 namespace cairn::server {
 
 struct KeyPositions {
-  int first = 0, last = 0, step = 0;  // as in CommandSpec; `first` 0: there are none
+  // These mean the same as in CommandSpec. If `first` is 0, no key has a fixed place.
+  int first = 0, last = 0, step = 0;
   std::string_view flags = {};
   std::string_view notes = {};
   MovableKeys movable = {};
@@ -22,7 +23,7 @@ struct KeyPositions {
 inline KeyPositions key_positions(const CommandSpec& spec) {
   return {spec.first_key, spec.last_key, spec.step, spec.key_flags, spec.key_notes, spec.movable_keys};
 }
-// One that has a key names it first: MEMORY USAGE.
+// A subcommand that has a key names it first, as MEMORY USAGE does.
 inline KeyPositions key_positions(const SubcommandSpec& sub) {
   if (!sub.arguments.starts_with("key:key")) return {};
   return {2, 2, 1, sub.key_flags};
@@ -30,14 +31,16 @@ inline KeyPositions key_positions(const SubcommandSpec& sub) {
 
 // Every `movable.step`-th word is a key. Empty where the arguments are malformed: the evaluator answers the error.
 Argv find_movable_keys(MovableKeys movable, Argv argv);
-// It may read keys that it does not name. The queues of keys cannot order it among the commands of its connection.
+// Whether the command may read keys that it does not name. The queues of keys cannot order it among the commands of its
+// connection.
 inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys.kind == MovableKeys::Kind::kSort; }
-// What the keys begin with that each pattern of a SORT can name. Other commands have none.
+// For each pattern of a SORT, the prefix of the keys that it can name. Other commands have none.
 std::vector<std::string_view> pattern_heads(const CommandSpec& spec, Argv argv);
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
 bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place);
 
-// It may use the other key of a rule of time series, which it does not name; a transaction may by its commands.
+// Whether the command may use the other series of a compaction rule, which it does not name. A transaction may if one
+// of its commands may.
 bool follows_rules(const CommandSpec& spec, Argv argv);
 
 // Calls fn(key) for every key, in their order.

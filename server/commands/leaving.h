@@ -11,8 +11,9 @@
 
 namespace cairn::server {
 
-// No reply of RESP begins so. The identity of a script (u64) follows. The leader adds keyspace (u32), consistency (u8),
-// protocol (u8) and the words of the call, which may be an EXEC. So the node of the connection need not keep them.
+// The first byte of the reply that sends a command back. No RESP reply begins so. The identity of a script (u64)
+// follows. The leader adds keyspace (u32), consistency (u8), protocol (u8) and the words of the call, which may be an
+// EXEC. So the node of the connection need not keep them.
 inline constexpr char kLeavesSlot = 'L';
 inline bool leaves_slot(std::string_view reply) { return reply.starts_with(kLeavesSlot); }
 inline void write_leaving(std::string& reply, uint64_t script = 0) {
@@ -20,7 +21,7 @@ inline void write_leaving(std::string& reply, uint64_t script = 0) {
   put_u64(reply, script);
 }
 
-// It is a whole command of a client that can make a hash.
+// Whether the spec is a whole write of a client, which may create a hash.
 inline bool writes_for_client(const CommandSpec& spec) {
   const bool whole = is_internal(spec.name) ? is_exec(spec) || (spec.flags & kRunsScripts) != 0
                                             : spec.place == CommandPlace::kRange && (spec.flags & kBlocking) == 0;

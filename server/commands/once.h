@@ -18,10 +18,10 @@ inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
 // CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
 
-// From kSoleRangeLevel on, CAIRN.SETTLE travels as this. Its last argument is the token_owner() of a restricted user,
-// or empty.
+// From kSoleRangeLevel on, CAIRN.SETTLE travels as this command. Its last argument is the token_owner() of a restricted
+// user, or empty.
 extern const CommandSpec kSettleForUserCommand;
-uint64_t token_owner(std::string_view user);  // It is never 0.
+uint64_t token_owner(std::string_view user);  // A number for the user's name, which is never 0.
 
 // clang-format off
 inline constexpr auto kSettleCommands = std::to_array<CommandSpec>({
@@ -41,18 +41,18 @@ inline bool is_once(const CommandSpec& spec) {
   return spec.session == SessionCommand::kWith && spec.name == kOnceCommands[0].name;
 }
 
-// It is never run: EXEC takes it for its Token.
+// This command never runs: EXEC decodes it as its Token.
 extern const CommandSpec kTokenCommand;
 
 struct Token {
-  std::string_view key;  // its row lies among those of this key
+  std::string_view key;  // The token's row lies among the rows of this key.
   std::string_view name;
   uint64_t fingerprint = 0;  // A hash of the commands that the client has sent with the token.
-  bool bare = false;         // the client has sent one command, and gets its reply without an array
-  bool kept = true;          // false: it only looks for an earlier reply
+  bool bare = false;         // The client has sent one command, and gets its reply without an array.
+  bool kept = true;          // False: the token only looks for an earlier reply, and stores none.
   uint64_t owner = 0;        // See TokenRow::owner.
 
-  std::string encode() const;  // as a command of EXEC
+  std::string encode() const;  // Encodes the token as a command of an EXEC.
   static std::optional<Token> decode(std::string_view command);
 };
 
@@ -62,9 +62,11 @@ std::string token_name_objection(std::string_view name);
 // The token among the arguments of an EXEC as it travels, if it has one.
 std::optional<Token> token_of_exec(Argv argv);
 
-// Before the commands run. It answers if they have run before, or if others have under this token.
+// Checks the token before its commands run. It answers if they have run before, or if other commands have run under
+// this token.
 std::optional<EvalStatus> recall(EvalContext ctx, const Token& token);
-// After they have run: keeps the reply that begins at `start`. `ctx` is in the database in which they began.
+// Stores the reply that begins at `start`, after the token's commands have run. `ctx` is in the database in which they
+// began.
 EvalStatus remember(EvalContext ctx, const Token& token, size_t start);
 
 }  // namespace cairn::server

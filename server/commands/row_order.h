@@ -18,7 +18,7 @@ namespace cairn::server {
 // the one before; in their own order it takes a third of the time. Items of the same number keep their order.
 class RowOrder {
  public:
-  // `number_of(i)`: of the row of item i, below all that come behind it.
+  // `number_of(i)` gives a number for item i that sorts as its row does.
   template <class NumberOf>
   RowOrder(size_t items, NumberOf number_of) {
     if (items < kItemsMin) return;
@@ -30,7 +30,7 @@ class RowOrder {
   size_t operator[](size_t i) const { return sorted_.empty() ? i : sorted_[i].second; }
 
  private:
-  static constexpr size_t kItemsMin = 256;  // fewer are taken as they come
+  static constexpr size_t kItemsMin = 256;  // Fewer items are taken in the order of the request.
   std::vector<std::pair<uint64_t, size_t>> sorted_;
 };
 

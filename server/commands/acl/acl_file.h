@@ -17,15 +17,16 @@ struct AclFile {
     Words rules;
   };
   std::vector<Line> lines;
-  Words notes;  // what the file says about users, and is not imported
+  Words notes;  // Messages about what the file says of users, but is not imported.
 
   static Result<AclFile> parse(std::string_view text);
-  // Each user of the file gets exactly its rules, and keeps his role and tokens. After an error, drop the table.
+  // Gives each user of the file exactly the file's rules. Roles and tokens stay. After an error the table must be
+  // dropped.
   Result<void> apply_to(UserTable& table, uint32_t level) const;
 };
 
 Words split_at_blanks(std::string_view text);
-// As UserTable::set_user() by an admin, with errors for people.
+// Applies rules as UserTable::set_user() does for an admin, with errors that are worded for people.
 Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level);
 
 }  // namespace cairn::server::acl

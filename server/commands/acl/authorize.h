@@ -17,40 +17,41 @@ struct Denial {
     kDatabase,
     kKey,
     kChannel,
-    kSortPattern,   // `object` is BY or GET
+    kSortPattern,   // A pattern of SORT is denied. `object` is BY or GET.
     kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
     kLogin,         // A login has failed. authorize() never gives this reason.
   };
   Reason reason = Reason::kCommand;
-  std::string object;  // the name of the command, the key, and so on
-  size_t place = 0;    // so many keys or channels before it were allowed
+  std::string object;  // What was denied: the name of the command, the key, and so on.
+  size_t place = 0;    // The number of keys or channels in front of the denied one.
 
-  // In the words of Redis 7.0.
+  // These three give the error texts of Redis 7.0.
   std::string reply() const;
   std::string script_reply() const;
   std::string dry_run_reply() const;
-  std::string_view reason_name() const;  // for ACL LOG
+  std::string_view reason_name() const;  // The reason as ACL LOG shows it.
 };
 
-// What a command means beyond its words.
+// What authorize() needs to know beyond a command's words: the databases of its keys, and the indexes.
 class AccessContext {
  public:
   explicit AccessContext(uint32_t selected) : selected_(selected) {}
   virtual ~AccessContext() = default;
   uint32_t selected() const { return selected_; }
-  virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }  // by the prefix rules
-  // The other ones that prefix rules give keys to. TS.MRANGE and its kin search them too.
+  // The database to which the prefix rules give the key.
+  virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }
+  // The other databases to which prefix rules give keys. TS.MRANGE and related commands search them too.
   virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
   virtual bool knows_index(std::string_view /*name*/) const { return true; }
-  // The keys that an FT command reaches begin with these.
+  // The prefixes of the keys that an FT.* command can reach.
   virtual Words index_prefixes(const Invocation& /*command*/) const { return {""}; }
 
  private:
   uint32_t selected_;
 };
 
-// None: one selector allows it. CAIRN.WITH and CAIRN.ONCE are judged with the command behind them. A command that is
-// unknown, or lacks its arity, is no matter of rights.
+// Returns why the command is denied, or nothing if one selector allows it. CAIRN.WITH and CAIRN.ONCE are judged with
+// the command behind them. A command that is unknown, or has the wrong number of arguments, is never denied here.
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context);
 
 }  // namespace cairn::server::acl

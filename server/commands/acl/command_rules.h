@@ -13,14 +13,14 @@
 
 namespace cairn::server::acl {
 
-inline constexpr size_t kCommandsMax = 1024;  // with subcommands
-// Below kCommandsMax. Requires: the command is known.
+inline constexpr size_t kCommandsMax = 1024;  // Subcommands count as commands of their own.
+// A unique number for the command or subcommand, below kCommandsMax. Requires: the command is known.
 size_t number_of(const Invocation& command);
 
 // Here and in all of this folder, the message of a rule's error is the reason that ACL SETUSER gives.
 Error rule_error(std::string_view reason = "Syntax error");
 
-// It keeps the text of its rules, so `+@read` covers the commands of later builds too.
+// The class keeps the text of its rules, so `+@read` covers the commands of later builds too.
 class CommandRules {
  public:
   // `+name`, `-name|subcommand`, `+name|first`, `+@category` and so on. Commands above `level` are unknown.
@@ -38,9 +38,10 @@ class CommandRules {
   void remember(const std::string& rule);
 
   bool from_all_ = false;
-  std::vector<std::string> rules_;  // since +@all or -@all, in lower case
+  std::vector<std::string> rules_;  // The rules since the last +@all or -@all, in lower case.
   std::bitset<kCommandsMax> allowed_;
-  std::map<size_t, std::set<std::string>> first_arguments_;  // by the number of a command
+  // The first arguments that rules allow, by the number_of() their command.
+  std::map<size_t, std::set<std::string>> first_arguments_;
 };
 
 }  // namespace cairn::server::acl

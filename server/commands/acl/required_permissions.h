@@ -9,24 +9,26 @@
 
 namespace cairn::server::acl {
 
-// It follows from the tables of commands.
+// The permissions of each command are derived from the command table.
 struct RequiredPermissions {
   enum class Channels : uint8_t { kNone, kFirst, kAll, kPatterns };
-  enum class Unnamed : uint8_t { kNone, kAllKeys, kInterval, kIndex, kSortPatterns };  // keys that it does not name
+  // The keys that a command reaches without naming them.
+  enum class Unnamed : uint8_t { kNone, kAllKeys, kInterval, kIndex, kSortPatterns };
   enum class Databases : uint8_t { kNone, kSelected, kAll, kFirst, kFirstTwo, kSecond, kBehindDb };
 
   KeyPositions keys;
   uint8_t of_first_key = kNames, of_other_keys = kNames;
-  bool by_arguments = false;  // need_by_arguments() replaces the two
+  bool by_arguments = false;  // need_by_arguments() decides, in place of `of_first_key` and `of_other_keys`.
   Channels channels = Channels::kNone;
   Unnamed unnamed = Unnamed::kNone;
-  Databases databases = Databases::kNone;  // beside those of its keys
+  Databases databases = Databases::kNone;  // The databases that the command needs besides those of its keys.
 };
 
 const RequiredPermissions& permissions_for(const Invocation& command);
-uint8_t need_by_arguments(const Invocation& command);  // SET, BITFIELD, DELEX and DELIFEQ
+// The Need bits of SET, BITFIELD, DELEX or DELIFEQ, which depend on the options.
+uint8_t need_by_arguments(const Invocation& command);
 
-// All keys from `start` up to, but without, `end` begin so. The bounds are those of CAIRN.RANGE.
+// The prefix that all keys from `start` up to, but without, `end` share. The bounds are those of CAIRN.RANGE.
 std::string_view prefix_of_interval(std::string_view start, std::string_view end);
 // "BY" or "GET": the first option of a SORT that may read other keys. Empty: there is none.
 std::string_view first_sort_pattern(Argv argv);

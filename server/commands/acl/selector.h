@@ -16,7 +16,7 @@ namespace cairn::server::acl {
 enum Need : uint8_t { kNames = 0, kReads = 1, kWrites = 2, kReadsAndWrites = 3 };
 
 using Words = std::vector<std::string>;
-std::string joined(const Words& words);  // with blanks
+std::string joined(const Words& words);  // Joins the words with blanks.
 
 class Selector {
  public:
@@ -24,26 +24,27 @@ class Selector {
 
   const CommandRules& commands() const { return commands_; }
   bool allows_key(std::string_view key, uint8_t need) const;
-  bool allows_prefix(std::string_view prefix, uint8_t need) const;  // all keys that begin so, by one pattern
+  // Whether one pattern allows all keys with this prefix.
+  bool allows_prefix(std::string_view prefix, uint8_t need) const;
   // A subscriber's pattern must equal an allowed one.
   bool allows_channel(std::string_view name, bool is_pattern) const;
   bool allows_database(uint32_t number) const { return !databases_ || databases_->contains(number); }
   bool allows_all() const { return commands_.allows_all() && all_keys_ && all_channels_ && !databases_; }
 
-  const std::optional<std::set<uint32_t>>& databases() const { return databases_; }  // none: all
+  const std::optional<std::set<uint32_t>>& databases() const { return databases_; }  // None: all databases are allowed.
   void drop_database(uint32_t number);
 
-  // The parts of ACL GETUSER, and all rules that make this selector of a new one.
+  // The first three give parts of ACL GETUSER. words() gives all rules that turn a new selector into this one.
   Words key_words() const;
   Words channel_words() const;
-  std::string database_word() const;  // empty: all
+  std::string database_word() const;  // Empty: all databases are allowed.
   Words words() const;
 
  private:
   struct KeyPattern {
     std::string text;
     uint8_t need = kNames;
-    bool is_prefix = false;  // its only wildcard is a star at the end
+    bool is_prefix = false;  // The pattern's only wildcard is a star at its end.
     std::string_view head() const { return std::string_view(text).substr(0, text.size() - 1); }
   };
 
@@ -56,7 +57,7 @@ class Selector {
   bool all_keys_ = false, all_channels_ = false;
   std::vector<KeyPattern> keys_;
   Words channels_;
-  std::set<size_t> seen_;  // hashes of all patterns that were given, so that a new one needs no search
+  std::set<size_t> seen_;  // The hashes of all patterns that were given, so that a new one needs no search.
   std::optional<std::set<uint32_t>> databases_;
 };
 

@@ -1,4 +1,4 @@
-// A user: how he logs in, and what he may do (docs/operating/users.md). Pure.
+// A user: its logins and its rights (docs/operating/users.md). Pure.
 #pragma once
 
 #include <optional>
@@ -13,7 +13,7 @@ namespace cairn::server::acl {
 
 inline constexpr std::string_view kDefaultName = "default";
 
-// In the admin API. Each may do what the ones before it may.
+// The roles of the admin API. Each may do what the ones before it may.
 enum class Role : uint8_t { kNone, kViewer, kOperator, kAdmin };
 std::string_view to_string(Role role);
 std::optional<Role> parse_role(std::string_view name);
@@ -25,8 +25,8 @@ struct NodePasswords {
 
 // A bearer token of the admin API.
 struct Token {
-  std::string name, hash;   // hash_of_secret()
-  uint64_t expires_ms = 0;  // since 1970; 0: never
+  std::string name, hash;   // `hash` is hash_of_secret() of the token.
+  uint64_t expires_ms = 0;  // The Unix time at which the token expires. 0: never.
 };
 
 using Selectors = std::span<const Selector>;
@@ -38,24 +38,26 @@ struct User {
   static constexpr size_t kPasswordsMax = 1000, kSelectorsMax = 1000;
 
   std::string name;
-  uint64_t born = 0;  // the version of the table that made him: a later user of this name is another one
+  // The version of the table that created the user. It tells the user from a later one of the same name.
+  uint64_t born = 0;
   bool enabled = false;
   bool no_password = false;
-  bool node_passwords = false;  // he is `default`, and takes those of each node
+  bool node_passwords = false;  // The user is `default`, and accepts the `requirepass` passwords of each node.
   Words password_hashes = {};
-  std::string payload_flag = {};                   // Redis' word on RESTORE. Cairn checks every payload.
-  std::vector<Selector> selectors = {Selector()};  // the root one first
-  Role role = Role::kNone;                         // No rule changes these two.
+  // Redis' flag about checking RESTORE payloads. It is only kept, because Cairn checks every payload.
+  std::string payload_flag = {};
+  std::vector<Selector> selectors = {Selector()};  // The root selector comes first.
+  Role role = Role::kNone;                         // No ACL rule changes `role` or `tokens`.
   std::vector<Token> tokens = {};
-  std::string encoded_selectors = {};  // UserTable::put() sets it,
-  std::string encoded = {};            // and this: the user's part of the row
+  std::string encoded_selectors = {};  // The result of encode_selectors(). UserTable::put() sets it.
+  std::string encoded = {};            // The user's part of the table's row. UserTable::put() sets it.
 
   static User initial_default();
 
   // The rules of ACL SETUSER. The message of an error is the text of its reply; some rules may have been applied.
   Result<void> apply(Argv rules, uint32_t level);
 
-  bool is_open(NodePasswords node) const;  // any password will do
+  bool is_open(NodePasswords node) const;  // Whether any password logs the user in.
   bool accepts(std::string_view password_hash, NodePasswords node) const;
   bool unrestricted() const { return selectors.front().allows_all(); }
   bool may_read(std::string_view key, bool in_all_databases) const;
@@ -63,7 +65,7 @@ struct User {
 
   Words flags(NodePasswords node) const;
   Words hashes(NodePasswords node) const;
-  Words words(NodePasswords node) const;  // the rules that make him of a new user
+  Words words(NodePasswords node) const;  // The rules that turn a new user into this one.
 
  private:
   Result<void> apply_one(std::string_view rule, uint32_t level);

@@ -11,7 +11,7 @@
 
 namespace cairn::server::acl {
 
-// Copies share their users, which never change. The message of an error is the text of its reply.
+// Users are immutable, and copies of a table share them. The message of an error is the text of its reply.
 class UserTable {
  public:
   static constexpr size_t kBytesMax = 1U << 20;  // The limit on the row that stores the whole table.
@@ -19,7 +19,7 @@ class UserTable {
   using Pointer = std::shared_ptr<const User>;
   using Users = std::map<std::string, Pointer, std::less<>>;
 
-  UserTable();  // It has only `default`, and the version 0.
+  UserTable();  // A new table has only the user `default`, and the version 0.
   // An empty row is a new table. What cannot be read allows nothing.
   // Users whose bytes are the same in `known` are shared with it, so only changed users are parsed.
   static UserTable decode(std::string_view row, const UserTable* known = nullptr);
@@ -27,14 +27,15 @@ class UserTable {
 
   uint64_t version() const { return version_; }
   const Users& users() const { return users_; }
-  Pointer find(std::string_view name) const;  // null: there is none
+  Pointer find(std::string_view name) const;  // Null: there is no such user.
   const Pointer& default_user() const { return default_; }
 
-  // One change of the row is next_version(), any of the calls below, and encode().
+  // To change the row, call next_version(), then any of the functions that change users, and then encode().
   void next_version() { ++version_; }
-  // `editor`: only an admin may change a user who has a role. An error has changed nothing.
+  // `editor` is the role of the caller: only an admin may change a user who has a role. After an error nothing has
+  // changed.
   Result<void> set_user(std::string_view name, Argv rules, Role editor, uint32_t level = kBuildLevel);
-  Result<bool> delete_user(std::string_view name, Role editor);  // false: there was none
+  Result<bool> delete_user(std::string_view name, Role editor);  // False: there was no such user.
   void put(User user);
 
   // `db=` names a keyspace, and not whichever one gets its number later. So the table notes which keyspace has each

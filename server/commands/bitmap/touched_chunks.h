@@ -16,7 +16,7 @@ class TouchedChunks {
   // `key` is a loaded string in chunks. Zero bytes fill it up to `bytes_min`.
   TouchedChunks(KeyAccess& key, size_t bytes_min);
 
-  void touch(uint64_t bit);  // before read()
+  void touch(uint64_t bit);  // Marks the chunk that has this bit. Call it before read().
   KeyState read(WorkBudget& work);
   // The place of a touched bit in `text`. One that lies behind the string lies behind `text` too.
   uint64_t place_of(uint64_t bit) const;
@@ -30,7 +30,7 @@ class TouchedChunks {
   size_t chunk_bytes_;
   size_t length_;
   std::vector<size_t> numbers_;
-  std::vector<std::string_view> stored_;  // for each number
+  std::vector<std::string_view> stored_;  // The stored bytes of each chunk in `numbers_`.
 };
 
 }  // namespace cairn::server

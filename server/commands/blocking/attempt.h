@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-// A connection, among all that the cluster ever had. It has one blocking command at a time.
+// Identifies a connection among all that the cluster ever had. A connection has one blocking command at a time.
 struct ClientId {
   NodeId node;
   uint64_t life = 0, session = 0;
@@ -20,23 +20,24 @@ struct ClientId {
   friend auto operator<=>(const ClientId&, const ClientId&) = default;
 };
 
-// The node may send a command several times. At most one of these attempts takes an element.
+// Identifies one attempt of a blocking command. A node may send a command several times, but at most one of these
+// attempts takes an element.
 struct BlockingTicket {
   enum class Mode : uint8_t {
     kWait,
-    kLastTry,   // the time is over
-    kWithdraw,  // the client is gone
+    kLastTry,   // The command's timeout is over.
+    kWithdraw,  // The client is gone.
   };
   static constexpr uint64_t kNeverServed = ~uint64_t{0};
 
   ClientId client;
-  uint64_t command = 0;  // the number of its first attempt
-  uint64_t attempt = 0;  // rises within a life of the node
+  uint64_t command = 0;  // The number of the command's first attempt.
+  uint64_t attempt = 0;  // This number rises within one process of the node.
   Mode mode = Mode::kWait;
-  bool waited = false;       // a leader has found nothing for it before
-  uint64_t arrival_us = 0;   // its place in the queues; 0: behind all others
-  uint64_t unserved_to = 0;  // no log entry up to this index has served it
-  uint64_t term = 0;         // the only one in which it may run: a delayed attempt must not reach a later leader
+  bool waited = false;       // A leader has found nothing for the command before.
+  uint64_t arrival_us = 0;   // The command's place in the queues of waiters. 0: behind all others.
+  uint64_t unserved_to = 0;  // No log entry up to this index has served the command.
+  uint64_t term = 0;  // The attempt may run only in this term, because a delayed one must not reach a later leader.
 
   std::string encode() const;
 };
@@ -47,12 +48,12 @@ inline constexpr Duration kWaiterLease = 8 * kSecond;
 
 // The first byte of the reply to an attempt, unless that is an error of routing.
 enum class Verdict : char {
-  kReply = 'R',    // the client's reply follows
-  kNothing = 'N',  // it was not served, and waits no longer
-  kAgain = 'A',    // this attempt has not served it; `unserved_to` and `arrival_us` follow as varints
-  kIds = 'I',      // nothing yet; the ids of an XREAD follow as words, with "$" replaced
-  kTerm = 'T',     // it has not run, for the range has another term; that follows as a varint
-  kUnknown = 'U',  // it may have been served
+  kReply = 'R',    // The client's reply follows.
+  kNothing = 'N',  // The command was not served, and waits no longer.
+  kAgain = 'A',    // This attempt has not served the command. `unserved_to` and `arrival_us` follow as varints.
+  kIds = 'I',      // There is no entry yet. The ids of the XREAD follow as words, with "$" replaced.
+  kTerm = 'T',     // The attempt has not run, because the range has another term. That term follows as a varint.
+  kUnknown = 'U',  // The command may have been served.
 };
 inline std::string verdict_text(Verdict verdict) { return {static_cast<char>(verdict)}; }
 
@@ -61,7 +62,7 @@ extern const CommandSpec kAttemptCommand;
 // An attempt that the leader makes by itself: it looks at one key for a client that waits.
 extern const CommandSpec kWakeCommand;
 
-// Views into the arguments of either command.
+// The parsed arguments of kAttemptCommand or kWakeCommand. It points into them.
 struct Attempt {
   BlockingTicket ticket;
   const CommandSpec* spec = nullptr;

@@ -11,13 +11,13 @@ namespace cairn::server {
 
 enum class Algebra : uint8_t { kUnion, kIntersection, kDifference };
 
-// One source has this value for a member.
+// The value that one of the combined collections has for a member.
 struct SourceValue {
   size_t source = 0;
   std::string_view value;
 };
-// It gets each member of the result once, with the sources that have it, which it may reorder. It returns false to
-// stop.
+// The visitor gets each member of the result once, with the sources that have it, which it may reorder. It returns
+// false to stop.
 using CombinedVisit = std::function<bool(std::string_view member, std::span<SourceValue> values)>;
 
 void combine(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit);

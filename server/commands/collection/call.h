@@ -27,26 +27,26 @@ class Call {
   void refuse(std::string_view error) {
     if (ok()) refusal_ = error;
   }
-  // What KeyAccess and the functions around it say. They return ok().
+  // Both take() record the result of KeyAccess or of a function built on it, and return ok().
   bool take(KeyState state);
   bool take(Answered answered);
-  // See WorkBudget. False: the command has to leave the loop.
+  // spend() and expect() draw on the WorkBudget. False: the command has to run again in the background.
   [[gnu::always_inline]] bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
   bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
   // Accounts for one more element of this size that the command keeps in memory. Returns ok().
   bool hold(size_t bytes);
-  void wrote_row();  // refuses the effects when they become too large
+  void wrote_row();  // Call it after each written row. It refuses the command when its effects become too large.
   EvalStatus finish();
 
   // Answers an error, and returns false.
   bool reject(std::string_view error);
   // Whether there is such an argument, and it is this word in any case.
   bool is(size_t at, std::string_view word) const { return at < argv.size() && equals_ignoring_case(argv[at], word); }
-  // With false, these have answered an error.
+  // The functions that parse an argument answer an error themselves if they return false.
   bool integer(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
   bool at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
-  bool negatable(size_t at, int64_t& value);  // every integer but the lowest
-  bool timeout(size_t at);                    // in seconds; only the connection's node needs its value
+  bool negatable(size_t at, int64_t& value);  // Accepts every integer but the lowest, which cannot be negated.
+  bool timeout(size_t at);  // Checks a timeout in seconds. Only the connection's node needs its value.
 
   void count(uint64_t number) { reply.integer(static_cast<int64_t>(number)); }
   // Appends an item to a reply that may grow without a bound. False: stop.
@@ -91,7 +91,7 @@ struct MultiPop {
   End end = End::kLow;
   int64_t count = 1;
 };
-// Without a value, these have answered an error.
+// If parse_multi_pop() or parse_end() returns nothing, it has answered an error.
 std::optional<MultiPop> parse_multi_pop(Call& call, bool blocking, std::string_view low_word,
                                         std::string_view high_word);
 std::optional<End> parse_end(Call& call, size_t at, std::string_view low_word, std::string_view high_word);
@@ -101,7 +101,7 @@ template <class Type, class Pop>
 void pop_from_first(Call& call, Argv keys, Pop pop) {
   for (const std::string_view key : keys) {
     Type collection(call, key);
-    if (!call.ok()) continue;  // asks for the other keys too
+    if (!call.ok()) continue;  // The loop goes on, to name the missing rows of the other keys too.
     if (!collection.usable()) return;
     if (collection.size() > 0) return pop(key, collection);
   }

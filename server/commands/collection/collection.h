@@ -14,7 +14,7 @@
 
 namespace cairn::server {
 
-// Names of rows, with `from` and without `to`.
+// An interval of row names. `from` is included, and `to` is not.
 struct Interval {
   std::string from, to;
 };
@@ -27,12 +27,12 @@ Interval names_under(std::string_view prefix);
 // row, and a large one has a row for each name; the types above do not see the difference.
 class Collection {
  public:
-  // Returns false to stop. The views last for the call, which must not change this collection.
+  // A visitor returns false to stop. Its views last only for the call, which must not change this collection.
   using Visit = std::function<bool(std::string_view name, std::string_view value)>;
   struct Scan {
     End from = End::kLow;
-    uint64_t expected = 64;  // rows to read at first
-    bool values = true;      // false: they may come empty
+    uint64_t expected = 64;  // The number of rows to read in the first page.
+    bool values = true;      // False: the visitor needs no values, so they may come empty.
   };
 
   // Reads the meta row. A key of another type looks empty.
@@ -40,32 +40,34 @@ class Collection {
 
   // False: the command ends here, because rows are missing or WRONGTYPE was answered.
   bool usable();
-  bool exists() const { return meta_.has_value(); }  // the key, with any type
+  bool exists() const { return meta_.has_value(); }  // Whether the key exists, with any type.
   bool wrong_type() const { return meta_ && meta_->encoding != encoding_; }
   Encoding encoding() const { return encoding_; }
   bool exploded() const { return version_ != 0; }
-  std::string_view header() const { return header_; }  // as the type gave it to save()
+  std::string_view header() const { return header_; }  // The header that the code of the type has given to save().
   Call& call() const { return call_; }
-  // A command that opens many keys counts each as work. False: it has to leave the loop.
+  // Charges the WorkBudget for opening this key. False: the command has to run again in the background.
   bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size()); }
 
-  // Room for a name that the next call takes without a copy. It lasts until that call, of any function.
+  // Returns a buffer in which to build a row name, so that the next call needs no copy. The buffer is valid until the
+  // next call of any function.
   [[gnu::always_inline]] char* name_room(size_t bytes) {
     const size_t all = prefix_bytes() + bytes;
     if (all > row_key_.size()) row_key_.resize(std::max(all, row_key_.capacity()), boost::container::default_init);
     return row_key_.data() + prefix_bytes();
   }
-  // The view lasts until the row is written.
+  // The returned view lasts until the row is written.
   std::optional<std::string_view> get(std::string_view name);
-  // False: rows are missing.
+  // Visits the rows of the interval. False: rows are missing.
   bool scan(const Interval& names, const Scan& how, const Visit& visit);
-  // The first `count` names, and the name behind `skipped` others.
+  // names() returns the first `count` names of the interval, and name_at() the name behind `skipped` others.
   std::vector<std::string> names(const Interval& names, End from, uint64_t count);
   std::optional<std::string> name_at(const Interval& names, End from, uint64_t skipped = 0);
 
   void put(std::string_view name, std::string_view value);
   void remove(std::string_view name);
-  // These free rows without reading them. The rows stay visible until the commit, so the type must not read them again.
+  // discard() and discard_passed() free rows without reading them. The rows stay visible until the commit, so the
+  // caller must not read them again.
   void discard(std::string_view prefix);
   // A bound has moved from one prefix to another of the same length. All rows on its old side may go.
   void discard_passed(std::string_view from, std::string_view to);
@@ -77,7 +79,8 @@ class Collection {
   // Says that a new collection is certain to be saved with so many elements. A large one is then not gathered in memory
   // first.
   void reserve(uint64_t elements);
-  // Writes the meta row, or deletes the key if it is empty and no stream. Only the next two are used afterwards.
+  // Writes the meta row, or deletes the key if it is empty and no stream. Only announce() and announce_stored() may
+  // follow.
   void save(std::string_view header = {});
   // Sends the event of a change, in the class of the type, and `del` if the change has left nothing.
   void announce(std::string_view event) const {
@@ -89,9 +92,9 @@ class Collection {
   }
 
   uint64_t count = 0;     // The number of elements. The code of each type keeps it current.
-  bool outgrown = false;  // Redis would have given up its compact encoding
+  bool outgrown = false;  // Redis would have given up its compact encoding for this collection.
   uint64_t expire_ms = 0;
-  bool existed = false;  // before the command, with any type; otherwise save() sends `new`
+  bool existed = false;  // The key existed before the command, with any type. Otherwise save() sends the event `new`.
 
  private:
   void decode();
@@ -110,7 +113,7 @@ class Collection {
   const Encoding encoding_;
   std::optional<MetaRow> meta_;
   boost::container::small_vector<char, 128>
-      row_key_;  // scratch; it begins with the prefix of the key, and with kind and version if exploded
+      row_key_;  // A buffer that begins with the key's prefix, then kind and version if the collection is exploded.
   size_t key_prefix_bytes_ = 0;
   std::string_view header_;
   uint64_t version_ = 0;

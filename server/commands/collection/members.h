@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 std::string member_row(std::string_view member);
-// The whole key of that row in an exploded collection.
+// Sets `row_key` to the whole key of a member's row in an exploded collection.
 void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_t version, std::string_view member);
 std::string_view member_of_row(std::string_view row);
 Interval member_rows();

@@ -13,17 +13,18 @@ struct Wait {
   Argv keys;
   ValueType type = ValueType::kList;
   std::optional<std::string_view> group;  // The consumer group, if the command is XREADGROUP.
-  uint64_t timeout_ms = 0;                // 0: none
+  uint64_t timeout_ms = 0;                // 0: the command waits for ever.
 
-  bool takes() const { return type != ValueType::kStream || group; }  // false for XREAD: all its clients get an entry
+  // False for XREAD, which takes nothing, so all its clients get an entry.
+  bool takes() const { return type != ValueType::kStream || group; }
 };
 
-// Without a value the command does not block, or its evaluator answers an error.
+// Returns nothing if the command does not block, or if its evaluator will answer an error.
 std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv);
 // Returns the words of a blocking command, narrowed to one of the keys that it waits for.
 std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key);
 
-// These return the error, or nothing.
+// Both parsers return the error, or nothing.
 std::string_view parse_timeout_seconds(std::string_view text, uint64_t& ms);
 std::string_view parse_timeout_ms(std::string_view text, uint64_t& ms);
 

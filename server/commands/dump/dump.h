@@ -11,7 +11,7 @@ class Call;
 
 namespace cairn::server::rdb {
 
-// What a reader understands. DUMP has the defaults.
+// The variant of RDB that the reading server understands. DUMP uses the defaults.
 struct Dialect {
   enum class FieldExpiries : uint8_t { kRedis, kValkey, kNone };
   std::string_view name = {};
@@ -22,12 +22,13 @@ struct Dialect {
   // Returns the header of a file, with the oldest RDB version that can hold its data.
   std::string head(bool has_field_expiries) const;
 };
-const Dialect* find_dialect(std::string_view name);  // null: none. The empty name is that of DUMP
+// Null: the name is unknown. The empty name is the dialect of DUMP.
+const Dialect* find_dialect(std::string_view name);
 
 struct DumpForm {
   const Dialect& dialect;
   size_t bytes_max = 0;  // The output stops at the first item beyond so many bytes.
-  bool record = false;   // as in a file: with expiry and name
+  bool record = false;   // The value is written as in an RDB file, with its expiry and its key.
 };
 
 struct DumpPlace {
@@ -35,11 +36,12 @@ struct DumpPlace {
   Stage stage = Stage::kStart;
   // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry.
   uint64_t number = 0;
-  uint64_t ms = 0, sequence = 0;  // the next id
+  uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump goes on.
   std::string name = {};          // The name of the next item or consumer.
 };
 
-// Appends more of the key. True: that was all, or the call has failed. It writes no rows, and leaves out what is due.
+// Appends the next part of the key's value to `out`. True: the value is complete, or the call has failed. It writes no
+// rows, and leaves out what has expired.
 bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out);
 
 }  // namespace cairn::server::rdb

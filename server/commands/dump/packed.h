@@ -1,4 +1,5 @@
-// The compact containers of Redis, as RDB has them inside strings. Foreign bytes are fine: false means malformed.
+// Readers for the compact containers of Redis, as RDB has them inside strings. They accept any bytes, and return false
+// for malformed ones.
 #pragma once
 
 #include <functional>
@@ -7,7 +8,7 @@
 
 namespace cairn::server::rdb {
 
-// Integers come as decimal text. With false the reading ends, and fails.
+// The sink gets each item, and integers as decimal text. If it returns false, the reading fails.
 using ItemSink = std::function<bool(std::string_view item)>;
 
 bool read_listpack(std::string_view bytes, const ItemSink& add);

@@ -39,31 +39,32 @@ enum class Type : uint8_t {
   kStream86 = 26,
   kStream88 = 27,
   kArray = 28,
-  kSeries = 200,  // Cairn's own
+  kSeries = 200,  // Only Cairn has this type.
 };
-inline constexpr uint8_t kStreamEnd = 201;  // Cairn's own, in front of a payload: see stream_end_payloads()
+inline constexpr uint8_t kStreamEnd = 201;  // Only Cairn has this first byte of a payload. See stream_end_payloads().
 inline constexpr size_t kFooterBytes = 10;
-inline constexpr uint16_t kValkeyVersions = 80;  // and above
-inline constexpr uint8_t kLibrary = 245;         // in front of each text of FUNCTION DUMP
+inline constexpr uint16_t kValkeyVersions = 80;  // RDB versions from this one on are Valkey's.
+inline constexpr uint8_t kLibrary = 245;         // This byte stands in front of each library in FUNCTION DUMP.
 // The first bytes of the records in a file that are no keys.
 inline constexpr uint8_t kNoteRecord = 250, kExpiryRecord = 252, kDatabaseRecord = 254, kEndRecord = 255;
-inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
+inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // These are flags of a stream's entry.
 
-uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // goes on from `crc`
+uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // Computes the CRC-64, going on from `crc`.
 void put_footer(std::string& payload, uint16_t version);
 struct Payload {
   std::string_view body;
   uint16_t version = 0;
 };
-std::optional<Payload> check_footer(std::string_view payload);  // none: the checksum is wrong
+std::optional<Payload> check_footer(std::string_view payload);  // None: the checksum is wrong.
 
 void put_length(std::string& out, uint64_t length);
 void put_string(std::string& out, std::string_view bytes);
-void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms);  // its value follows
+// Writes the start of a key's record. The value has to follow.
+void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms);
 
-std::string module_name(uint64_t id);  // Its id has nine letters of six bits, and a version.
+std::string module_name(uint64_t id);  // A module's id holds nine letters of six bits each, and a version.
 
-// Items of a listpack, and the listpack around them.
+// put_packed() appends one item of a listpack, and listpack() wraps the items.
 void put_packed(std::string& items, std::string_view bytes, bool shortest = false);
 void put_packed(std::string& items, int64_t number);
 std::string listpack(std::string_view items);

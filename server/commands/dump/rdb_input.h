@@ -10,29 +10,32 @@
 
 namespace cairn::server::rdb {
 
-using Admit = std::function<bool(size_t bytes)>;  // is asked before so many bytes are taken
+using Admit = std::function<bool(size_t bytes)>;  // This callback is asked before so many bytes of memory are taken.
 
-// Foreign bytes are fine. After the first fault every read gives zero or nothing, which ends every loop.
+// The reader accepts any bytes. After the first fault every read gives zero or nothing, which ends every loop.
 class Input {
  public:
-  using More = std::function<std::string_view()>;  // the next bytes, valid until the next call; empty: the end
+  // Returns the next bytes, which are valid until the next call. Empty: the input has ended.
+  using More = std::function<std::string_view()>;
   explicit Input(std::string_view bytes) : rest_(bytes), unsettled_(bytes), received_(bytes.size()) {}
   explicit Input(More more) : more_(std::move(more)) {}
 
   bool ok() const { return ok_; }
-  const std::string& fault() const { return fault_; }  // empty: the bytes have ended too early
+  // Why the reading has failed. Empty: the bytes have ended too early.
+  const std::string& fault() const { return fault_; }
   bool need(bool condition, std::string_view fault = {});
   uint64_t offset() const { return received_ - rest_.size(); }
   bool at_end() { return rest_.empty() && !refill(); }
 
   char peek() { return at_end() ? '\0' : rest_[0]; }
-  std::string_view raw(size_t bytes);  // valid until the next read
+  std::string_view raw(size_t bytes);  // The result is valid until the next read.
   void skip(uint64_t bytes);
   uint8_t u8() { return fixed<uint8_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
   uint64_t length() { return length_from(u8()); }
-  // One above `text_bytes_max` is passed over, counted, and comes as empty. `admit` is asked for a compressed one.
+  // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty. `admit`
+  // is asked before a compressed one is expanded.
   std::string text(const Admit& admit = {});
   uint64_t long_texts() const { return long_texts_; }
   size_t text_bytes_max = kStringBytesMax;

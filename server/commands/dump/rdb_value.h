@@ -18,7 +18,7 @@ struct StreamGroup {
   StreamId last_id;
   std::optional<uint64_t> entries_read;
   std::vector<Delivery> deliveries;
-  std::map<std::string, Consumer> consumers;  // with their times
+  std::map<std::string, Consumer> consumers;  // The consumers, with their times.
 };
 
 struct Value {
@@ -28,14 +28,15 @@ struct Value {
   // For a hash, the expiry of each field, with 0 for none. It may be empty if no field has one.
   std::vector<uint64_t> expiries;
 
-  std::vector<std::pair<StreamId, size_t>> entries;  // each has the next so many items
+  // For a stream, the id of each entry and how many of the `items` belong to it.
+  std::vector<std::pair<StreamId, size_t>> entries;
   StreamId last_id, highest_deleted;
   uint64_t added = 0;
-  bool miscounted = false;     // the stream states another length than it has
+  bool miscounted = false;     // The stream states another length than it has.
   bool had_producers = false;  // The stream had producers of XADD IDMP, which are dropped.
   std::map<std::string, StreamGroup> groups;
 
-  series::Dumped series;  // series::check_dumped() reads it
+  series::Dumped series;  // For a time series, what series::check_dumped() has read.
 };
 
 // `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. The error tells users what is wrong with them,
@@ -45,8 +46,8 @@ std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t ve
 // A piece has whole elements, fields or entries: one, or as many as fit.
 struct PieceOptions {
   size_t piece_bytes = SIZE_MAX;
-  size_t item_bytes = 0;                        // what each item counts besides its own
-  std::function<bool(const Value&)> take = {};  // with false the reading fails
+  size_t item_bytes = 0;                        // The bytes that each item counts besides its own.
+  std::function<bool(const Value&)> take = {};  // Gets each piece but the last. If it returns false, the reading fails.
 };
 // Returns the last piece, which also has the ids and groups of a stream. `in` tells of faults and of long texts.
 // A member that occurs twice is noticed only within a piece.
@@ -59,7 +60,8 @@ std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
 // them to the stream that has the entries, or makes an empty one. They may come in any order, and more than once.
 std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max);
 
-// Redis 7.0 wrote libraries so before its release. Returns the text in today's form.
+// The record type under which Redis 7.0 wrote libraries before its release. read_early_library() returns the text in
+// today's form.
 inline constexpr uint8_t kEarlyLibrary = 246;
 std::string read_early_library(Input& in);
 // The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.

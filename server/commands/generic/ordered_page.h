@@ -13,27 +13,27 @@
 namespace cairn::server {
 
 struct KeyInterval {
-  std::string start;               // inside
-  std::optional<std::string> end;  // outside; none: open
+  std::string start;               // `start` is included.
+  std::optional<std::string> end;  // `end` is not included. None: the interval has no end.
   bool reverse = false;
   bool values = false;
   uint64_t limit = ~uint64_t{0};
 
   bool empty() const { return limit == 0 || (end && *end <= start); }
 };
-// `argv`: the whole command. Empty, or the error.
+// Parses a whole CAIRN.RANGE command. Returns the error, or nothing.
 std::string_view parse_key_interval(Argv argv, KeyInterval& interval);
 
-// These take the bounds as the command has them.
+// Both functions take a bound as the client has written it.
 inline bool is_open_start(std::string_view start) { return start.empty() || start == "-"; }
 inline bool is_open_end(std::string_view end) { return end.empty() || end == "+"; }
 // The tag of both bounds, or of the one that is not open. Empty: there is no such tag.
 std::string_view tag_of_bounds(std::string_view start, std::string_view end);
-// Why the keyspace has no order between them; empty: it has.
+// Why the keyspace has no order between these two bounds, or empty if it has.
 std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end);
 
-// The words for the leader of the range that holds `place`, which in a compound keyspace is the tag.
-// `interval.limit`: of the keys that it looks at.
+// The words of a kOrderedPageCommand for the range that holds `place`, which in a compound keyspace is the tag.
+// `interval.limit` bounds the keys that the range looks at.
 std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
                                             std::string_view pattern, std::string_view type);
 

@@ -13,9 +13,9 @@ struct GeoPoint {
   double longitude = 0, latitude = 0;  // in degrees
 
   bool valid() const;
-  // 26 bits of each coordinate, interleaved.
+  // The score interleaves 26 bits of each coordinate.
   double score() const;
-  static GeoPoint of_score(double score);  // the middle of its cell
+  static GeoPoint of_score(double score);  // Returns the middle of the score's cell.
   std::string geohash() const;
   double meters_to(GeoPoint other) const;
 };
@@ -24,11 +24,11 @@ struct GeoPoint {
 struct GeoArea {
   GeoPoint center;
   bool box = false;
-  double half_width = 0, half_height = 0;  // in meters; both are the radius of a circle
+  double half_width = 0, half_height = 0;  // Both are in meters. For a circle, both are the radius.
   std::vector<GeoPoint> vertices;          // Only a polygon has any.
 
   static GeoArea polygon(std::vector<GeoPoint> vertices);  // Its center is the mean of the vertices on the sphere.
-  // From the center. Without a value the point is outside.
+  // The point's distance from the center, or nothing if it lies outside of the area.
   std::optional<double> meters_to(GeoPoint point) const;
   // At most nine cells that cover the area, each as its first score and the one behind its last.
   std::vector<std::pair<double, double>> score_ranges() const;

@@ -9,18 +9,18 @@
 namespace cairn::server {
 
 using Fields = std::vector<HashField>;
-Fields& fields_scratch();  // cleared; valid until the next call on this thread
+Fields& fields_scratch();  // Returns an empty buffer, which is valid until the next call on this thread.
 Fields::iterator find_field(Fields& fields, std::string_view name);
-// Goes on with the fields of an inline hash; none of an absent key.
+// Decodes the fields of an inline hash into `fields`. An absent key has none.
 Answered inline_fields(EvalContext& ctx, const KeyAccess& key, Fields& fields);
 
-// Goes on with the value of a field, without its text if it is long.
+// Sets `value` to the value of a field. The text of a long value is not read.
 Answered find_value(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<ElementValue>& value);
 Answered find_text(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<std::string_view>& text);
 
 // Calls `on_count(n)`, then `on_field(name, value)` for each of the n fields of a loaded hash; views last for the call.
-// Kept: what was answered if a row was missing or malformed; the reply is then as it was before, but for the error.
-// All may start again after some of them.
+// If a row is missing or malformed, the result says so, and the reply is as it was before, apart from the error. The
+// visit may start again after some fields.
 template <class OnCount, class OnField>
 Answered visit_fields(EvalContext& ctx, KeyAccess& key, Values values, OnCount on_count, OnField on_field) {
   if (key.exploded()) {
@@ -34,12 +34,12 @@ Answered visit_fields(EvalContext& ctx, KeyAccess& key, Values values, OnCount o
   return std::nullopt;
 }
 
-// After these two, `key` has to be loaded again.
+// The options of set_fields(). After set_fields() or delete_fields(), the key has to be loaded again.
 struct SetFields {
   bool keep_expiries = false;
-  bool explode = false;  // only exploded hashes have fields with an expiry
+  bool explode = false;  // Gives each field a row of its own, because only such hashes can have fields with an expiry.
 };
-// `pairs`: names and values in turns. Goes on with the number of fields that are new.
+// `pairs` has names and values in turns. `added` gets the number of fields that are new.
 Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how = {});
 Answered delete_fields(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed);
 

@@ -22,7 +22,7 @@ class HashView {
     call_.take(find_value(call_.ctx, key_, name, value));
     return value.has_value();
   }
-  // False: there is no such field.
+  // Writes the field's value to the reply, or null. False: there is no such field.
   bool write_value(std::string_view name) {
     std::optional<std::string_view> text;
     call_.take(find_text(call_.ctx, key_, name, text));

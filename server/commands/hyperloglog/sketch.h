@@ -18,13 +18,14 @@ inline constexpr size_t kHeaderBytes = 16;
 inline constexpr size_t kDenseBytes = kHeaderBytes + kRegisters * 6 / 8;
 using Registers = std::array<uint8_t, kRegisters>;
 
-// What an element says: this register is at least so high.
+// What one element tells the sketch: the register `index` is at least `value`.
 struct Observation {
   size_t index = 0;
   uint8_t value = 0;
 
   static Observation of(std::string_view element);
-  size_t dense_byte() const { return kHeaderBytes + index * 6 / 8; }  // the register may go on in the next one
+  // The byte in which the register begins. It may reach into the next one.
+  size_t dense_byte() const { return kHeaderBytes + index * 6 / 8; }
 };
 
 uint8_t dense_register(std::string_view bytes, size_t index);  // `bytes` begin at its dense_byte()
@@ -35,10 +36,10 @@ inline bool is_dense(std::string_view head) { return head[4] == 0; }
 std::optional<uint64_t> cached_count(std::string_view head);
 inline void void_cached_count(std::string& head) { head[kHeaderBytes - 1] |= '\x80'; }
 
-// These return false, or no value, if the runs of a sparse sketch are malformed.
+// The next three functions return false, or no value, if the runs of a sparse sketch are malformed.
 bool merge_into(Registers& highest, std::string_view sketch);
 bool make_dense(std::string& sketch);
-std::optional<bool> observe(std::string& sketch, Observation seen);  // true: the register has risen
+std::optional<bool> observe(std::string& sketch, Observation seen);  // True: the register has risen.
 
 uint64_t estimate(const Registers& registers);
 

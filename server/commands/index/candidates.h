@@ -10,15 +10,15 @@ namespace cairn::server::indexing {
 // Positions are those of index_rows.h. They stay the same when ranges split or merge, and whether an index is built or
 // not. So a walk that goes on at `next` meets each key once.
 struct Candidates {
-  std::vector<std::string> positions;  // sorted; of all keys below `next` that may match
+  std::vector<std::string> positions;  // The sorted positions of all keys below `next` that may match.
   std::string next;
-  uint64_t work = 0;     // units of a WorkBudget
-  bool by_scan = false;  // they were found without the index
+  uint64_t work = 0;     // The cost of finding them, in units of a WorkBudget.
+  bool by_scan = false;  // The candidates were found by a scan, without the index.
 };
 
 struct Wanted {
   ValueType type = ValueType::kHash;
-  const search::Definition* index = nullptr;  // null: all keys of the type are read
+  const search::Definition* index = nullptr;  // Null: all keys of the type are read.
   const search::Lookup* lookup = nullptr;
 };
 

@@ -1,4 +1,5 @@
-// Global postings follow their documents. This runs in a transaction across ranges, which locks every key that it uses.
+// Writes the postings of global indexes for changed documents. It runs in a transaction across ranges, which locks
+// every key that it uses.
 #pragma once
 
 #include "server/commands/index/key_entries.h"
@@ -14,10 +15,11 @@ class GlobalIndexWriter {
 
   explicit GlobalIndexWriter(RowView& rows) : rows_(rows) {}
 
-  void add_new_terms(const std::string& key_prefix);  // to the indexes that are not ASYNC
-  void publish(const std::string& key_prefix);        // to all
+  // Adds the key's new terms to the global indexes that are not ASYNC.
+  void add_new_terms(const std::string& key_prefix);
+  void publish(const std::string& key_prefix);  // Publishes the key's terms in all global indexes.
 
-  bool complete() const { return complete_; }  // false: rows are missing
+  bool complete() const { return complete_; }  // False: rows are missing.
   const std::optional<Duplicate>& duplicate() const { return duplicate_; }
 
  private:
@@ -26,7 +28,7 @@ class GlobalIndexWriter {
   std::string owners_of(const search::Definition& index, std::string_view term) const;
 
   RowView& rows_;
-  size_t written_ = 0;  // terms
+  size_t written_ = 0;  // The number of terms written so far.
   bool complete_ = true;
   std::optional<Duplicate> duplicate_;
 };

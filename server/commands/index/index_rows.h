@@ -18,28 +18,29 @@ namespace cairn::server::indexing {
 
 inline constexpr uint32_t kSegmentSlots = 256;
 inline constexpr size_t kIndexedKeyBytesMax = 1024;
-// A document has one of these beside the terms of its fields.
+// Every document has one of these two terms besides those of its fields. It says whether the index has taken the
+// document.
 inline constexpr std::string_view kTakenTerm = "\xF0", kLeftOutTerm = "\xF1";
 
 // What follows the kind of an index row. The values are stored.
 enum class Part : char {
-  // Among the rows of a document: the terms that it has postings for.
+  // kRecord and kPublished lie among the rows of a document. They list the terms that it has postings for.
   kRecord = 'r',
   kPublished = 'g',
-  // Among those of a term's key
+  // kOwner lies among the rows of a term's key.
   kOwner = 't',
-  // In a segment
+  // The remaining parts lie in a segment.
   kHead = 'h',
   kPosting = 'p',
-  kStale = 's',   // keys whose postings are out of date
-  kOutbox = 'o',  // keys whose terms are not published yet
+  kStale = 's',   // These rows name keys whose postings are out of date.
+  kOutbox = 'o',  // These rows name keys whose terms are not published yet.
 };
 std::string part_of(std::string_view key_prefix, Part part);
 std::string record_key(std::string_view key_prefix, Part part, uint32_t index);
 
 // The global postings of a term lie under a key that has no value, so they follow its slot and take its locks.
 std::string term_key(uint32_t index, std::string_view term);
-inline constexpr std::string_view kTermKey = "\x01term:";  // Such keys begin so.
+inline constexpr std::string_view kTermKey = "\x01term:";  // Every result of term_key() has this prefix.
 // Returns the index to which a record or a global posting belongs, or nothing for any other row.
 std::optional<uint32_t> index_of_row(std::string_view row_key);
 
@@ -49,7 +50,7 @@ std::string_view position_of(std::string_view key_prefix);
 std::string position_of_slot(uint32_t slot);
 uint32_t slot_at(std::string_view position);
 std::string row_at(KeyspaceId keyspace, std::string_view position);
-// It lies behind all rows of the key, and before the next key.
+// Returns a position behind all rows of the key, and before the next key.
 inline std::string behind(std::string_view position) { return std::string(position) + '\xFF'; }
 
 // The slots of a range that share their postings. Its rows lie under a key that no client can name.
@@ -63,8 +64,9 @@ class Segment {
   std::string all_rows() const;
   std::string rows(Part part) const { return part_of(key_prefix_, part); }
   std::string postings(uint32_t index) const { return record_key(key_prefix_, Part::kPosting, index); }
-  std::string postings(uint32_t index, std::string_view term) const;  // a position follows
-  // It lies before the postings of this term and of all greater ones.
+  // The prefix of the term's postings, which a position follows.
+  std::string postings(uint32_t index, std::string_view term) const;
+  // A row key before the postings of this term and of all greater ones.
   std::string postings_from(uint32_t index, std::string_view term) const;
 
  private:
@@ -76,12 +78,12 @@ std::string_view position_in_posting(std::string_view rest);
 
 // A *pass* goes through the keys of a segment once, after the catalog has changed.
 struct Head {
-  uint32_t built = 0;    // indexes up to this id have all their rows
+  uint32_t built = 0;    // The indexes up to this id have all their rows.
   uint64_t version = 0;  // The version of the catalog for which the present pass runs.
-  std::string cursor;    // a position, with the rest of a row key. Empty: the pass has ended
+  std::string cursor;    // Where the pass goes on: a position, with the rest of a row key. Empty: the pass has ended.
 
   std::string encode() const;
-  static Head decode(std::string_view row);  // an absent row is empty
+  static Head decode(std::string_view row);  // Pass an empty string if the row is absent.
 };
 
 }  // namespace cairn::server::indexing

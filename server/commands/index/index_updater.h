@@ -9,15 +9,15 @@
 
 namespace cairn::server::indexing {
 
-// Requires: `rows` has a catalog, and outlives it.
+// Requires: `rows` has a catalog, and outlives the updater.
 class IndexUpdater {
  public:
   explicit IndexUpdater(RowView& rows) : rows_(rows) {}
 
   void note(std::string_view row_key, bool is_prefix);
 
-  // One of these follows each evaluation that is done, and they forget what was noted. They may take the reply back to
-  // `reply_start`, and refuse.
+  // One of the two finish functions follows each completed evaluation, and forgets what was noted. It may cut the reply
+  // back to `reply_start`, and refuse the command.
   EvalStatus finish_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start);
   EvalStatus finish_across_ranges(RespWriter& reply, size_t reply_start);
   void forget() { keys_.clear(); }
@@ -28,9 +28,9 @@ class IndexUpdater {
  private:
   struct Key {
     std::string prefix;
-    bool written = false;    // some row of its value
-    bool labels = false;     // they may have changed
-    bool published = false;  // a transaction has written a record of its published terms
+    bool written = false;    // Some row of the key's value was written.
+    bool labels = false;     // The key's labels may have changed.
+    bool published = false;  // A transaction has written a record of the key's published terms.
   };
   enum class Step : uint8_t { kDone, kNeedsRows, kLeaves };
 

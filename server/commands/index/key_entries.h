@@ -1,5 +1,5 @@
-// What the indexes of a keyspace hold of one key, beside what they should hold. Everything that writes index rows uses
-// this, so all of it can be repeated.
+// Compares what the indexes of a keyspace hold of one key with what they should hold. Everything that writes index rows
+// uses this comparison, so all of it can be repeated.
 #pragma once
 
 #include "server/commands/index/catalog.h"
@@ -8,7 +8,7 @@
 
 namespace cairn::server::indexing {
 
-using Terms = std::vector<std::string>;  // sorted
+using Terms = std::vector<std::string>;  // The terms are sorted.
 
 struct TermChange {
   Terms before = {}, added = {}, removed = {};
@@ -16,7 +16,7 @@ struct TermChange {
 };
 void write_record(RowView& rows, std::string_view row_key, const Terms& terms);
 
-// After any call, complete() tells whether its result holds.
+// After any call, complete() tells whether the result is valid or rows were missing.
 class KeyEntries {
  public:
   struct Entry {
@@ -24,9 +24,10 @@ class KeyEntries {
     Terms terms;
   };
   struct Unpublished {
-    size_t terms = 0;      // to add or to remove
-    bool at_once = false;  // An index that is not ASYNC lacks one.
-    uint32_t newest = 0;   // the highest id of an index that lacks one and is not ASYNC, or has never had any
+    size_t terms = 0;      // The number of terms to add or to remove.
+    bool at_once = false;  // An index that is not ASYNC lacks a term.
+    // The highest id of an index that lacks a term, and is not ASYNC or has never had any term of the key.
+    uint32_t newest = 0;
   };
   enum class Indexes : uint8_t { kAll, kOfHashes, kGlobal, kGlobalAtOnce };
 
@@ -35,8 +36,8 @@ class KeyEntries {
   bool complete() const { return !missing_ && document_.state() != StoredDocument::State::kNeedsRows; }
   const std::vector<Entry>& entries() const { return entries_; }
 
-  // The postings in the segment follow the document. Those of indexes above `built` are written even if the record
-  // names them. False: the evaluation has written enough, and some are left.
+  // Brings the postings in the segment in line with the document. Those of indexes above `built` are written even if
+  // the record names them. False: the evaluation has written enough, and some are left.
   bool refresh(const Segment& segment, RowView::Effects start, uint32_t built = UINT32_MAX);
   TermChange global_change(const Entry& entry);
   Unpublished unpublished();

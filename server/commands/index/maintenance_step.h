@@ -10,17 +10,18 @@
 namespace cairn::server::indexing {
 
 struct MaintenanceStep {
-  std::string next;                    // the position of the next step. Empty: the range is done
-  std::vector<std::string> keys = {};  // whose terms must be published before it
+  std::string next;                    // The position of the next step. Empty: the range is done.
+  std::vector<std::string> keys = {};  // The keys whose terms must be published before the next step.
 
   std::string encode() const;
   static std::optional<MaintenanceStep> decode(std::string_view bytes);
 };
 
-// The argument of both is a position; an empty one is the start of the range. The reply is a bulk string with a
-// MaintenanceStep. They read each document as it is then, and hold its key, so they can run beside any write.
-extern const CommandSpec kIndexPassCommand;   // builds new indexes, and removes the rows of dropped ones
-extern const CommandSpec kIndexDrainCommand;  // refreshes stale keys, and empties the outbox
+// kIndexPassCommand and kIndexDrainCommand take a position; an empty one is the start of the range. The reply is a bulk
+// string with a MaintenanceStep. They read each document as it is then, and hold its key, so they can run beside any
+// write.
+extern const CommandSpec kIndexPassCommand;   // Builds new indexes, and removes the rows of dropped ones.
+extern const CommandSpec kIndexDrainCommand;  // Refreshes stale keys, and empties the outbox.
 
 // Before a split or a merge: the segments whose bounds change lose their rows. A pass builds them again.
 void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered);

@@ -13,7 +13,7 @@ namespace cairn::server::indexing {
 std::string encode_question(const search::Definition& index, Argv argv);
 
 struct QueryPage {
-  std::string next;   // the position at which the next page begins
+  std::string next;   // The position at which the next page begins.
   uint64_t keys = 0;  // So many of the keys that the request has named are done.
   uint64_t range = 0, documents = 0;
   bool by_scan = false;
@@ -23,10 +23,11 @@ struct QueryPage {
   static std::optional<QueryPage> decode(std::string_view bytes);
 };
 
-// Their arguments begin with the question and the hint, and their reply is a bulk string with a QueryPage.
-extern const CommandSpec kQueryPageCommand;   // two positions follow
-extern const CommandSpec kQueryKeysCommand;   // keys follow, by slot
-extern const CommandSpec kDeletePageCommand;  // as kQueryPageCommand; it deletes all documents of the index
+// The arguments of the next three commands begin with encode_question() and the ReplyMaker's hint. Their reply is a
+// bulk string with a QueryPage.
+extern const CommandSpec kQueryPageCommand;   // Two positions follow the hint.
+extern const CommandSpec kQueryKeysCommand;   // Keys follow the hint, sorted by slot.
+extern const CommandSpec kDeletePageCommand;  // Works as kQueryPageCommand, but deletes the documents of the index.
 
 inline constexpr size_t kTermOwnersMax = 256;
 // Its arguments are the key of a term and the id of its index. Its reply is an array of keys; nil: they are too many,

@@ -9,7 +9,7 @@
 namespace cairn::server::indexing {
 
 struct StatusPage {
-  std::string next = {};                       // the position at which the next page begins
+  std::string next = {};                       // The position at which the next page begins.
   uint64_t slots_built = 0, slots_passed = 0;  // `slots_passed` also counts the done part of a segment
   uint64_t documents = 0, failures = 0, lag_ms = 0;
   std::string failed_key = {}, failure = {};

@@ -22,15 +22,16 @@ class StoredDocument final : public search::Document {
   void delete_what_is_due();
 
   State state() const { return state_; }
-  std::string_view error() const;  // with State::kCorrupt; the hash may also be too large for a reply
+  // The error for State::kCorrupt, which also covers a hash that is too large for a reply.
+  std::string_view error() const;
   const std::string& key_prefix() const { return key_prefix_; }
   bool is(ValueType type) const { return found_ && meta_.type() == type; }
   bool is_one_live_row() const {
     return state_ == State::kRead && !(found_ && (meta_.is_exploded() || meta_.is_due(ctx_.rows.expired_by_ms())));
   }
   bool belongs_to(const search::Definition& index) const;
-  // With kTakenTerm or kLeftOutTerm, or both if an expiry may make it sound. It has none if it does not belong to the
-  // index.
+  // The document's terms in the index, or none if it does not belong there. They include kTakenTerm or kLeftOutTerm, or
+  // both if an expiry may make the document indexable.
   search::DocumentTerms terms(const search::Definition& index);
 
   std::string_view key() const override { return key_; }

@@ -19,13 +19,14 @@ class List {
   Collection& rows() { return rows_; }
   uint64_t size() const { return rows_.count; }
 
-  // These call `visit(row, element)`. The slice lies within the list.
+  // The next three functions call `visit(row, element)`. A slice must lie within the list.
   void walk(End from, uint64_t expected, const Collection::Visit& visit);
-  void walk_from(std::string_view row, const Collection::Visit& visit);  // upwards; empty: from the first
+  // Walks upwards from the row, or from the first element if `row` is empty.
+  void walk_from(std::string_view row, const Collection::Visit& visit);
   void read(Slice slice, End from, const Collection::Visit& visit);
 
   void push(End end, std::string_view element);
-  void cut(End end, uint64_t count);  // at most size()
+  void cut(End end, uint64_t count);  // Removes `count` elements from one end. Requires: count <= size().
   void set(uint64_t index, std::string_view element);
   // `below` and `above` are the rows of two neighbours.
   void insert(std::string_view below, std::string_view above, std::string_view element);
@@ -44,9 +45,9 @@ class List {
   void renumber();
 
   Collection rows_;
-  uint64_t first_ = kMiddle, end_ = kMiddle;  // rows outside of these positions are dead
+  uint64_t first_ = kMiddle, end_ = kMiddle;  // Rows outside of these positions are dead.
   uint64_t edited_blocks_ = 0;
-  bool large_elements_ = false;  // it has had some
+  bool large_elements_ = false;  // The list has had large elements.
   bool new_edited_block_ = false;
 };
 

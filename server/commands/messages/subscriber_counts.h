@@ -32,7 +32,8 @@ class SubscriberCounts {
   using Counts = std::map<NodeId, uint64_t>;
   using Names = std::map<std::string, Counts, std::less<>>;
   const Names& names(Topic topic) const { return names_[static_cast<size_t>(topic)]; }
-  uint64_t count(Topic topic, std::string_view name, NodeId node = {}) const;  // node 0: of all nodes
+  // With node 0, the count of all nodes together.
+  uint64_t count(Topic topic, std::string_view name, NodeId node = {}) const;
   // Replaces `nodes` by those that have receivers, in their order.
   void nodes_of(Notice::Kind kind, std::string_view channel, std::vector<NodeId>& nodes) const;
 
@@ -42,7 +43,7 @@ class SubscriberCounts {
   void visit_receivers(Notice::Kind kind, std::string_view channel, Visit visit) const;
   void note_topics();
 
-  mutable std::mutex mutex_;  // around changes of names_, and around reads of other threads
+  mutable std::mutex mutex_;  // It guards changes of `names_`, and reads by other threads.
   std::array<Names, kTopics> names_;
   std::atomic<uint32_t> topics_ = 0;  // A bit for each topic that has listeners.
   std::atomic<uint32_t> events_ = 0;

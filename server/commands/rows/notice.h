@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-// What connections listen to. The last two have no names.
+// What connections listen to. kChanges and kCommands have no names of channels.
 enum class Topic : uint8_t {
   kChannel,
   kPattern,
@@ -25,27 +25,31 @@ inline constexpr size_t kTopics = 5;
 struct Notice {
   // The numbers are on the wire (docs/internals/formats/peer.md).
   enum class Kind : uint8_t {
-    kMessage = 1,       // `data` for the channel `name`; `sender` and `number` tell a repetition, unless they are 0
+    // `data` is published to the channel `name`. `sender` and `number` reveal a repetition, unless they are 0.
+    kMessage = 1,
     kShardMessage = 2,  // As kMessage, but sent by SPUBLISH.
-    kChanged = 3,       // the key `name` was written by the connection `sender`
-    kAllChanged = 4,    // any key may have been
-    kCommand = 5,       // a script ran the words in `data`, in the database `number`
-    kLogLine = 6,       // a script logs `data` at the level `number`
+    kChanged = 3,       // The connection `sender` has written the key `name`.
+    kAllChanged = 4,    // Any key may have been written.
+    kCommand = 5,       // A script has run the words in `data`, in the database `number`.
+    kLogLine = 6,       // A script logs `data` at the level `number`.
     kScriptCalls = 7,   // `data` counts the commands of a script (scripting/script_calls.h)
 
-    kListeners = 16,      // the sending node has `number` of them for the topic `slot` and `name`
-    kListenersAnew = 17,  // it has none but those that follow
+    kListeners = 16,      // The sending node has `number` listeners for the topic `slot` and the name `name`.
+    kListenersAnew = 17,  // The sending node has no listeners but those that follow.
     kAskListeners = 18,
-    kConfirm = 19,    // answer `number` when the system range has applied the index `sender`; see Messaging::Question
-    kConfirmed = 20,  // that answer; `data` answers the question
-    kScript = 21,     // SCRIPT LOAD of `data`
+    // Asks for a kConfirmed with this `number`, once the system range has applied the index `sender`. See
+    // Messaging::Question.
+    kConfirm = 19,
+    kConfirmed = 20,  // Answers the kConfirm `number`. `data` answers its question.
+    kScript = 21,     // A client has loaded the script `data` by SCRIPT LOAD.
     kScriptsFlushed = 22,
-    kRedirect = 23,        // the connection `sender` of the user `name` has its invalidations sent to `number`
-    kRedirectedKey = 24,   // one of them, for the key `name`
-    kRedirectedAll = 25,   // and one for all keys
-    kRedirectBroken = 26,  // there is no connection `number`
-    kRedirectedKeys = 27,  // as kRedirectedKey, for the words in `data`
-    kRightsChanged = 28,   // for the connection `number`; it never leaves its node
+    // The connection `sender` of the user `name` has its invalidations sent to the connection `number`.
+    kRedirect = 23,
+    kRedirectedKey = 24,   // A redirected invalidation of the key `name`.
+    kRedirectedAll = 25,   // A redirected invalidation of all keys.
+    kRedirectBroken = 26,  // The connection `number`, to which invalidations are redirected, does not exist.
+    kRedirectedKeys = 27,  // A redirected invalidation of the keys that `data` has as words.
+    kRightsChanged = 28,   // The rights of the connection `number` have changed. This notice never leaves its node.
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
   static constexpr uint16_t kMoreKeys = 0xFFFE;  // As the slot of kChanged: the next one is of the same write.

@@ -5,7 +5,8 @@
 
 namespace cairn::server {
 
-// The id of the keyspace tells, so the answer is known before the directory is. They take the bytes of any row.
+// The id of the keyspace in a row key decides, so the answer is known before the directory is. The functions accept any
+// row.
 storage::RowFamilies row_families();
 
 }  // namespace cairn::server

@@ -11,7 +11,8 @@
 namespace cairn::server {
 
 struct TokenRow {
-  static constexpr char kFormat = 'A', kFormatWithOwner = 'B';  // no types of a meta row
+  // These first bytes are not used as the type of any meta row.
+  static constexpr char kFormat = 'A', kFormatWithOwner = 'B';
 
   uint64_t expire_ms = 0;
   uint64_t fingerprint = 0;

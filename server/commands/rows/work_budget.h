@@ -9,16 +9,16 @@ namespace cairn::server {
 // The unit is one small row of a scan, about 0.1 us.
 class WorkBudget {
  public:
-  static constexpr uint64_t kRow = 8;                         // to look one up, or to write one
-  static constexpr uint64_t kSeek = 16;                       // to begin a scan
-  static constexpr uint64_t kBackground = uint64_t{1} << 40;  // more than any loop allows
+  static constexpr uint64_t kRow = 8;                         // The cost of looking a row up, or of writing one.
+  static constexpr uint64_t kSeek = 16;                       // The cost of beginning a scan.
+  static constexpr uint64_t kBackground = uint64_t{1} << 40;  // A budget that is larger than any loop allows.
   static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
   static constexpr uint64_t of_scanned(size_t bytes) { return 1 + bytes / 256; }
 
   WorkBudget() = default;
   explicit WorkBudget(uint64_t units) : left_(units), steps_left_(units * kStepsOfUnit), per_argument_(units / 256) {}
 
-  // With false, the evaluator gives up as if rows were missing.
+  // Whether so many units are left. If not, the evaluator gives up as if rows were missing.
   bool expect(uint64_t units) {
     exceeded_ = exceeded_ || units > left_;
     return !exceeded_;

@@ -20,21 +20,22 @@ inline constexpr std::string_view kScriptTimedOut =
 
 struct ScriptCall {
   enum Option : uint8_t {
-    kOnlyReads = 1,
-    kAnySlot = 2,      // the range has all keys
-    kUnplaced = 4,     // it names no key: the first one that it uses decides the slot
-    kFailed = 8,       // the text is an error to answer; for a place in a transaction
-    kConfined = 16,    // its client has selected another keyspace: it may use only keys with one of `prefixes`
-    kMayLeave = 32,    // at a key of another slot it answers kLeavesSlot
-    kRestricted = 64,  // it has `rights`
+    kOnlyReads = 1,  // The script may not write.
+    kAnySlot = 2,    // The range has all keys of the keyspace.
+    kUnplaced = 4,   // The script names no key, so the first one that it uses decides the slot.
+    kFailed = 8,     // The text is an error to answer. It keeps the script's place in a transaction.
+    // The client has selected another keyspace, so the script may use only keys with one of `prefixes`.
+    kConfined = 16,
+    kMayLeave = 32,    // At a key of another slot, the script answers kLeavesSlot.
+    kRestricted = 64,  // The script has only the `rights` of its user.
   };
   uint8_t options = 0;
   lua::Program program;
-  std::string_view prefixes = {};  // each behind its length
+  std::string_view prefixes = {};  // Each prefix stands behind its length.
   Argv keys = {}, arguments = {};
   // The rights of the calling user, if that user is restricted.
   struct Rights {
-    std::string_view user = {}, selectors = {};  // as acl::encode_selectors() writes them
+    std::string_view user = {}, selectors = {};  // `selectors` is written by acl::encode_selectors().
     uint64_t session = 0;
   };
   Rights rights = {};
@@ -48,13 +49,13 @@ struct ScriptCall {
 };
 
 extern const CommandSpec kScriptCommand;
-extern const CommandSpec kScriptDeletingCommand;  // `allow-oom`: it runs on a full disk too
+extern const CommandSpec kScriptDeletingCommand;  // For scripts with `allow-oom`, which run on a full disk too.
 extern const CommandSpec kScriptReadingCommand;
 
-// The reply to an unplaced script that has to run elsewhere begins so. The slot follows.
+// A script without keys that has to run in another range gets a reply with this prefix, and then the slot.
 inline constexpr std::string_view kRunsInSlot = "-\x01SLOT ";
 
-// For the leader of a range: ends its long scripts. Reply: their number.
+// Ends the long scripts in the leader of a range. The reply is their number.
 extern const CommandSpec kKillScriptsCommand;
 
 }  // namespace cairn::server

@@ -24,7 +24,7 @@ class ScriptCalls {
     static constexpr size_t kMax = 16;  // One script reports so many denials. Later ones are only counted as errors.
     std::string user;
     uint64_t session = 0;
-    std::vector<std::pair<std::string, std::string>> each;  // reason and object, as in ACL LOG
+    std::vector<std::pair<std::string, std::string>> each;  // The reason and the object of each denial, as in ACL LOG.
   };
   Denials denials;
 
@@ -35,7 +35,8 @@ class ScriptCalls {
   bool empty() const { return counts_.empty() && errors_.empty(); }
 
   const std::vector<Count>& counts() const { return counts_; }
-  const std::map<std::string, uint64_t, std::less<>>& errors() const { return errors_; }  // by their first word
+  // Counts the errors by their first word.
+  const std::map<std::string, uint64_t, std::less<>>& errors() const { return errors_; }
 
   std::string encode() const;
   static ScriptCalls decode(std::string_view bytes);  // It leaves out the commands that this build lacks.

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-// Like every evaluator it gives up where rows are missing, and is run again from its beginning.
+// Runs the script. Like every evaluator it gives up where rows are missing, and is run again from its beginning.
 EvalStatus run_script(EvalContext& ctx, const ScriptCall& call);
 
 }  // namespace cairn::server

@@ -16,13 +16,13 @@ using Words = std::span<const std::string_view>;
 
 inline constexpr size_t kFieldsMax = 64, kPrefixesMax = 64, kDefinitionBytesMax = 16U << 10;
 
-// The numbers of both are stored.
+// The numbers of FieldType and Scope are stored, and must not change.
 enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText };
-enum class Scope : uint8_t { kLocal, kGlobal, kAsync };  // kAsync is global too
+enum class Scope : uint8_t { kLocal, kGlobal, kAsync };  // An index with kAsync is global too.
 
 struct Field {
-  std::string name;   // in the hash
-  std::string alias;  // in queries; the name, if AS gives no other
+  std::string name;   // The field's name in the hash.
+  std::string alias;  // The field's name in queries. It equals `name` unless AS gives another.
   FieldType type = FieldType::kTag;
   char separator = ',';
   bool case_sensitive = false, sortable = false, unnormalized = false, no_index = false;
@@ -31,12 +31,12 @@ struct Field {
 };
 
 struct Definition {
-  uint32_t id = 0;        // from 1; a keyspace never gives it again
-  std::string name = {};  // empty: it is the index of the labels of time series, which has no fields
+  uint32_t id = 0;        // Ids begin at 1, and a keyspace never gives one twice.
+  std::string name = {};  // An empty name marks the index of the labels of time series, which has no fields.
   Scope scope = Scope::kLocal;
   // The index covers the keys with these prefixes, or all keys if there are none.
   std::vector<std::string> prefixes = {};
-  std::optional<std::vector<std::string>> stop_words = {};  // sorted; none: the usual ones
+  std::optional<std::vector<std::string>> stop_words = {};  // The stop words, sorted. None: the default ones.
   std::vector<Field> fields = {};
 
   bool of_labels() const { return name.empty(); }

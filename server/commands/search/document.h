@@ -15,7 +15,7 @@ class Document {
   virtual ~Document() = default;
   virtual std::string_view key() const = 0;
   virtual std::optional<std::string_view> value(std::string_view field) = 0;
-  // The views last only for the call.
+  // The views that `visit` gets last only for its call.
   virtual void visit_fields(const FieldVisit& visit) = 0;
 };
 

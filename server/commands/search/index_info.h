@@ -7,8 +7,8 @@ namespace cairn::server::search {
 
 struct IndexFigures {
   uint64_t documents = 0, failures = 0;
-  std::string failure = {}, failed_key = {};  // one of the failures
-  double share_built = 0;                     // from 0 to 1
+  std::string failure = {}, failed_key = {};  // The reason and the key of one of the failures.
+  double share_built = 0;                     // How much of the index is built, from 0 to 1.
   bool building = true;
   uint64_t lag_ms = 0;
   std::string broken = {};  // Why the whole index has failed. Empty: it has not.

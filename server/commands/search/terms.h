@@ -11,15 +11,15 @@
 namespace cairn::server::search {
 
 inline constexpr size_t kTermsMax = 10'000;   // The limit on the terms of one document.
-inline constexpr size_t kTermBytesMax = 272;  // A longer one is cut, and ends with a hash of the whole.
+inline constexpr size_t kTermBytesMax = 272;  // A longer term is cut, and ends with a hash of the whole.
 // The limit on all indexed values of one document together.
 inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
-  std::vector<std::string> terms;  // sorted, each once
-  // Why the index leaves the document out. It keeps the terms of its sound fields, or of its unique ones if it is too
-  // large: its values stay its own, and an expiry may make it sound.
+  std::vector<std::string> terms;  // The terms are sorted, and each occurs once.
+  // Why the index leaves the document out, or empty. The document keeps the terms of its valid fields, or of its unique
+  // ones if it is too large: no other document may take its values, and an expiry may make it indexable.
   std::string failure;
 };
 DocumentTerms terms_of(const Definition& index, Document& document);
@@ -27,14 +27,15 @@ DocumentTerms terms_of(const Definition& index, Document& document);
 // Whether terms_of() succeeds, mostly without making terms. `values` has one for each field. Adds to `work`, in 0.1 us.
 bool can_be_indexed(const Definition& index, std::span<const std::optional<std::string_view>> values, uint64_t& work);
 
-bool is_unique(const Definition& index, std::string_view term);  // no other document may have it
+// Whether the term is of a UNIQUE field, so that no other document may have it.
+bool is_unique(const Definition& index, std::string_view term);
 
 // Where the documents lie that a query may match. It may name more of them, never fewer.
 struct Lookup {
   enum class Kind : uint8_t {
     kAll,
-    kTerm,      // `from`
-    kInterval,  // the terms from `from` to below `to`
+    kTerm,      // The documents with the term `from`.
+    kInterval,  // The documents with a term from `from` up to but without `to`.
     kEither,    // The documents of all `parts` together. Without parts, no document.
     kEach,      // A document must be found by each of the `parts`, so looking up any one of them will do.
   };

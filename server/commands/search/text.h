@@ -12,15 +12,15 @@ inline bool is_word_byte(char c) {
 }
 std::string unescaped(std::string_view text);  // A backslash keeps the byte behind it.
 
-// To small letters and to capitals, by a fixed table for UTF-8. Other bytes stay.
+// Change to small letters or to capitals, by a fixed table for UTF-8. Other bytes stay.
 void fold_case(std::span<char> text);
 void raise_case(std::span<char> text);
 
-std::optional<double> number_in(std::string_view text);  // decimal or infinite; never NaN
-std::string number_text(double number);                  // the shortest that reads back
+std::optional<double> number_in(std::string_view text);  // Parses a decimal number or an infinity, but never NaN.
+std::string number_text(double number);                  // Returns the shortest text that parses to the same number.
 std::optional<GeoPoint> point_in(std::string_view text);
 
-void put_ordered(std::string& out, double number);  // 8 bytes that sort as the numbers do
+void put_ordered(std::string& out, double number);  // Appends 8 bytes that sort as the numbers do.
 double ordered_number(const char* bytes);
 // The first string behind all that begin with `prefix`. Empty: there is none.
 std::string behind_prefix(std::string_view prefix);
@@ -32,7 +32,7 @@ class Pieces {
       : index_(index), field_(field), text_(buffer.assign(value)) {}
 
   bool next(std::string_view& piece);
-  // The rest, each once. It stops when it has more than `most`.
+  // Returns the remaining pieces, each once. It stops when it has more than `most`.
   std::vector<std::string_view> distinct(size_t most);
 
  private:

@@ -23,7 +23,7 @@ class Failure {
   void fail(std::string_view message);
   void fail(std::string_view before, std::string_view users_text, std::string_view behind = {});
   void refuse(std::string_view feature);
-  void limit(size_t count, size_t most, std::string_view what);  // fails if `count` is above `most`
+  void limit(size_t count, size_t most, std::string_view what);  // Fails if `count` is above `most`.
 
  private:
   std::string message_;
@@ -40,7 +40,7 @@ class WordReader {
   bool take_any(std::initializer_list<std::string_view> keywords);
   bool take_descending() { return !take("ASC") && take("DESC"); }
 
-  // These fail if the words are not there.
+  // word(), words(), count() and number() fail if the words are not there.
   std::string_view word();
   Words words(uint64_t count);
   uint64_t count();

@@ -17,12 +17,13 @@ struct Label {
   std::string name, value;
   friend auto operator<=>(const Label&, const Label&) = default;
 };
-using Labels = std::vector<Label>;  // in the order in which they were given
+using Labels = std::vector<Label>;  // The labels keep the order in which they were given.
 
 inline constexpr size_t kLabelsMax = 256;
-inline constexpr size_t kLabelsBytesMax = 64 * 1024;  // names and values together
+inline constexpr size_t kLabelsBytesMax = 64 * 1024;  // This limits the names and values of one series together.
 
-// None of these writes a reply. Where rows are missing, or the work must leave the loop, `call` is no longer ok().
+// No function of this file writes a reply. Where rows are missing, or the work must leave the loop, `call` is no longer
+// ok().
 
 // None: the key is no series.
 std::optional<Labels> labels_of(Call& call, std::string_view key);

@@ -9,7 +9,7 @@
 
 namespace cairn::server::series {
 
-// The numbers are stored in rules.
+// These numbers are stored in compaction rules, and must not change.
 enum class Aggregator : uint8_t {
   kAvg,
   kSum,
@@ -27,8 +27,8 @@ enum class Aggregator : uint8_t {
   kCountNan,
   kCountAll
 };
-std::optional<Aggregator> aggregator_named(std::string_view name);  // in any case
-std::string_view to_string(Aggregator aggregator);                  // in lower case
+std::optional<Aggregator> aggregator_named(std::string_view name);  // The name may be in any case.
+std::string_view to_string(Aggregator aggregator);                  // Returns the name in lower case.
 
 // REDUCE takes the values that series have at one time. Requires: there are some, and the aggregator is not kTwa.
 double reduce(Aggregator aggregator, std::span<const double> values);

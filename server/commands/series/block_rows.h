@@ -23,20 +23,21 @@ class BlockRows {
   struct Block {
     Name name;
     BlockHeader header;
-    std::string_view bytes;  // last for the visit
+    std::string_view bytes;  // These bytes are valid only during the visit.
   };
-  using Visit = std::function<bool(const Block&)>;  // false: stop; it writes no rows
+  using Visit = std::function<bool(const Block&)>;  // A visitor returns false to stop, and must not write rows.
 
-  // The references outlive this. The bounds in `head` follow the blocks.
+  // The references must outlive this object. It keeps the bounds in `head` in step with the blocks.
   BlockRows(Call& call, Head& head, const std::string& key_prefix)
       : call_(call), head_(head), key_prefix_(key_prefix) {}
 
   // Visits the living blocks that end from `low_ms` to `high_ms`. `expected`: so many rows are read at first.
   void walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit);
-  bool decode(const Block& block, Samples& out);  // replaces `out`; false: the call has failed
+  bool decode(const Block& block, Samples& out);  // Replaces `out` by the block's samples. False: the call has failed.
 
-  void put(Name name, std::span<const Sample> samples);  // without samples the block goes
-  void trim(uint64_t below_ms, size_t blocks_max);       // deletes the oldest of those that end before that time
+  void put(Name name, std::span<const Sample> samples);  // Writes a block, or deletes it if there are no samples.
+  // Deletes at most `blocks_max` of the oldest blocks that end before `below_ms`.
+  void trim(uint64_t below_ms, size_t blocks_max);
 
  private:
   std::string row_key(uint64_t end_ms) const;
@@ -46,7 +47,7 @@ class BlockRows {
   const std::string& key_prefix_;
 };
 
-// The codecs take about so much of a WorkBudget.
+// Estimates of what the codecs cost, in units of a WorkBudget.
 constexpr uint64_t work_to_decode(size_t samples) { return 2 + samples / 8; }
 constexpr uint64_t work_to_encode(size_t samples) { return 2 + samples / 2; }
 

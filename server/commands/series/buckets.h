@@ -15,7 +15,7 @@ inline constexpr uint64_t kEmptyBucketsMax = 5'000'000;  // The limit on the emp
 
 struct Bucket {
   uint64_t start_ms = 0;
-  uint64_t end_ms = 0;  // outside; it may lie above kTimeMax
+  uint64_t end_ms = 0;  // The end is not included, and may lie above kTimeMax.
 };
 inline Bucket bucket_of(uint64_t ms, uint64_t bucket_ms, uint64_t align_ms) {
   const uint64_t offset = (ms + bucket_ms - align_ms % bucket_ms) % bucket_ms;
@@ -26,33 +26,35 @@ inline bool sees_nan(Aggregator aggregator) {
   return aggregator == Aggregator::kCountNan || aggregator == Aggregator::kCountAll;
 }
 
-// It takes values one after another, so its result does not depend on how they are cut into pieces.
+// Aggregates the values of one bucket. It takes them one after another, so its result does not depend on how they are
+// cut into pieces.
 class Accumulator {
  public:
   explicit Accumulator(Aggregator aggregator) : aggregator_(aggregator) {}
 
-  void add(std::span<const Sample> samples);  // requires: there are some, and no NaN unless sees_nan()
+  void add(std::span<const Sample> samples);  // Requires: there are samples, and none is NaN unless sees_nan().
   bool empty() const { return count_ == 0; }
-  double result() const;  // requires: !empty(); Bucketer computes twa itself
+  double result() const;  // Requires: !empty(). Bucketer computes the aggregator twa itself.
 
  private:
   Aggregator aggregator_;
   uint64_t count_ = 0;
-  double value_ = 0;   // the sum, the mean, or the value that was picked; of kRange the lowest
-  double second_ = 0;  // the sum of squared deviations; of kRange the highest value
+  double value_ = 0;   // The sum, the mean, or the value that was picked. For kRange, the lowest value.
+  double second_ = 0;  // The sum of squared deviations. For kRange, the highest value.
 };
 
-// It takes the samples that pass a query's filters by rising time, and gives the query's buckets by rising time.
+// Takes the samples that pass a query's filters by rising time, and emits the query's buckets by rising time.
 class Bucketer {
  public:
-  using Emit = std::function<bool(Sample)>;  // false: no more are wanted
+  using Emit = std::function<bool(Sample)>;  // The callback returns false if it wants no more buckets.
 
   // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this.
   Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit);
 
-  void lead_in(Sample before) { previous_ = before; }  // for twa: the neighbour before the query's interval
-  bool add(std::span<const Sample> samples);           // false: no more are wanted
-  void finish(const std::optional<Sample>& behind);    // for twa: the neighbour behind that interval
+  void lead_in(Sample before) { previous_ = before; }  // Gives twa the last sample before the query's interval.
+  bool add(std::span<const Sample> samples);           // False: no more samples are wanted.
+  // `behind` is the first sample after the query's interval, for twa.
+  void finish(const std::optional<Sample>& behind);
   bool too_many_empty() const { return too_many_empty_; }
 
  private:
@@ -71,7 +73,7 @@ class Bucketer {
   std::optional<Bucket> bucket_;
   std::optional<Sample> previous_;
   Accumulator values_;
-  uint64_t line_from_ms_ = 0;  // twa has the area under the line from here to previous_
+  uint64_t line_from_ms_ = 0;  // For twa, `area_` is the area under the line from this time to `previous_`.
   double area_ = 0;
 };
 

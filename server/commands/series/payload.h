@@ -7,7 +7,8 @@ namespace cairn::server::series {
 
 // Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
 void dump_series(Call& call, std::string_view key, std::string& out);
-// Its two halves. The second stops behind `bytes_max` of the output, and then returns the time at which to go on.
+// dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops behind `bytes_max` of output,
+// and then returns the time at which to go on.
 class Series;
 void dump_head(const Options& options, Settings settings, std::string& out);
 std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
@@ -15,7 +16,7 @@ std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t byt
 struct Dumped {
   Options options;
   Settings settings;
-  std::string_view blocks;  // in the payload
+  std::string_view blocks;  // This view points into the payload.
 };
 // Decodes every block. Without a value the command ends, and an error was answered unless the call has failed.
 std::optional<Dumped> check_dumped(Call& call, std::string_view bytes);

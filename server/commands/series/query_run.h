@@ -7,8 +7,8 @@ namespace cairn::server::series {
 
 struct QuerySource {
   Series& series;
-  uint64_t from_ms = 0;               // older samples count as absent
-  std::optional<Sample> latest = {};  // It follows the stored samples.
+  uint64_t from_ms = 0;               // Older samples count as absent.
+  std::optional<Sample> latest = {};  // This sample is taken as following the stored ones.
 };
 
 // `visit` gets the result in its order, in pieces.

@@ -8,15 +8,15 @@
 
 namespace cairn::server::series {
 
-// These change a series and the destinations of its rules. The caller saves the series.
-std::string_view add_sample(Series& series, Sample sample, Policy policy);  // returns the error; empty: none
+// The next three functions change a series and the destinations of its rules. The caller saves the series.
+std::string_view add_sample(Series& series, Sample sample, Policy policy);  // Returns the error, or nothing.
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
 void change_options(Series& series, const Options& options);
 
 // LATEST shows the open bucket of the rule that writes to this series.
 std::optional<Sample> open_bucket_of(Series& destination);
 
-// These leave out what a deleted or replaced partner has left behind.
+// living_rules() and living_source() leave out rules whose other series was deleted or replaced.
 std::vector<Rule> living_rules(Series& source);
 std::optional<std::string> living_source(Series& destination);
 

@@ -12,9 +12,11 @@ inline constexpr std::string_view kNotASeries = "ERR TSDB: the key is not a TSDB
 // Changes gather in the object until save(). So an evaluation has one object for a key at a time.
 class Series {
  public:
-  // The command names a key, and deletes it if it is due. It only looks at others, as KeyAccess::peek() does.
+  // kNamed: the command names the key, and deletes it if it has expired. kOther: it only looks at the key, as
+  // KeyAccess::peek() does.
   enum class Reach : uint8_t { kNamed, kOther };
-  using Pieces = std::function<bool(std::span<const Sample>)>;  // false: stop; it writes no rows
+  // The callback returns false to stop, and must not write rows.
+  using Pieces = std::function<bool(std::span<const Sample>)>;
   struct Removed {
     uint64_t count = 0;
     uint64_t first_ms = kTimeMax;
@@ -27,40 +29,42 @@ class Series {
   Series& operator=(const Series&) = delete;
   ~Series() = default;
 
-  bool exists() const { return exists_; }  // the key, with any type
-  bool found() const { return found_; }    // a series
-  bool usable();                           // false: rows are missing, or the error was answered
+  bool exists() const { return exists_; }  // Whether the key exists, with any type.
+  bool found() const { return found_; }    // Whether the key is a time series.
+  bool usable();                           // False: rows are missing, or an error was answered.
   Call& call() const { return call_; }
   std::string_view key() const { return key_; }
   const Head& head() const { return head_; }
   BlockRows& blocks() { return blocks_; }
 
-  // Both require an absent key. The copy has all but the sealed blocks, which the caller copies to head().version.
+  // create() and create_as_copy() require an absent key. The copy has all but the sealed blocks, which the caller
+  // copies to head().version.
   void create(const Options& options, Settings settings);
   void create_as_copy(Series& original);
   void set_expiry(uint64_t expire_ms) { expire_ms_ = expire_ms; }
   void set_options(const Options& options);
   const Settings& settings();
   Settings& change_settings();
-  void note_open_buckets();  // after a sample has closed a bucket, or the newest one has gone
+  void note_open_buckets();  // Call it after a sample has closed a bucket, or the newest sample has gone.
 
-  uint64_t retained_from_ms() const;  // RETENTION hides the samples before it
-  uint64_t visible_from_ms() const;   // the keyspace's retention too
+  uint64_t retained_from_ms() const;  // The series' RETENTION hides the samples before this time.
+  uint64_t visible_from_ms() const;   // As retained_from_ms(), but it also follows the keyspace's retention.
   std::optional<Sample> newest() const;
   // Visits the stored samples of an interval, also those that RETENTION hides. The times rise within each piece.
   void scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
   Samples open_samples();  // Returns the samples that are in no sealed block.
 
-  std::string_view refusal_of(uint64_t ms) const;      // empty: a sample may have this time
-  std::string_view put(Sample sample, Policy policy);  // requires: no refusal_of(); returns the error of the policy
-  Removed remove(uint64_t from_ms, uint64_t to_ms);    // visible samples
-  void save();                                         // the object is not used afterwards
+  std::string_view refusal_of(uint64_t ms) const;  // Why no sample may have this time, or empty if one may.
+  // Returns the error of the policy, or nothing. Requires: refusal_of() is empty.
+  std::string_view put(Sample sample, Policy policy);
+  Removed remove(uint64_t from_ms, uint64_t to_ms);  // Removes the visible samples of the interval.
+  void save();                                       // Writes all changes. The object must not be used afterwards.
 
  private:
   // Late samples change this block in memory, so that several of them pack it once.
   struct Edit {
-    std::optional<BlockRows::Name> sealed;  // none: the open block
-    uint64_t from_ms = 0;                   // it owns these times at least
+    std::optional<BlockRows::Name> sealed;  // None: the edit is of the open block.
+    uint64_t from_ms = 0;                   // The block owns at least the times from this one on.
     Samples samples;
     bool changed = false;
   };
@@ -92,7 +96,7 @@ class Series {
   bool exists_ = false, found_ = false, created_ = false, changed_ = false, settings_changed_ = false;
   bool has_open_row_ = false;
   size_t seals_ = 0;
-  std::optional<std::string_view> earlier_;  // the row of the open block, once it was read
+  std::optional<std::string_view> earlier_;  // The row of the open block, once it was read.
   std::optional<Settings> settings_;
   std::optional<Edit> edit_;
 };

@@ -12,13 +12,14 @@
 
 namespace cairn::server::series {
 
-// The numbers of both are stored.
-enum class Policy : uint8_t { kBlock, kFirst, kLast, kMin, kMax, kSum };  // for a second sample at one time
-enum class Packing : uint8_t { kCompressed, kUncompressed, kGorilla };    // ENCODING
+// The numbers of Policy and Packing are stored, and must not change.
+// What happens to a second sample at one time.
+enum class Policy : uint8_t { kBlock, kFirst, kLast, kMin, kMax, kSum };
+enum class Packing : uint8_t { kCompressed, kUncompressed, kGorilla };  // The option ENCODING.
 
 // These options concern every sample.
 struct Options {
-  uint64_t retention_ms = 0;  // from the newest sample; 0: for ever
+  uint64_t retention_ms = 0;  // The retention counts back from the newest sample. 0: samples stay for ever.
   Policy policy = Policy::kBlock;
   Packing packing = Packing::kCompressed;
   uint64_t ignore_ms = 0;
@@ -41,7 +42,7 @@ struct Head {
   // The names of all sealed blocks lie in [oldest_ms, sealed_end_ms), and all other samples behind that.
   uint64_t oldest_ms = 0;
   uint64_t sealed_end_ms = 0;
-  uint64_t emptied_death_ms = 0;  // the latest death of a block that was emptied
+  uint64_t emptied_death_ms = 0;  // The latest expiry of a block that was emptied.
 
   // The open block has the samples between the sealed ones and the newest.
   GorillaEncoder open;
@@ -50,7 +51,7 @@ struct Head {
   std::optional<Sample> newest;
 
   void encode(std::string& out) const;
-  bool decode(std::string_view payload);  // false: it is damaged
+  bool decode(std::string_view payload);  // False: the payload is damaged.
 };
 
 struct Rule {
@@ -78,13 +79,13 @@ bool within_limits(const Labels& labels);
 
 // A rule holds only while its source and its destination name each other.
 struct Settings {
-  uint64_t chunk_size = kChunkSizeDefault;  // It is only shown.
+  uint64_t chunk_size = kChunkSizeDefault;  // CHUNK_SIZE is only shown, and has no effect.
   Labels labels;
   std::optional<std::string> source;
   std::vector<Rule> rules;
 
   void encode(std::string& out) const;
-  bool decode(std::string_view row);  // false: it is damaged
+  bool decode(std::string_view row);  // False: the row is damaged.
 };
 
 }  // namespace cairn::server::series

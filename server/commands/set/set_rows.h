@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-// False: the set was so already.
+// Adds or removes a member. False: the set was as wanted already.
 bool set_membership(Collection& set, std::string_view member, bool wanted);
 // Fills a new set. Requires: the members are distinct.
 void fill_set(Collection& set, std::span<const std::string> members);

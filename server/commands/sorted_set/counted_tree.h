@@ -18,10 +18,10 @@ class CountedTree {
  public:
   static constexpr std::string_view kAboveAll = "\xff\xff";  // every key is lower
 
-  // Its owner stores this.
+  // The owner of a tree stores its shape.
   struct Shape {
     uint64_t keys = 0;
-    uint8_t height = 0;  // the level of the root; leaves have 0
+    uint8_t height = 0;  // The level of the root. Leaves have level 0.
   };
   // The names of its rows begin with `prefix`.
   CountedTree(Collection& rows, std::string prefix, Shape shape)
@@ -29,22 +29,22 @@ class CountedTree {
 
   Shape shape() const { return shape_; }
 
-  uint64_t rank(std::string_view key);  // the number of lower keys
-  std::string key_at(uint64_t rank);    // `rank` is below the count
+  uint64_t rank(std::string_view key);  // Returns the number of lower keys.
+  std::string key_at(uint64_t rank);    // Requires: `rank` is below the number of keys.
 
   using Visit = std::function<bool(std::string_view key)>;
   struct Walk {
-    std::string_view low = {}, high = kAboveAll;  // without `high`
+    std::string_view low = {}, high = kAboveAll;  // `low` is included, and `high` is not.
     End from = End::kLow;
     uint64_t skipped = 0;
-    uint64_t expected = 1;  // keys to fetch together
+    uint64_t expected = 1;  // The number of keys to fetch together.
   };
   void walk(Walk how, const Visit& visit);
 
   // Inserts the key, or erases it if it is there. Reads do not see that before write().
   void toggle(std::string key) { toggled_.push_back(std::move(key)); }
   void write();
-  void clear();  // after the collection was dropped
+  void clear();  // Empties the tree, after its collection was dropped.
 
  private:
   using Entry = TreeEntry;
@@ -65,7 +65,7 @@ class CountedTree {
 
   Collection& rows_;
   const std::string prefix_;
-  Shape shape_;  // of the rows
+  Shape shape_;  // The shape of the written rows, without the toggles that wait.
   boost::container::small_vector<std::string, 2> toggled_;
   // The node of each level that was loaded last, until rows are written: a change mostly follows a walk.
   struct Loaded {

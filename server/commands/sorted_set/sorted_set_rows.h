@@ -14,7 +14,7 @@ std::string order_key(double score, std::string_view member = {});
 double score_of(std::string_view order_key);
 inline std::string_view member_of(std::string_view order_key) { return order_key.substr(sizeof(double)); }
 
-// False: NaN, beyond a double, or no number.
+// False: the text is NaN, beyond a double, or no number.
 bool parse_score(std::string_view text, double& score);
 std::string score_text(double score);
 void write_double(RespWriter& reply, std::string_view text);
@@ -40,7 +40,8 @@ class SortedSet {
 
   void set(std::string_view member, std::optional<double> before, double score);
   void erase(std::span<const std::string> order_keys);
-  // Its work grows with the members that go or with those that stay, whichever are fewer.
+  // Erases the members of these ranks. The work grows with the members that go or with those that stay, whichever are
+  // fewer.
   void erase_ranks(Slice ranks);
   // The order keys of these ranks are appended.
   void collect(Slice ranks, std::vector<std::string>& order_keys);

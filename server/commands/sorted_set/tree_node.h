@@ -23,7 +23,7 @@ struct TreeEntry {
 
 using TreeEntries = boost::container::small_vector<TreeEntry, 4>;
 
-// Points into the rows. If they are malformed, it is empty or has wrong entries.
+// A node points into its rows. If they are malformed, it is empty or has wrong entries.
 class TreeNode {
  public:
   TreeNode() = default;
@@ -66,7 +66,7 @@ class TreeNode {
     return search([&, head = head_of(bound)](size_t i) { return compare(i, bound, head) <= 0; });
   }
 
-  // These append a row.
+  // The write functions append a row to `row`.
   static void write_keys(std::span<const TreeEntry> entries, std::string& row) {
     size_t bytes = 0, end = 0;
     for (const TreeEntry& entry : entries) bytes += entry.key.size();
@@ -148,7 +148,7 @@ class TreeNode {
       char* out = &row.append(size * width + sizeof(uint64_t), '\0')[start];
       for (size_t i = 0; i < size; ++i, out += width) {
         const uint64_t value = number(i);
-        std::memcpy(out, &value, sizeof value);  // the next one overwrites its high bytes
+        std::memcpy(out, &value, sizeof value);  // The next number overwrites the high bytes.
       }
       row.resize(start + size * width);
     }

@@ -27,13 +27,13 @@ struct Delivery {
 // The pending deliveries of a group or of a consumer.
 struct Pending {
   uint64_t count = 0;
-  StreamId low, high;  // all lie within
+  StreamId low, high;  // All pending ids lie within these bounds.
   CountedTree::Shape index = {};
 };
 
 struct Consumer {
   uint64_t seen_ms = 0;
-  std::optional<uint64_t> active_ms;  // when it last got an entry
+  std::optional<uint64_t> active_ms;  // When the consumer last got an entry.
   Pending pending;
 };
 
@@ -51,30 +51,31 @@ class Group {
   std::optional<uint64_t> lag() const;
   uint64_t age_ms(uint64_t time_ms) const;
 
-  const Consumer* consumer(std::string_view name) { return find(name); }  // null: there is none
-  std::map<std::string, Consumer> consumers();                            // as they were saved
+  const Consumer* consumer(std::string_view name) { return find(name); }  // Null: there is no such consumer.
+  std::map<std::string, Consumer> consumers();                            // Returns the consumers as they were saved.
   std::optional<Delivery> delivery(StreamId id);
   struct Filter {
     StreamId low = kLowestId, high = kHighestId;
     uint64_t limit = kNoLimit;
     std::optional<std::string_view> consumer = {};
-    uint64_t idle_ms = 0;  // at least
+    uint64_t idle_ms = 0;  // Only deliveries that have been idle at least so long pass.
     End from = End::kLow;
   };
   std::vector<Delivery> deliveries(const Filter& filter);
 
   void create();
-  void destroy();                                   // needs no save()
-  void see_consumer(std::string_view name);         // creates it if need be, with the event
-  uint64_t remove_consumer(std::string_view name);  // returns how many deliveries it had
-  void advance(StreamId id);                        // the group has read this entry
+  void destroy();  // Deletes the group. No save() is needed.
+  // Notes that the consumer was seen, and creates it, with the event, if it is new.
+  void see_consumer(std::string_view name);
+  uint64_t remove_consumer(std::string_view name);  // Returns how many deliveries the consumer had.
+  void advance(StreamId id);                        // Notes that the group has read this entry.
   void deliver(const std::optional<Delivery>& before, const Delivery& now);
   void note_activity(std::string_view name);  // Requires: the consumer exists.
   // For RESTORE: without events, and a delivery does not count as seeing its consumer.
   void restore_consumer(std::string_view name, const Consumer& times);
-  void add_delivery(const Delivery& delivery);  // its consumer exists
+  void add_delivery(const Delivery& delivery);  // Requires: the delivery's consumer exists.
   void acknowledge(const Delivery& delivery);
-  void save();  // the stream needs its own save() afterwards
+  void save();  // Writes the group. The stream needs its own save() afterwards.
 
   StreamId last_id;
   std::optional<uint64_t> entries_read;
@@ -98,18 +99,18 @@ class Group {
   Stream& stream_;
   Collection& rows_;
   const std::string row_;
-  uint64_t number_ = 0;  // is never used again in its stream
+  uint64_t number_ = 0;  // The group's number, which its stream never uses again.
   uint64_t consumer_count_ = 0;
   Pending pending_;
   bool lowest_gone_ = false;
   Indexed indexed_ = Indexed::kNone;
   StreamId unindexed_;                                   // With kPartly, the indexes have the ids below this one.
-  uint64_t added_ = 0;                                   // deliveries, by this command
-  std::map<std::string, IdIndex> changed_indexes_;       // by their prefixes
-  std::map<std::string, Consumer, std::less<>> loaded_;  // save() writes them
+  uint64_t added_ = 0;                                   // The number of deliveries that this command has added.
+  std::map<std::string, IdIndex> changed_indexes_;       // The key is the prefix of the index.
+  std::map<std::string, Consumer, std::less<>> loaded_;  // The consumers that save() writes.
 };
 
-// The error of a command whose stream exists.
+// The error for an unknown group of a stream that exists.
 std::string no_such_group(std::string_view key, std::string_view group);
 
 }  // namespace cairn::server

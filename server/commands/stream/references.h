@@ -19,10 +19,10 @@ std::optional<OnReference> parse_on_reference(const Call& call, size_t at);
 
 class References {
  public:
-  // With kKeep it reads no group by itself.
+  // With the rule kKeep, the constructor reads no group.
   References(Stream& stream, OnReference rule);
 
-  Group* find(std::string_view name);  // null: there is no such group
+  Group* find(std::string_view name);  // Null: there is no such group.
   // The rule is applied to an entry that is about to go. False: the entry has to stay.
   bool release(StreamId id);
   // release() refuses every id above this one.

@@ -12,7 +12,7 @@ struct StreamId {
   uint64_t ms = 0, sequence = 0;
 
   std::string text() const { return std::to_string(ms) + '-' + std::to_string(sequence); }
-  // These wrap around at the ends.
+  // next() and previous() wrap around at the ends.
   StreamId next() const { return {ms + (sequence == ~uint64_t{0}), sequence + 1}; }
   StreamId previous() const { return {ms - (sequence == 0), sequence - 1}; }
   friend auto operator<=>(const StreamId&, const StreamId&) = default;
@@ -26,7 +26,7 @@ std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence
 // Parses an id as parse_stream_id() does, and also takes "-" and "+".
 std::optional<StreamId> parse_stream_place(std::string_view text, uint64_t sequence = 0);
 
-// With false, these have answered an error.
+// read_id() and read_id_bound() answer an error themselves if they return false.
 bool read_id(Call& call, size_t at, StreamId& id);
 // One end of an interval. `id` belongs to the interval, also where the argument begins with "(".
 bool read_id_bound(Call& call, size_t at, End end, StreamId& id);

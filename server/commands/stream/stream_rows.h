@@ -29,13 +29,13 @@ class Stream {
   StreamId last_id() const { return last_; }    // Returns the last id that the stream has given. Its entry may be gone.
   std::optional<StreamId> newest_entry();
   std::optional<std::string_view> fields(StreamId id);
-  std::vector<StreamId> ids(StreamId low, StreamId high, uint64_t limit);  // both ends are included
+  std::vector<StreamId> ids(StreamId low, StreamId high, uint64_t limit);  // Both ends are included.
   void visit_all(StreamId from, const std::function<bool(StreamId, Argv fields)>& visit);
 
-  // These write to the reply. `low` and `high` are included.
+  // The write and answer functions write to the reply. `low` and `high` are included.
   void write_entry(StreamId id, std::optional<std::string_view> fields);
   std::vector<StreamId> write_entries(StreamId low, StreamId high, End from,
-                                      uint64_t limit);  // without an array around them
+                                      uint64_t limit);  // It writes no array header.
   void answer_entries(StreamId low, StreamId high, End from, uint64_t limit);
 
   void append(StreamId id, Argv fields);
@@ -43,11 +43,11 @@ class Stream {
   // `going` has the ids of entries, in their order. Those in front of all that stay count as trimmed, and leave no gap.
   void trim_each(std::span<const StreamId> going);
   uint64_t count_below(StreamId id, uint64_t limit);
-  void trim(uint64_t count);  // the oldest entries, at most size()
+  void trim(uint64_t count);  // Removes the oldest entries. Requires: count <= size().
   void set_last_id(StreamId id);
   void save();
 
-  // How many entries had been added with this one. Deletions in the middle hide that.
+  // How many entries had been added up to and with this one. None: deletions in the middle hide that.
   std::optional<uint64_t> ordinal(StreamId id) const;
   bool has_gaps_from(StreamId id) const { return size() > 0 && highest_deleted >= first_ && highest_deleted >= id; }
 
@@ -62,8 +62,8 @@ class Stream {
   Interval entries(StreamId low, StreamId high) const;
   void set_first(const std::optional<std::string>& row);
 
-  StreamId first_, last_;    // rows below the first are dead
-  uint64_t generation_ = 0;  // rises when ids start lower again, so that no dead row returns
+  StreamId first_, last_;    // Rows below `first_` are dead.
+  uint64_t generation_ = 0;  // The generation rises when ids start lower again, so that no dead row returns.
 };
 
 }  // namespace cairn::server

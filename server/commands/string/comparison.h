@@ -9,7 +9,7 @@
 
 namespace cairn::server {
 
-std::string digest_of(std::string_view text);  // as DIGEST answers
+std::string digest_of(std::string_view text);  // Returns the digest as DIGEST answers it.
 
 struct Comparison {
   bool of_digest = false;

@@ -10,7 +10,7 @@ namespace cairn::server::search {
 
 class ExactSum {
  public:
-  // Both require a finite number.
+  // add() and add_square() require a finite number.
   void add(double number);
   void add_square(double number);
   long double value() const;

@@ -18,12 +18,13 @@ struct Expression {
     Kind kind;
     size_t number = 0;  // For kCall the number of arguments, and for kSlot the slot.
     const Function* function = nullptr;
-    Value constant = {};  // or the name of the parameter
+    Value constant = {};  // For kParameter, this is the name of the parameter.
   };
   using SlotOf = std::function<size_t(std::string_view name)>;
 
   static Expression parse(std::string_view text, const SlotOf& slot_of, Failure& failure);
-  void bind(const Params& params, Failure& failure);  // before it is evaluated
+  // Puts in the values of the parameters. Call it before evaluate().
+  void bind(const Params& params, Failure& failure);
   Value evaluate(const Row& row, Row& stack, Work& work) const;
 
   std::vector<Operation> operations;

@@ -9,19 +9,19 @@ namespace cairn::server::search {
 
 inline constexpr size_t kMadeTextBytesMax = size_t{1} << 20;
 
-// None fails: with an argument that is missing or of the wrong kind, the result is missing.
+// No function fails: with an argument that is missing or of the wrong kind, its result is missing.
 struct Function {
   using Arguments = std::span<Value>;
 
-  std::string_view name;  // or the sign of an operator
-  size_t least, most;     // arguments
-  // It has one of these.
+  std::string_view name;  // The function's name, or the sign of an operator.
+  size_t least, most;     // The least and the most arguments that it takes.
+  // Exactly one of the three pointers is set.
   double (*of_numbers)(double, double) = nullptr;
   Value (*of_texts)(Arguments) = nullptr;
   Value (*of_values)(Arguments) = nullptr;
 
-  Value call(Arguments arguments) const;  // may change them
+  Value call(Arguments arguments) const;  // The call may change the arguments.
 };
-const Function* function_called(std::string_view name);  // in lower case
+const Function* function_called(std::string_view name);  // The name must be in lower case.
 
 }  // namespace cairn::server::search

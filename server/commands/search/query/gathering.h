@@ -11,7 +11,7 @@ void take_row(std::string_view encoded, Row& row);  // The row keeps its width.
 
 class Gathering {
  public:
-  // `hint` is one of another gathering of this stage.
+  // `hint` is the hint() of another Gathering of the same stage.
   explicit Gathering(const Stage& stage, std::string_view hint = {}) : stage_(stage), hint_(hint) {}
 
   // Runs the steps. `order` differs from that of all other rows. True: the row is among the best, and needs keep().
@@ -19,11 +19,12 @@ class Gathering {
   void keep(const Row& row, Work& work);
 
   std::string page() const;
-  bool merge(std::string_view page);  // false: it is damaged
+  bool merge(std::string_view page);  // False: the page is damaged.
   std::string hint() const;           // No row with this rank or a higher one can enter. Empty: any can.
   size_t bytes() const { return bytes_; }
-  uint64_t total() const { return stage_.groups ? groups_.size() : passed_; }  // before the cut
-  RankedRows finish();                                                         // the rows that go on
+  // The number of rows or groups before LIMIT cuts them.
+  uint64_t total() const { return stage_.groups ? groups_.size() : passed_; }
+  RankedRows finish();  // Returns the rows that go on to the next stage.
 
  private:
   using Group = std::vector<std::unique_ptr<Reduction>>;
@@ -35,7 +36,7 @@ class Gathering {
 
   const Stage& stage_;
   std::string hint_;
-  uint64_t passed_ = 0;  // the filters
+  uint64_t passed_ = 0;  // The number of rows that have passed the filters.
   size_t bytes_ = 0;
   RankedRows rows_;
   std::map<std::string, Group, std::less<>> groups_;

@@ -1,4 +1,5 @@
-// What a question does with the documents that match. FT.SEARCH and FT.TAGVALS are short pipelines of FT.AGGREGATE.
+// What a search request does with the documents that match. FT.SEARCH and FT.TAGVALS are short pipelines of
+// FT.AGGREGATE.
 #pragma once
 
 #include "server/commands/search/query/expression.h"
@@ -6,7 +7,7 @@
 
 namespace cairn::server::search {
 
-inline constexpr size_t kRowsMax = 1'000'000;  // up to the end of a LIMIT
+inline constexpr size_t kRowsMax = 1'000'000;  // The offset and the count of a LIMIT may add up to this.
 inline constexpr size_t kStepsMax = 64, kSlotsMax = 1024, kStepArgumentsMax = 64;
 
 // Fills a slot of a row from the document.
@@ -18,7 +19,7 @@ struct Source {
     kNumber,
     kTags,
     kAllFields
-  };  // the last: names and values, as a list
+  };  // kAllFields gives names and values as one list.
   Kind kind = Kind::kKey;
   size_t slot = 0;
   std::optional<size_t> field = {};  // A field of the index. Without one, `name` is a field of the hash.
@@ -28,17 +29,17 @@ struct Source {
 
 struct Step {
   Expression expression;
-  std::optional<size_t> slot;  // that APPLY fills. None: FILTER.
+  std::optional<size_t> slot;  // The slot that APPLY fills. None: the step is a FILTER.
 };
 
-// Its steps change or drop each row. Then it sorts and cuts the rows, or it groups them.
+// One stage of the pipeline. Its steps change or drop each row. Then it sorts and cuts the rows, or it groups them.
 struct Stage {
   static constexpr size_t kAll = SIZE_MAX;
 
-  size_t width = 0;  // the slots of the rows that come in
+  size_t width = 0;  // The number of slots in the rows that come in.
   std::vector<Step> steps = {};
   std::vector<SortKey> by = {};  // Rows that are equal in these keep their order, at first that of their keys.
-  size_t from = 0, to = kAll;    // the rows that go on
+  size_t from = 0, to = kAll;    // Only the rows at these places go on.
   bool groups = false;           // The row of a group has the values of `by`, then the results of `reducers`.
   std::vector<Reducer> reducers = {};
 
@@ -57,16 +58,16 @@ struct Plan {
 
   Form form = Form::kSearch;
   Clause query;
-  std::optional<std::vector<std::string>> keys;  // sorted
+  std::optional<std::vector<std::string>> keys;  // The keys of INKEYS, sorted.
   bool by_scan = false;
   uint64_t timeout_ms = 0;
 
   std::vector<Source> sources;
-  std::vector<Stage> stages;  // The first runs in the ranges.
+  std::vector<Stage> stages;  // The first stage runs in the ranges.
 
   size_t width = 0;  // The number of slots in each row of the reply.
   std::vector<Column> columns;
-  std::optional<size_t> all_fields;  // the slot
+  std::optional<size_t> all_fields;  // The slot that has all fields of the document, if they are wanted.
   bool grouped = false, with_content = true, with_sort_keys = false;
 };
 

@@ -14,15 +14,15 @@ struct Clause {
   enum class Kind : uint8_t {
     kEach,    // Matches if all `parts` do. Without parts it matches every document.
     kEither,  // Matches if any of `parts` does. Without parts it matches no document.
-    kNot,     // its one part
+    kNot,     // Matches if its one part does not.
     kMissing,
     kExact,  // This and the next three compare `text` with each tag or word.
     kPrefix,
     kSuffix,
     kInfix,
-    kPhrase,   // the texts of `parts`
-    kNumbers,  // from `low` to `high`
-    kCircle,   // `high` meters around `center`
+    kPhrase,   // Matches the texts of `parts` as a phrase.
+    kNumbers,  // Matches numbers from `low` to `high`.
+    kCircle,   // Matches points within `high` meters of `center`.
   };
   Kind kind = Kind::kEach;
   size_t field = 0;
@@ -38,9 +38,9 @@ using Params = std::map<std::string_view, std::string_view>;
 struct QueryOptions {
   Params params;
   uint64_t dialect = 1;
-  uint64_t text_fields = ~uint64_t{0};  // a bit for each that INFIELDS names
+  uint64_t text_fields = ~uint64_t{0};  // One bit for each field that INFIELDS names.
   bool keep_stop_words = false;
-  std::vector<Words> filters;  // the arguments of each FILTER and GEOFILTER
+  std::vector<Words> filters;  // The arguments of each FILTER and GEOFILTER.
 };
 
 Clause parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure);

@@ -19,9 +19,9 @@ class QueryMatcher {
 
  private:
   struct Split {
-    size_t asked = 0;  // by the clauses so far
+    size_t asked = 0;  // How often clauses have asked for the field so far.
     std::string buffer, sorted_buffer;
-    std::vector<std::string_view> pieces, sorted;  // Only a long value that is asked often has the second.
+    std::vector<std::string_view> pieces, sorted;  // Only a long value that is asked for often gets `sorted`.
   };
 
   bool matches(const Clause& clause);
@@ -34,7 +34,7 @@ class QueryMatcher {
   Work* work_ = nullptr;
   std::vector<std::optional<std::string_view>> values_;
   std::vector<Split> split_;
-  uint64_t is_read_ = 0;  // a bit for each field
+  uint64_t is_read_ = 0;  // One bit for each field that has been read from the document.
 };
 
 }  // namespace cairn::server::search

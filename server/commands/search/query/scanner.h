@@ -6,7 +6,7 @@
 
 namespace cairn::server::search {
 
-// After a failure the text has ended.
+// After a failure the scanner acts as if the text had ended.
 class Scanner {
  public:
   Scanner(std::string_view text, Failure& failure) : text_(text), failure_(failure) {}
@@ -18,11 +18,11 @@ class Scanner {
   std::string_view skip(size_t bytes);
   void skip_blanks();
   bool take_here(std::string_view token);
-  bool take(std::string_view token);  // behind blanks
+  bool take(std::string_view token);  // Like take_here(), but skips blanks first.
   void expect(std::string_view token);
   void syntax_error();
 
-  // These leave backslashes in, and never end at a byte behind one.
+  // The next three functions keep backslashes, and never end at a byte that a backslash escapes.
   std::string_view word();
   std::string_view until(std::string_view ends);
   std::string_view quotation();  // Requires: the next byte is the quote.

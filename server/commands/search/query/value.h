@@ -10,16 +10,17 @@
 namespace cairn::server::search {
 
 struct Value {
-  enum class Kind : uint8_t { kNumber = 1, kText, kList, kMissing = 0xFF };  // the first byte of its encoding
+  // The kind is the first byte of a value's encoding.
+  enum class Kind : uint8_t { kNumber = 1, kText, kList, kMissing = 0xFF };
   Kind kind = Kind::kMissing;
   double number = 0;
   std::string text = {};  // For a list, this has the encodings of its items, which are numbers and texts.
 
-  static Value of_number(double number) { return {Kind::kNumber, number == 0 ? 0 : number}; }  // never -0
+  static Value of_number(double number) { return {Kind::kNumber, number == 0 ? 0 : number}; }  // -0 becomes 0.
   static Value of_text(std::string_view text) { return {Kind::kText, 0, std::string(text)}; }
   bool missing() const { return kind == Kind::kMissing; }
   bool is_true() const { return kind == Kind::kNumber ? number != 0 : !text.empty(); }
-  std::optional<double> as_number() const;  // also of a text
+  std::optional<double> as_number() const;  // A text that holds a number is converted too.
   // The encodings of a list's items, or of the value itself. None of a missing one.
   std::vector<std::string> items() const;
 };

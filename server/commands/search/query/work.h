@@ -1,4 +1,4 @@
-// The work that a question may do on one document, or for one reply.
+// The work that a search may do on one document, or for one reply.
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,10 @@ namespace cairn::server::search {
 
 inline constexpr uint64_t kDocumentWorkMax = 500'000, kReplyWorkMax = 100'000'000;
 
-// In units of about 0.1 us. They are counted and not timed, so every node comes to the same verdict.
+// Work is counted in units of about 0.1 us. It is not timed, so every node comes to the same verdict.
 struct Work {
   uint64_t limit = kDocumentWorkMax, done = 0;
-  std::string_view failure = {};  // the text of the reply
+  std::string_view failure = {};  // The error for the reply, or empty.
 
   bool ok() const { return failure.empty(); }
   bool add(uint64_t units, uint64_t bytes = 0) {

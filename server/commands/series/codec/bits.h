@@ -21,7 +21,7 @@ constexpr uint64_t unzigzag(uint64_t value) { return value >> 1U ^ (0 - (value &
 
 class BitWriter {
  public:
-  // It goes on in the `free_bits` unused bits of the last byte of `out`.
+  // The writer goes on in the `free_bits` unused bits of the last byte of `out`.
   explicit BitWriter(std::string& out, unsigned free_bits = 0) : out_(out) {
     if (free_bits == 0) return;
     used_ = 8 - free_bits;
@@ -61,14 +61,14 @@ class BitWriter {
   unsigned used_ = 0;
 };
 
-// Behind the end of the stream it reads zeros, and ends_here() tells afterwards.
+// Behind the end of the stream the reader gives zeros. ends_here() tells afterwards whether that has happened.
 class BitReader {
  public:
   static constexpr unsigned kPeekBits = 57;
 
   explicit BitReader(std::string_view in) : in_(in) {}
 
-  // At least kPeekBits of these are the next bits.
+  // Returns the next bits without taking them. At least the lowest kPeekBits are valid.
   uint64_t peek() const {
     const size_t byte = at_ / 8;
     uint64_t word = 0;

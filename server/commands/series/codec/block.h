@@ -12,7 +12,7 @@ namespace cairn::server::series {
 
 enum class Codec : uint8_t { kGorilla = 1, kDecimal = 2 };
 
-inline constexpr uint32_t kBlockSamplesMax = 4096;  // that a block may have
+inline constexpr uint32_t kBlockSamplesMax = 4096;  // No block has more samples.
 inline constexpr size_t kBlockHeaderBytesMax = 21;
 
 struct BlockHeader {

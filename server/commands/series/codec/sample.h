@@ -11,7 +11,7 @@ namespace cairn::server::series {
 inline constexpr uint64_t kTimeMax = std::numeric_limits<int64_t>::max();
 
 struct Sample {
-  uint64_t ms = 0;  // since 1970, at most kTimeMax
+  uint64_t ms = 0;  // The Unix time of the sample, at most kTimeMax.
   double value = 0;
 
   uint64_t bits() const { return std::bit_cast<uint64_t>(value); }

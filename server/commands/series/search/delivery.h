@@ -10,14 +10,14 @@
 
 namespace cairn::server::series {
 
-// One series of a delivery is made with these labels if it is missing.
+// The samples for one series. If the series is missing, it is created with the batch's labels.
 struct SampleBatch {
   std::string key;
-  std::string bytes;  // the length of the packed labels, these, and the packed samples (packed.h)
+  std::string bytes;  // The length of the packed labels, the labels, and then the packed samples (packed.h).
   uint16_t slot = 0;
 };
 
-// These samples will never be stored.
+// Counts the samples that were refused for good.
 struct Refusals {
   uint64_t samples = 0;
   std::string why;  // Why the first of these samples was refused.
@@ -27,8 +27,8 @@ struct Refusals {
   static std::optional<Refusals> decode(std::string_view bytes);
 };
 
-// Its arguments are the key and the bytes of each parcel. Its reply is a bulk string with Refusals, or kReshaped if the
-// range lacks one of the keys. It may be repeated.
+// Stores samples in a range. Its arguments are the key and the bytes of each SampleBatch. Its reply is a bulk string
+// with Refusals, or kReshaped if the range lacks one of the keys. It may be repeated.
 extern const CommandSpec kDeliveryCommand;
 
 }  // namespace cairn::server::series

@@ -27,7 +27,7 @@ struct Matcher {
   std::string label;
   std::vector<std::string> values;
   bool negated = false;
-  bool pattern = false;  // Its one value is an expression of RE2, for the whole value of the label.
+  bool pattern = false;  // The one value is an RE2 expression, which must match the whole value of the label.
 };
 using Matchers = std::vector<Matcher>;
 
@@ -46,11 +46,11 @@ class Filter {
 
   uint64_t cost(const Labels& labels) const;  // Returns what passes() costs for these labels, in units of a WorkBudget.
   bool passes(const Labels& labels) const;
-  const search::Lookup& lookup() const { return lookup_; }  // in the index of labels
+  const search::Lookup& lookup() const { return lookup_; }  // Where the index of labels has the candidates.
 
  private:
   struct Test {
-    Matcher matcher;  // with sorted values
+    Matcher matcher;  // The matcher's values are sorted.
     std::shared_ptr<const re2::RE2> pattern;
   };
   bool decode(std::string_view encoded);

@@ -12,13 +12,13 @@ namespace cairn::server::series {
 
 // A stretch holds the keys between two row keys. It stays the same when ranges split or merge.
 struct Stretch {
-  std::string from;  // inside
-  std::string to;    // outside
+  std::string from;  // `from` is included.
+  std::string to;    // `to` is not included.
 };
 
 struct KeyPage {
   std::string next;               // The rest of the stretch begins here; at its `to` nothing is left.
-  std::vector<std::string> keys;  // in the order of their rows
+  std::vector<std::string> keys;  // The keys are in the order of their rows.
 
   std::string encode() const;
   static std::optional<KeyPage> decode(std::string_view bytes);

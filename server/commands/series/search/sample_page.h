@@ -14,7 +14,7 @@ namespace cairn::server::series {
 // (u32), and a page of the series among them. A page ends behind 1 MiB, but each series in it is whole.
 extern const CommandSpec kSamplePageCommand;
 
-// One series of a page points into it. packed.h has the form of labels and samples.
+// One series of a page. Its views point into the page, and packed.h has the form of labels and samples.
 struct Found {
   std::string_view key, labels, samples;
 };

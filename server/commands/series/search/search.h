@@ -10,16 +10,16 @@
 
 namespace cairn::server::series {
 
-// A range sends this of each series that passes the filter.
+// What a range sends of each series that passes the filter.
 struct Reading {
   enum class Kind : uint8_t { kKey, kNewest, kSamples };
   Kind kind = Kind::kKey;
-  std::vector<std::string> query = {};  // kSamples: the words for parse_query()
-  bool reverse = false;                 // kSamples
-  bool skips_empty = false;             // kSamples: a series without any is left out
+  std::vector<std::string> query = {};  // For kSamples, the words for parse_query().
+  bool reverse = false;                 // For kSamples, the newest sample comes first.
+  bool skips_empty = false;             // For kSamples, a series without samples is left out.
   bool latest = false;
   bool all_labels = false;
-  std::vector<std::string> labels = {};  // if not all
+  std::vector<std::string> labels = {};  // The labels to send, unless `all_labels` is set.
 
   std::string encode() const;
   static std::optional<Reading> decode(std::string_view bytes);
@@ -30,7 +30,7 @@ struct Search {
   Reading reading;
 };
 
-// The connection's node makes the reply of a command by this.
+// What the connection's node needs to make the reply of a search.
 struct ReplyShape {
   struct Grouping {
     std::string label;

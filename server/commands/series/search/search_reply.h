@@ -1,4 +1,4 @@
-// The reply of TS.MRANGE and its kin, made of what the ranges have sent. Pure.
+// The reply of TS.MRANGE and related commands, made of what the ranges have sent. Pure.
 #pragma once
 
 #include <string>
