@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/replica/replica.h"
 
@@ -84,6 +85,7 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
   start(range.id, node, thorough,
         [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch](bool ok,
                                                                                                          bool filled) {
+          CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
           --sessions_;
           const auto known = known_.find(id);
           const LocalCopy* copy = ranges_.copy_of(id);

@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdlib>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "server/call/peers.h"
 #include "server/cluster/convergent/values/key_commands.h"
@@ -195,6 +196,7 @@ void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
 }
 
 void Coordinator::finish(const CallPointer& call, std::string_view reply) {
+  CAIRN_ASSERT_MSG(call->phase != Call::Phase::kOver, "a call is answered once");
   call->begin(Call::Phase::kOver);
   // Waiting behind calls that get their quorums is no sign of a fault.
   if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
@@ -207,6 +209,7 @@ void Coordinator::finish(const CallPointer& call, std::string_view reply) {
 
 // Thousands may wait in one line: they begin one after another, never one inside another.
 void Coordinator::leave_line(const CallPointer& call) {
+  CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
   bytes_ -= call->command.size();
   for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
   // A slow replica keeps the call alive, for its hint.

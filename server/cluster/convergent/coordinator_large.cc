@@ -1,6 +1,7 @@
 // Calls on large keys. Background threads run them, and only few are under way at once: each sends its whole row.
 #include <utility>
 
+#include "base/assert.h"
 #include "server/cluster/convergent/coordinator.h"
 #include "server/cluster/state/node_state.h"
 
@@ -59,6 +60,7 @@ void Coordinator::begin_soon(const CallPointer& call) {
 
 void Coordinator::leave_large(Call& call) {
   if (!std::exchange(call.admitted, false)) return;
+  CAIRN_ASSERT_MSG(large_bytes_ >= call.large, "an admitted call keeps its size");
   large_bytes_ -= call.large;
   for (; !large_waiting_.empty() && large_bytes_ < kLargeBytesAtOnce; large_waiting_.pop_front()) {
     const CallPointer& next = large_waiting_.front();

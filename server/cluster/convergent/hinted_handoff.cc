@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/values/versioned_row.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -63,6 +64,7 @@ void HintedHandoff::tick() {
 
 void HintedHandoff::send(const Debtor& debtor) {
   Owed& owed = owed_.at(debtor);
+  CAIRN_ASSERT_MSG(!owed.sending, "one batch of hints at a time goes to a replica");
   owed.sending = true;
   ++sending_;
   const auto all = std::make_shared<WaitGroup>([this, debtor](bool ok) {
@@ -76,6 +78,7 @@ void HintedHandoff::send(const Debtor& debtor) {
   std::vector<std::string> keys;
   while (!owed.keys.empty() && keys.size() < kHintsAtOnce) {
     keys.push_back(std::move(owed.keys.extract(owed.keys.begin()).value()));
+    CAIRN_ASSERT_MSG(bytes_ >= keys.back().size() + kNoteOverhead, "each noted key is counted");
     bytes_ -= keys.back().size() + kNoteOverhead;
   }
   for (const std::string& key : keys) send_key(debtor, key, all);

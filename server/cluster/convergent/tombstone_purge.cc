@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/codec.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/values/versioned_row.h"
@@ -128,6 +129,7 @@ void TombstonePurge::buried(const SweepPointer& sweep) {
 
 // It rests as long as it has worked.
 void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
+  CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
   const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
   if (ok && !sweep->next.empty()) return void(loop_.run_after(worked, [this, sweep] { read_page(sweep); }));
   LocalCopy* copy = ranges_.copy_of(sweep->range);

@@ -158,6 +158,7 @@ PlannerFacts PlannerDriver::facts() const {
 }
 
 void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
+  CAIRN_ASSERT_MSG(!writing_, "one write to the system range is under way at a time");
   writing_ = true;
   CAIRN_ASSERT(shards_.leads_system());
   const auto effects = [&](RowView& rows) {

@@ -1,5 +1,6 @@
 #include "server/cluster/indexes/index_maintenance.h"
 
+#include "base/assert.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
@@ -137,6 +138,7 @@ void IndexMaintenance::go_on(Name name, std::string next, Duration pause) {
 }
 
 void IndexMaintenance::end_step(Name name, Duration pause) {
+  CAIRN_ASSERT_MSG(running_.at(name.second ? 1 : 0) > 0, "each step ends once");
   --running_.at(name.second ? 1 : 0);
   queue(name, pause);
   if (pause != 0) loop_.run_later([this] { run_queued(); });

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/restore.h"
@@ -124,6 +125,7 @@ void Joining::tell_of_wrong_address(const Error& answer) {
 
 // From here on the others hear of this life.
 Result<void> Joining::take_part() {
+  CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
   const std::string& address = state_.options.addresses.peer;
   if (std::exchange(state_.identity.address, address) != address || state_.first_life) {

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/convergent.h"
 #include "server/cluster/ranges/repairs.h"
@@ -349,6 +350,7 @@ bool Ranges::is_needless(const Replica& replica) const {
 void Ranges::destroy_all(std::span<const RangeId> ranges) {
   std::vector<std::unique_ptr<Replica>> leaving;
   for (const RangeId range : ranges) {
+    CAIRN_ASSERT_MSG(by_id_.contains(range.value), "a replica is destroyed once");
     by_id_.erase(range.value);
     leaving.push_back(std::move(replicas_.extract(range).mapped()));
     attended_.erase(range);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/assert.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
@@ -78,6 +79,7 @@ bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
 }
 
 void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<void>& result) {
+  CAIRN_ASSERT_MSG(merges_.contains(row.id), "a merge is known until it ends");
   const RangeId left = row.made_from[0].first, right = row.made_from[1].first;
   if (result) {
     merges_.erase(row.id);

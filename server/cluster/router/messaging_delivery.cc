@@ -2,6 +2,7 @@
 #include <array>
 #include <unordered_set>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
@@ -96,6 +97,7 @@ void Messaging::send_homewards() {
     if (!home) continue;
     way.under_way = true;
     const std::string messages = std::exchange(way.pending, {});
+    CAIRN_ASSERT_MSG(homeward_bytes_ >= messages.size(), "each waiting message is counted");
     homeward_bytes_ -= messages.size();
     const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
     range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, *home,

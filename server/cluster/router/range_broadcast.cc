@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
@@ -44,6 +45,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
       : loop_(loop), ranges_(ranges), range_router_(range_router), question_(std::move(question)) {}
 
   void begin() {
+    CAIRN_ASSERT_MSG(open_ == 0, "a round begins only when the last one has ended");
     if (!writes_) replies_.clear();
     error_ = range_router_.ranges_known(keyspace_) ? "" : kReshaped;
     if (range_router_.deleted(keyspace_)) error_ = kKeyspaceDeleted;
@@ -103,6 +105,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
 
   // Pages need no place among the commands of the connection: it sends nothing more before it has the reply.
   void send_page() {
+    CAIRN_ASSERT_MSG(!chains_.empty() && pages_open_ < kPagesInFlight, "a page leaves only if there is room for it");
     const ChainPointer chain = std::move(chains_.front());
     chains_.pop_front();
     if (error_.empty() && !range_router_.awaited(question_.call.target)) error_ = kAbandoned;
@@ -159,6 +162,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   }
 
   void end_one() {
+    CAIRN_ASSERT_MSG(open_ > 0, "each part of a round ends once");
     if (--open_ > 0) return;
     if (error_.empty()) return question_.done(replies_, {});
     if (range_router_.deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);  // nothing is in doubt

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "server/call/outcome.h"
 #include "server/cluster/planner/keyspace_grants.h"
@@ -108,6 +109,7 @@ void SharedRows::learn_keyspaces(ReplyDone done) {
 }
 
 void SharedRows::ask_for_learners() {
+  CAIRN_ASSERT_MSG(learning_ && !learners_.empty(), "one catch-up at a time serves the callers that wait");
   catch_up([this, learners = std::exchange(learners_, {})](LogIndex index) {
     loop_.run_later([this, learners, index] {
       for (const ReplyDone& done : learners) done(index.value != 0 ? "+OK\r\n" : kSystemUnreachable);

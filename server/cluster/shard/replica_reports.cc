@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
@@ -121,6 +122,7 @@ void ReplicaReports::on_report(NodeId from, std::string_view frame) {
 }
 
 void ReplicaReports::Gathering::count_answer() {
+  CAIRN_ASSERT_MSG(awaited > 0, "each node counts once in a gathering");
   if (--awaited > 0) return;
   std::ranges::sort(found.unreachable);
   std::ranges::sort(found.replicas, {}, &ReplicaReport::node);

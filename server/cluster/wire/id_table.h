@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 // Thread safety: none. A value keeps its address until it is taken.
@@ -20,6 +22,7 @@ class IdTable {
     }
     Entry& entry = entries_[free_.back()];
     free_.pop_back();
+    CAIRN_ASSERT_MSG(!entry.thing, "a free place is empty");
     entry.thing = std::move(thing);
     return entry.id += kPlaces;
   }

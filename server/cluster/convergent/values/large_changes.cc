@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 void LargeChanges::add(LargeChange change) {
@@ -48,6 +50,7 @@ void LargeChanges::apply(const Change& change, const std::shared_ptr<const std::
 void LargeChanges::leave(const Change& change) {
   const auto line = by_row_.find(change->row_key);
   if (line == by_row_.end() || line->second.front() != change) return;
+  CAIRN_ASSERT_MSG(bytes_ >= change->bytes, "a change leaves its line once");
   bytes_ -= change->bytes;
   line->second.pop_front();
   if (line->second.empty()) return void(by_row_.erase(line));

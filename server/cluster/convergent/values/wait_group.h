@@ -5,6 +5,8 @@
 #include <functional>
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
 // Runs `done` once, when all pieces have ended. `done` gets true if all of them have succeeded.
@@ -12,9 +14,13 @@ namespace cairn::server {
 class WaitGroup {
  public:
   explicit WaitGroup(std::move_only_function<void(bool ok)> done) : done_(std::move(done)) {}
-  void begin() { ++left_; }
+  void begin() {
+    CAIRN_ASSERT_MSG(left_ > 0, "no piece begins after the group has ended");
+    ++left_;
+  }
   // The creator of the group counts as one piece. It calls end() after it has begun all others.
   void end(bool ok) {
+    CAIRN_ASSERT_MSG(left_ > 0, "each piece ends once");
     ok_ = ok_ && ok;
     if (--left_ == 0) done_(ok_);
   }
