@@ -1,4 +1,4 @@
-// Things that wait for their end under a number. No number is given twice, and none is 0.
+// A table that stores values under ids that it chooses. No id is given twice, and none is 0.
 #pragma once
 
 #include <cstdint>
@@ -7,9 +7,11 @@
 #include <utility>
 #include <vector>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
-// Thread safety: none. A thing stays where it is until it is taken.
+// Thread safety: none. A value keeps its address until it is taken.
 template <class Thing>
 class IdTable {
  public:
@@ -20,6 +22,7 @@ class IdTable {
     }
     Entry& entry = entries_[free_.back()];
     free_.pop_back();
+    CAIRN_ASSERT_MSG(!entry.thing, "a free place is empty");
     entry.thing = std::move(thing);
     return entry.id += kPlaces;
   }
@@ -47,7 +50,7 @@ class IdTable {
  private:
   static constexpr uint64_t kPlaces = uint64_t{1} << 24;
   struct Entry {
-    uint64_t id = 0;  // its place, and how often that was used
+    uint64_t id = 0;  // The entry's index, plus kPlaces for each time that it was used.
     std::optional<Thing> thing;
   };
   std::deque<Entry> entries_;

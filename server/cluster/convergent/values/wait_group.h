@@ -1,19 +1,26 @@
-// The common end of several pieces of work.
+// Waits for several pieces of asynchronous work.
 #pragma once
 
 #include <cstddef>
 #include <functional>
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 
-// Runs `done` when all that were begun have ended.
+// Runs `done` once, when all pieces have ended. `done` gets true if all of them have succeeded.
+// Invariant: no piece begins or ends after `done` has run.
 class WaitGroup {
  public:
   explicit WaitGroup(std::move_only_function<void(bool ok)> done) : done_(std::move(done)) {}
-  void begin() { ++left_; }
-  // Its maker ends one too, after beginning the others.
+  void begin() {
+    CAIRN_ASSERT_MSG(left_ > 0, "no piece begins after the group has ended");
+    ++left_;
+  }
+  // The creator of the group counts as one piece. It calls end() after it has begun all others.
   void end(bool ok) {
+    CAIRN_ASSERT_MSG(left_ > 0, "each piece ends once");
     ok_ = ok_ && ok;
     if (--left_ == 0) done_(ok_);
   }
