@@ -6,7 +6,6 @@
 #include <string>
 #include <string_view>
 
-#include "base/codec.h"
 #include "server/commands/command.h"
 
 namespace cairn::server {

@@ -4,7 +4,6 @@
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/replica/leadership.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

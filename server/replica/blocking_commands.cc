@@ -3,7 +3,6 @@
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
 #include "server/resp/messages.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

@@ -10,7 +10,6 @@
 #include "server/commands/databases.h"
 #include "server/replica/leadership.h"
 #include "server/resp/messages.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

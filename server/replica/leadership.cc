@@ -4,7 +4,6 @@
 #include "base/plant.h"
 #include "server/commands/index/maintenance_step.h"
 #include "server/replica/commit/move_steps.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

@@ -16,7 +16,6 @@
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/tablet/pinned_rows.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

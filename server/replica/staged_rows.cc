@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

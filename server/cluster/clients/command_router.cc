@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/checksum.h"
 #include "server/cluster/blocking/blocked_across.h"
 #include "server/cluster/blocking/replication_wait.h"
 #include "server/cluster/clients/empty_database.h"
@@ -16,7 +15,6 @@
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "sharding/key_encoding.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

@@ -5,7 +5,6 @@
 #include "server/cluster/duties/health.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

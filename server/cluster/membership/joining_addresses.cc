@@ -5,7 +5,6 @@
 
 #include <algorithm>
 
-#include "server/call/loop.h"
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/membership/joining.h"
 #include "server/cluster/state/node_state.h"

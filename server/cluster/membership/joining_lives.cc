@@ -9,7 +9,6 @@
 #include "server/cluster/membership/startup_responder.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {

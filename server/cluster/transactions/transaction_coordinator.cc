@@ -12,12 +12,10 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/keys.h"
-#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
-#include "server/session/parts/command_stats.h"
 #include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
 

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/codec.h"
-
 namespace cairn::server {
 namespace {
 constexpr char kKeysPart = 's', kCountsPart = 'n';

@@ -8,7 +8,6 @@
 #include "server/call/peers.h"
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
-#include "server/commands/messages/subscriber_counts.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {

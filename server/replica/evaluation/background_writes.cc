@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/append.h"
 #include "base/assert.h"
 #include "sharding/key_encoding.h"
 

@@ -9,7 +9,6 @@
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/messages/subscriber_counts.h"
-#include "server/commands/transaction.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {

@@ -10,7 +10,6 @@
 #include <set>
 #include <vector>
 
-#include "base/codec.h"
 #include "consensus/convergent/expiry.h"
 #include "server/cluster/convergent/values/scratch_rows.h"
 #include "server/cluster/convergent/values/versioned_row.h"
