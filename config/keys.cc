@@ -46,7 +46,7 @@ Duration slowlog_time(const C& c) { return std::min<Duration>(c.sessions.slowlog
 
 constexpr KeySpec kKeys[] = {
     {"acl.max_staleness", KeyKind::kDuration, "[0, 1000h]",
-     "time for which a node goes on with its last users while group 0 does not answer it; 0: no limit",
+     "time for which a node goes on with its last users while the system range does not answer it; 0: no limit",
      NUMBER(sessions.users_staleness_max), 0, 1000 * 3600 * kSecond, kReload},
     {"admin.advertise", KeyKind::kAddress, "HOST:PORT",
      "admin address other nodes and people use; default: admin.listen", TEXT(admin_advertise)},
@@ -169,7 +169,7 @@ constexpr KeySpec kKeys[] = {
      "time after a decision in which a small range does not merge, and any stays as an operator has made it",
      NUMBER(node.settle_time), 0, 8760 * 3600 * kSecond, kReload},
     {"cluster.sharding", KeyKind::kChoice, "hash | whole",
-     "whole: one range, any command on any keys; used once, when the cluster is created",
+     "whole: one range that never splits, as a standalone server; used once, when the cluster is created",
      CHOICE(node.whole, parse_whole, sharding_name)},
     {"cluster.snapshot_bytes_per_second", KeyKind::kBytes, "[0, 64GiB]",
      "highest rate at which a node sends copies of ranges; 0: no limit", NUMBER(node.snapshot_bytes_per_second), 0,

@@ -149,8 +149,8 @@ void add_convergent(MetricsText& page, const ShardFacts& shard) {
   const ConvergentMetrics& m = shard.convergent;
   page.counter("cairn_peer_frames_total", "Frames sent to other nodes for replication and for commands.",
                shard.own.frames);
-  page.counter("cairn_convergent_commands_total", "Commands on keys of convergent ranges whose origin was here.",
-               m.reads, "kind=\"read\"");
+  page.counter("cairn_convergent_commands_total",
+               "Commands on keys of convergent ranges that this node has coordinated.", m.reads, "kind=\"read\"");
   page.counter("cairn_convergent_commands_total", "", m.writes, "kind=\"write\"");
   page.counter("cairn_convergent_rounds_total", "Times that such a command has waited for other replicas.", m.rounds);
   page.counter("cairn_convergent_unavailable_total", "Such commands that found no quorum.", m.unavailable);

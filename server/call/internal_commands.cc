@@ -23,6 +23,7 @@
 #include "server/commands/series/search/key_page.h"
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/sample_page.h"
+#include "server/commands/session_commands.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
@@ -40,10 +41,6 @@ EvalStatus run_swap_row(EvalContext& context, Argv argv) {
   if (present.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   if (std::to_string(hash64(present.value)) != argv[2]) return answer(context, int64_t{0});
   context.rows.put(argv[1], argv[3]);
-  return answer_ok(context);
-}
-EvalStatus run_flush(EvalContext& context, Argv /*argv*/) {
-  context.rows.clear_all();
   return answer_ok(context);
 }
 EvalStatus run_step(EvalContext& context, Argv argv) {
@@ -66,7 +63,7 @@ const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite | kFor
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite | kForRange, &run_put_row);
 const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &run_swap_row, true);
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
-const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite | kForRange, &run_flush);
+const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite | kForRange, &evaluate_flush);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
 const CommandSpec kOutcomeCommand = internal_command("\x01OUTCOME", 2, kReadOnly, nullptr);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);

@@ -4,10 +4,10 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
 #include "server/commands/rows/glob.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
-#include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
@@ -29,15 +29,9 @@ storage::RowPage decode_page(Decoder& in) {
   return page;
 }
 
-std::string prefix_of(const EvalContext& ctx, std::string_view key) {
-  std::string prefix;
-  sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(key), key);
-  return prefix;
-}
-
 bool has_changed(EvalContext& ctx, std::string_view marks) {
   for (Decoder in(marks); !in.at_end();) {
-    const std::string prefix = prefix_of(ctx, in.bytes());
+    const std::string prefix = prefix_of_key(ctx.keyspace, in.bytes());
     const auto mark = WatchMark::decode(in.bytes());
     if (!mark || ctx.rows.changed_since(prefix, mark->moment)) return true;
   }
@@ -103,7 +97,8 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
   std::string& out = ctx.reply.buffer();
   const size_t end = out.size() + kAnswerBytes;
   RowView::Moment moment;
-  for (const std::string_view key : request->watches ? step.keys : Argv()) moment = ctx.rows.watch(prefix_of(ctx, key));
+  for (const std::string_view key : request->watches ? step.keys : Argv())
+    moment = ctx.rows.watch(prefix_of_key(ctx.keyspace, key));
   for (const uint64_t part : {ctx.rows.now_ms(), moment.range, moment.term, moment.leadership, moment.number})
     put_varint(out, part);
   put_u8(out, has_changed(ctx, request->marks) ? 1 : 0);

@@ -3,6 +3,7 @@
 #include "base/checksum.h"
 #include "base/plant.h"
 #include "server/commands/key_access.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -73,8 +74,7 @@ Answered take_step(EvalContext& ctx, const ImportStep& step) {
   if (step.import != ctx.rows.import && !CAIRN_PLANTED("restore-without-fence")) return fail(ctx, kOtherImport);
   ctx.rows.importing = true;
   if (step.offset == 0) return std::nullopt;
-  std::string prefix;
-  sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(step.key), step.key);
+  const std::string prefix = prefix_of_key(ctx.keyspace, step.key);
   const std::string row_key = sharding::token_row_key(prefix, {});  // no token is empty
   const RowResult stored = ctx.rows.get(row_key);
   if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;

@@ -4,10 +4,10 @@
 
 #include "base/checksum.h"
 #include "server/commands/databases.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/rows/token_row.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
-#include "sharding/slot.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {
@@ -24,8 +24,7 @@ EvalStatus refuse_misplaced(EvalContext& ctx, Argv /*argv*/) {
 // The commands may have flushed or swapped the database, so its rows are looked up each time.
 Answered find_row_key(EvalContext& ctx, const Token& token, std::string& row_key) {
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, ctx.database) : std::nullopt) return answered;
-  std::string prefix;
-  sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(token.key), token.key);
+  const std::string prefix = prefix_of_key(ctx.keyspace, token.key);
   row_key = sharding::token_row_key(prefix, token.name);
   return admit_write(ctx, token.key);
 }

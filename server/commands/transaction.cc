@@ -7,6 +7,7 @@
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/once.h"
+#include "server/commands/rows/row_class.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -17,12 +18,6 @@ constexpr std::string_view kMalformed = "ERR internal error: the transaction cou
 // In units of a WorkBudget.
 constexpr uint64_t kWorkOfCommand = 24;
 constexpr uint64_t kWrittenBytesInUnit = 64;
-
-std::string key_prefix(const EvalContext& ctx, std::string_view user_key) {
-  std::string prefix;
-  sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(user_key), user_key);
-  return prefix;
-}
 
 EvalStatus watch(EvalContext& ctx, Argv argv) {
   bool needs_rows = false;
@@ -35,7 +30,7 @@ EvalStatus watch(EvalContext& ctx, Argv argv) {
   if (needs_rows) return EvalStatus::kNeedsRows;
   ctx.reply.array(expiries.size());
   for (size_t i = 0; i < expiries.size(); ++i) {
-    const WatchMark mark{ctx.rows.watch(key_prefix(ctx, argv[1 + i])), expiries[i], ctx.database,
+    const WatchMark mark{ctx.rows.watch(prefix_of_key(ctx.keyspace, argv[1 + i])), expiries[i], ctx.database,
                          has_databases(ctx) ? ctx.keyspace : KeyspaceId{}};
     ctx.reply.bulk(mark.encode());
   }
@@ -56,7 +51,7 @@ Answered find_changes(EvalContext ctx, std::string_view watched, bool& changed) 
       changed = changed || ctx.keyspace != mark->rows || ctx.rows.database_changed_since(mark->database, mark->moment);
     }
     const bool due = mark->expire_ms != 0 && mark->expire_ms <= ctx.rows.now_ms();
-    changed = due || ctx.rows.changed_since(key_prefix(ctx, words[i]), mark->moment) || changed;
+    changed = due || ctx.rows.changed_since(prefix_of_key(ctx.keyspace, words[i]), mark->moment) || changed;
     if (due) needs_rows = KeyAccess(ctx, words[i]).load() == KeyState::kNeedsRows || needs_rows;
   }
   if (needs_rows) return EvalStatus::kNeedsRows;

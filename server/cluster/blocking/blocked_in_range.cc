@@ -16,8 +16,6 @@ namespace {
 // The answer to a renewal brings the client's place in the queue, which it keeps under the next leader.
 constexpr Duration kFirstRenewal = 250 * kMillisecond;
 constexpr size_t kLossesMax = 16;
-constexpr std::string_view kMayHaveTaken =
-    "-INDETERMINATE the request may have been applied: its leader was lost, and no other one can tell\r\n";
 constexpr std::string_view kLeaderNotAsked =
     "-CLUSTERDOWN the leader of the key's range cannot be asked; the command was not applied\r\n";
 
@@ -153,7 +151,7 @@ void BlockedInRange::conclude() {
   if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
   if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
   if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();
-  if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return finish(kMayHaveTaken);
+  if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return finish(kNobodyTells);
   finish(verdict_.empty() ? kLeaderNotAsked : verdict_);
 }
 

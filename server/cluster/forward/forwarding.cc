@@ -42,8 +42,6 @@ constexpr std::string_view kTooLong =
     "another node: send it in parts\r\n";
 constexpr std::string_view kLost =
     "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
-constexpr std::string_view kNobodyTells =
-    "-INDETERMINATE the request may have been applied: its leader was lost, and no other one can tell\r\n";
 constexpr std::string_view kPassedBy =
     "-CLUSTERDOWN the leader of the range was lost, and later writes of the connection may have been applied; the "
     "command was not applied\r\n";

@@ -18,7 +18,6 @@ namespace cairn::server {
 namespace {
 constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
 constexpr size_t kSpareReplyMax = 64U << 10U;
-constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 
 void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) {

@@ -4,10 +4,10 @@
 
 #include "base/key_place.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_format.h"
 #include "server/replica/evaluation/background_writes.h"
 #include "sharding/key_encoding.h"
-#include "sharding/slot.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {
@@ -113,8 +113,7 @@ void GatheredRows::want_page(Key& key, WantedPage page) const {
 }
 
 Key& GatheredRows::want(std::string_view name) {
-  std::string prefix;
-  sharding::append_key_prefix(prefix, keyspace_, sharding::key_slot(name), name);
+  std::string prefix = prefix_of_key(keyspace_, name);
   const auto [at, fresh] = keys_.try_emplace(std::move(prefix));
   Key& key = at->second;
   if (!fresh) return key;

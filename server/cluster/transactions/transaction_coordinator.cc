@@ -34,7 +34,6 @@ constexpr size_t kListingScriptsMax = 1000;  // Then the node learns them anew.
 
 constexpr std::string_view kNeverLocked =
     "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
-constexpr std::string_view kStopsUnapplied = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 constexpr std::string_view kStopsUndecided =
     "-INDETERMINATE the request may have been applied: the node is shutting down\r\n";
 
@@ -132,7 +131,7 @@ bool TransactionCoordinator::may_join_others(const Member& member) const {
 }
 
 void TransactionCoordinator::submit(Member member) {
-  if (stopped_) return answer(member, kStopsUnapplied);
+  if (stopped_) return answer(member, kShuttingDown);
   const uint64_t session = member.command.target().id;
   std::vector<std::string_view> argv;
   tally(member.command.call(argv));
@@ -419,11 +418,11 @@ void TransactionCoordinator::stop() {
   }
   for (auto& [number, group] : groups) {
     const bool unknown = group.attempt && group.attempt->wrote();
-    for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kStopsUnapplied);
-    for (Member& member : group.followers) answer(member, kStopsUnapplied);
+    for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kShuttingDown);
+    for (Member& member : group.followers) answer(member, kShuttingDown);
   }
   for (auto& [session, line] : lines) {
-    for (Member& member : line.waiting) answer(member, kStopsUnapplied);
+    for (Member& member : line.waiting) answer(member, kShuttingDown);
   }
 }
 

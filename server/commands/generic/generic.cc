@@ -13,10 +13,10 @@
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
 #include "server/commands/rows/chunk_versions.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/session_commands.h"
 #include "sharding/key_encoding.h"
-#include "sharding/slot.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
@@ -128,8 +128,7 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   append_meta_header(row, from.encoding, from.expire_ms, from.long_values);
   std::string_view payload = from.payload;
   if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
-    std::string source;
-    sharding::append_key_prefix(source, from_keyspace, sharding::key_slot(argv[1]), argv[1]);
+    const std::string source = prefix_of_key(from_keyspace, argv[1]);
     const uint64_t version = ctx.rows.next_owner(to.key_prefix());
     const auto copy = [&](sharding::RowKind kind) {
       copy_rows(call, sharding::version_prefix(source, kind, from.version),

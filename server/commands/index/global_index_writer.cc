@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/commands/rows/row_class.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/row_page.h"
 

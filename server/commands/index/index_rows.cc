@@ -49,12 +49,6 @@ std::optional<uint32_t> index_of_row(std::string_view row_key) {
   return index;
 }
 
-std::string prefix_of_key(KeyspaceId keyspace, std::string_view key) {
-  std::string key_prefix;
-  sharding::append_key_prefix(key_prefix, keyspace, sharding::key_slot(key), key);
-  return key_prefix;
-}
-
 std::string name_of_key(std::string_view key_prefix) {
   std::string name;
   (void)sharding::user_key_of_meta_row(key_prefix, name);  // it has the name before it misses the kind

@@ -44,7 +44,6 @@ inline constexpr std::string_view kTermKey = "\x01term:";  // Every result of te
 // Returns the index to which a record or a global posting belongs, or nothing for any other row.
 std::optional<uint32_t> index_of_row(std::string_view row_key);
 
-std::string prefix_of_key(KeyspaceId keyspace, std::string_view key);
 std::string name_of_key(std::string_view key_prefix);
 std::string_view position_of(std::string_view key_prefix);
 std::string position_of_slot(uint32_t slot);

@@ -6,6 +6,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/index/stored_document.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/search/query/search_request.h"
 #include "server/commands/transaction.h"
 #include "server/resp/number.h"

@@ -12,6 +12,12 @@ std::string meta_key_of(KeyspaceId keyspace, std::string_view key) {
   return row_key;
 }
 
+std::string prefix_of_key(KeyspaceId keyspace, std::string_view key) {
+  std::string prefix;
+  sharding::append_key_prefix(prefix, keyspace, sharding::key_slot(key), key);
+  return prefix;
+}
+
 storage::RowClass classify_row(std::string_view row_key, std::string_view value) {
   constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta);
   constexpr size_t kDatabasePrefix = 5;

@@ -11,6 +11,8 @@ namespace cairn::server {
 
 // Returns the key of the meta row, which stands for the user's `key`.
 std::string meta_key_of(KeyspaceId keyspace, std::string_view key);
+// Returns what the further rows of the user's `key` begin with.
+std::string prefix_of_key(KeyspaceId keyspace, std::string_view key);
 
 // A storage::RowClassifier: meta rows stand for keys. Takes the bytes of any row, of the system range too.
 storage::RowClass classify_row(std::string_view row_key, std::string_view value);

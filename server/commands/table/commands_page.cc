@@ -15,10 +15,10 @@ namespace {
 
 std::string_view scope(const CommandSpec& spec) {
   switch (spec.place) {
-    case CommandPlace::kConnection: return spec.session == SessionCommand::kWatch ? "one slot" : "node";
+    case CommandPlace::kConnection: return spec.session == SessionCommand::kWatch ? "keys" : "node";
     case CommandPlace::kScript:
-    case CommandPlace::kRange: return "one slot";
-    case CommandPlace::kScatter: return "any slots";
+    case CommandPlace::kRange: return "keys";
+    case CommandPlace::kScatter: return "parts";
     case CommandPlace::kHome:
     case CommandPlace::kEverywhere:
     case CommandPlace::kWalk: return "cluster";
@@ -60,8 +60,8 @@ They answer as that version does, errors included, but for the [differences](#di
 
 | scope | the command |
 | --- | --- |
-| one slot | needs all its keys in one hash slot, and is atomic |
-| any slots | takes any keys. It is atomic for each slot, [not for all together](clients.md#several-keys) |
+| keys | is atomic, with [any keys of one keyspace](clients.md#several-keys) |
+| parts | is atomic too, but [may go in parts](clients.md#several-keys); TS.MADD always does |
 | cluster | asks all ranges |
 | node | is answered by the node of the connection |
 )";

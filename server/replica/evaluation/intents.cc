@@ -2,8 +2,8 @@
 
 #include "base/assert.h"
 #include "server/call/transaction_steps.h"
+#include "server/commands/rows/row_class.h"
 #include "sharding/key_encoding.h"
-#include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
@@ -47,12 +47,6 @@ bool Intents::has_key_of(std::string_view row_key) const {
   return prefix.empty() || prefixes_.contains(prefix);
 }
 
-std::string Intents::prefix_of(std::string_view key) const {
-  std::string prefix;
-  sharding::append_key_prefix(prefix, keyspace_, sharding::key_slot(key), key);
-  return prefix;
-}
-
 void Intents::add(std::string_view id, std::string_view row) {
   const auto request = PrepareRequest::decode(row);
   if (!request || records_.contains(id)) return;
@@ -61,7 +55,7 @@ void Intents::add(std::string_view id, std::string_view row) {
   for (Decoder in(request->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
   for (Decoder in(request->others); !in.at_end();) record.others.emplace_back(in.bytes());
   if (record.decides) return;
-  for (const std::string& key : record.keys) prefixes_.insert(prefix_of(key));
+  for (const std::string& key : record.keys) prefixes_.insert(prefix_of_key(keyspace_, key));
 }
 
 void Intents::remove(std::string_view id) {
@@ -69,7 +63,7 @@ void Intents::remove(std::string_view id) {
   const auto found = records_.find(id);
   if (found == records_.end()) return;
   if (!found->second.decides) {
-    for (const std::string& key : found->second.keys) prefixes_.erase(prefixes_.find(prefix_of(key)));
+    for (const std::string& key : found->second.keys) prefixes_.erase(prefixes_.find(prefix_of_key(keyspace_, key)));
   }
   records_.erase(found);
 }

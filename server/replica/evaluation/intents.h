@@ -39,7 +39,6 @@ class Intents {
  private:
   enum class State : uint8_t { kUnknown, kLoading, kKnown };
   bool has_key_of(std::string_view row_key) const;
-  std::string prefix_of(std::string_view key) const;
   void add(std::string_view id, std::string_view row);
   void remove(std::string_view id);
 

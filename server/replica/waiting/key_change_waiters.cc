@@ -1,8 +1,8 @@
 #include "server/replica/waiting/key_change_waiters.h"
 
 #include "server/call/transaction_steps.h"
+#include "server/commands/rows/row_class.h"
 #include "sharding/key_encoding.h"
-#include "sharding/slot.h"
 #include "sharding/token_keys.h"
 #include "storage/rows/write_batch.h"
 
@@ -17,8 +17,7 @@ bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
   ChangeWaiter& change_waiter = change_waiters_[client] = {OwnedCommand(call), {}, until};
   for (Decoder in(step.body); !in.at_end(); in.bytes()) {
     const std::string_view key = in.bytes();
-    std::string prefix;
-    sharding::append_key_prefix(prefix, call.place.keyspace, sharding::key_slot(key), key);
+    std::string prefix = prefix_of_key(call.place.keyspace, key);
     by_keys_.emplace(prefix, client);
     change_waiter.keys.emplace(std::move(prefix), key);
   }
