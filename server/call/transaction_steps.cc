@@ -203,8 +203,7 @@ std::string RowRequest::encode() const {
     put_varint(out, keys->rows_max);
     put_bytes(out, keys->pattern);
   }
-  put_varint(out, rows.size());
-  for (const std::string& row : rows) put_bytes(out, row);
+  put_strings(out, rows);
   for (const storage::RowPage& page : pages) out += encode_page(page);
   return out;
 }
@@ -217,7 +216,7 @@ std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
   request.wants_script_time = (options & kWantsScriptTime) != 0;
   request.marks = in.bytes();
   if ((options & kWantsKeys) != 0) request.keys = {std::string(in.bytes()), in.varint(), std::string(in.bytes())};
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) request.rows.emplace_back(in.bytes());
+  request.rows = take_strings(in);
   while (!in.at_end()) request.pages.push_back(decode_page(in));
   return in.ok() ? std::optional(std::move(request)) : std::nullopt;
 }

@@ -69,5 +69,15 @@ inline bool read_words(std::string_view bytes, std::vector<std::string_view>& wo
   while (!in.at_end() && in.ok()) words.push_back(in.bytes());
   return in.ok();
 }
+// These two encode a list with its length in front, so that other fields may follow.
+inline void put_strings(std::string& out, const std::vector<std::string>& strings) {
+  put_varint(out, strings.size());
+  for (const std::string& string : strings) put_bytes(out, string);
+}
+inline std::vector<std::string> take_strings(Decoder& in) {
+  std::vector<std::string> strings;
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) strings.emplace_back(in.bytes());
+  return strings;
+}
 
 }  // namespace cairn::server

@@ -31,27 +31,17 @@ std::string_view without_port(std::string_view address) {
 
 }  // namespace
 
-AuditLog::~AuditLog() {
-  if (!thread_.joinable()) return;
-  {
-    const std::scoped_lock lock(mutex_);
-    stops_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
-  ::close(fd_);
-}
-
 Result<void> AuditLog::start(const std::string& path) {
   path_ = path;
   CAIRN_TRY(fd_, open_audit_file(path));
-  thread_ = std::thread([this] {
+  thread_ = std::jthread([this](const std::stop_token& stop) {
     pthread_setname_np(pthread_self(), "cairn-audit");
     sigset_t signals;  // The reader of a pipe may go.
     sigemptyset(&signals);
     sigaddset(&signals, SIGPIPE);
     pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-    work();
+    work(stop);
+    ::close(fd_);
   });
   return {};
 }
@@ -92,11 +82,11 @@ void AuditLog::take_repeated(std::vector<Line>& lines, bool all) {
   });
 }
 
-void AuditLog::work() {
+void AuditLog::work(const std::stop_token& stop) {
   for (bool last = false; !last;) {
     std::unique_lock lock(mutex_);
-    changed_.wait_for(lock, std::chrono::seconds(1), [this] { return stops_ || reopens_ || !waiting_.empty(); });
-    last = stops_;
+    changed_.wait_for(lock, stop, std::chrono::seconds(1), [this] { return reopens_ || !waiting_.empty(); });
+    last = stop.stop_requested();
     const bool reopens = std::exchange(reopens_, false);
     std::vector<Line> lines = std::exchange(waiting_, {});
     take_repeated(lines, last || reopens);

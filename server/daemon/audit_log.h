@@ -21,9 +21,6 @@ class AuditLog {
   static constexpr Duration kTogether = 60 * kSecond;
 
   explicit AuditLog(const Clock& clock) : clock_(clock) {}
-  AuditLog(const AuditLog&) = delete;
-  AuditLog& operator=(const AuditLog&) = delete;
-  ~AuditLog();  // It writes what is left.
 
   Result<void> start(const std::string& path);
   void set_node(NodeId node) { node_ = node.value; }
@@ -41,7 +38,7 @@ class AuditLog {
     Instant since = 0;
     Line line;  // its count is that of the unwritten ones
   };
-  void work();
+  void work(const std::stop_token& stop);
   void take_repeated(std::vector<Line>& lines, bool all);
   void open_anew();
   void write(const Line& line);
@@ -54,13 +51,13 @@ class AuditLog {
   std::mutex mutex_;  // guards the next four
   std::vector<Line> waiting_;
   std::map<std::string, Repeated> repeated_;
-  bool reopens_ = false, stops_ = false;
-  std::condition_variable changed_;
+  bool reopens_ = false;
+  std::condition_variable_any changed_;
 
   int fd_ = -1;  // These four belong to the thread.
   uint64_t lost_told_ = 0;
   bool failing_ = false, torn_ = false;
-  std::thread thread_;
+  std::jthread thread_;  // It is the last member, and writes what is left before the others end.
 };
 
 }  // namespace cairn::server

@@ -44,16 +44,6 @@ Users::Table closed_user_table() {
 }
 }  // namespace
 
-UserFile::~UserFile() {
-  if (!thread_.joinable()) return;
-  {
-    const std::scoped_lock lock(mutex_);
-    stops_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
-}
-
 Users::Table UserFile::load() {
   exists_ = ::access(path_.c_str(), F_OK) == 0;
   if (!exists_) return nullptr;
@@ -71,9 +61,9 @@ Users::Table UserFile::load() {
 void UserFile::save(Users::Table table) {
   if (!thread_.joinable()) {
     if (table->version() == 0 && !exists_) return;
-    thread_ = std::thread([this] {
+    thread_ = std::jthread([this](const std::stop_token& stop) {
       pthread_setname_np(pthread_self(), "cairn-users");
-      work();
+      work(stop);
     });
   }
   const std::scoped_lock lock(mutex_);
@@ -82,12 +72,12 @@ void UserFile::save(Users::Table table) {
 }
 
 // A table that could not be written is tried again every few seconds.
-void UserFile::work() {
+void UserFile::work(const std::stop_token& stop) {
   Users::Table unwritten;
   for (bool last = false; !last;) {
     std::unique_lock lock(mutex_);
-    changed_.wait_for(lock, std::chrono::seconds(5), [this] { return stops_ || next_ != nullptr; });
-    last = stops_;
+    changed_.wait_for(lock, stop, std::chrono::seconds(5), [this] { return next_ != nullptr; });
+    last = stop.stop_requested();
     const bool is_new = next_ != nullptr;
     if (is_new) unwritten = std::exchange(next_, nullptr);
     lock.unlock();

@@ -14,26 +14,22 @@ namespace cairn::server {
 class UserFile {
  public:
   explicit UserFile(const std::string& data_dir) : dir_(data_dir), path_(data_dir + "/USERS") {}
-  UserFile(const UserFile&) = delete;
-  UserFile& operator=(const UserFile&) = delete;
-  ~UserFile();  // It writes what is left.
 
   // Null: there is no file. For a damaged one it logs the cause, and gives a table that lets nobody in.
   Users::Table load();
   void save(Users::Table table);
 
  private:
-  void work();
+  void work(const std::stop_token& stop);
   Result<void> write(const acl::UserTable& table);
 
   const std::string dir_, path_;
   std::string written_;  // as the file has it
   bool exists_ = false;
   std::mutex mutex_;
-  std::condition_variable changed_;
-  Users::Table next_;   // guarded by mutex_
-  bool stops_ = false;  // likewise
-  std::thread thread_;
+  std::condition_variable_any changed_;
+  Users::Table next_;    // guarded by mutex_
+  std::jthread thread_;  // It is the last member, and writes what is left before the others end.
 };
 
 }  // namespace cairn::server

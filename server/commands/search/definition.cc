@@ -2,10 +2,9 @@
 
 #include <algorithm>
 
-#include "base/codec.h"
-#include "server/commands/command.h"
 #include "server/commands/search/text.h"
 #include "server/commands/search/words.h"
+#include "server/commands/transaction.h"
 
 namespace cairn::server::search {
 namespace {
@@ -98,17 +97,6 @@ void read_index_option(WordReader& in, Definition& index) {
   } else if (!in.take_any({"NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS", "MAXTEXTFIELDS"})) {
     in.reject({"FILTER", "TEMPORARY", "SKIPINITIALSCAN", "PAYLOAD_FIELD", "SCORE_FIELD", "LANGUAGE_FIELD", "INDEXALL"});
   }
-}
-
-void put_strings(std::string& out, const std::vector<std::string>& strings) {
-  put_varint(out, strings.size());
-  for (const std::string& string : strings) put_bytes(out, string);
-}
-
-std::vector<std::string> take_strings(Decoder& in) {
-  std::vector<std::string> strings;
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) strings.emplace_back(in.bytes());
-  return strings;
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/codec.h"
+#include "server/commands/transaction.h"
 
 namespace cairn::server::series {
 namespace {
@@ -72,24 +72,14 @@ std::string_view parse_options_and_filters(Argv words, Search& search, ReplyShap
   return error;
 }
 
-void put_words(std::string& out, const std::vector<std::string>& words) {
-  put_varint(out, words.size());
-  for (const std::string& word : words) put_bytes(out, word);
-}
-
-std::vector<std::string> take_words(Decoder& in) {
-  std::vector<std::string> words;
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) words.emplace_back(in.bytes());
-  return words;
-}
 }  // namespace
 
 std::string Reading::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(kind));
   for (const bool flag : {reverse, skips_empty, latest, all_labels}) put_u8(out, flag ? 1 : 0);
-  put_words(out, query);
-  put_words(out, labels);
+  put_strings(out, query);
+  put_strings(out, labels);
   return out;
 }
 
@@ -98,8 +88,8 @@ std::optional<Reading> Reading::decode(std::string_view bytes) {
   Reading reading{static_cast<Kind>(in.u8())};
   for (bool* flag : {&reading.reverse, &reading.skips_empty, &reading.latest, &reading.all_labels})
     *flag = in.u8() != 0;
-  reading.query = take_words(in);
-  reading.labels = take_words(in);
+  reading.query = take_strings(in);
+  reading.labels = take_strings(in);
   const bool has_times = reading.kind != Kind::kSamples || reading.query.size() >= 2;
   return in.ok() && reading.kind <= Kind::kSamples && has_times ? std::optional(std::move(reading)) : std::nullopt;
 }
