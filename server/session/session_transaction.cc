@@ -6,9 +6,11 @@
 #include "base/plant.h"
 #include "consensus/protocol.h"
 #include "server/call/tokens.h"
+#include "server/commands/acl/user.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
@@ -202,7 +204,12 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   KeyPlace place = client_.transaction.place().value_or(sender_.places().of({}));
   if (!client_.transaction.place() && first_script != queued.end() && !CAIRN_PLANTED("exec-ignores-select"))
     place.keyspace = first_script->selected.keyspace;
-  if (place.slot == kAcrossRanges || first_script != queued.end()) sender_.choose_sole_range(place, {});
+  // Only the locks of a transaction protect what a command has read without naming it.
+  const auto reads_unnamed = [](const QueuedCommand& one) {
+    return lists_keys(*one.spec) || reads_by_pattern(*one.spec);
+  };
+  if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, reads_unnamed))
+    sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
            (is_script(command) && !place.needs_all_keys && !sender_.stays_in_slot(command, place, replies_.empty()));

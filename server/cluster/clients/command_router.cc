@@ -148,15 +148,20 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                   : consensus::is_convergent(place.keyspace) ? Way::kConvergent
                   : waits                                    ? Way::kBlocking
                                                              : Way::kOneRange;
+  // If a range has sent the call back, later commands of its connection wait for its reply, also for one given at once.
+  const auto answered = [&](bool at_once) {
+    if (at_once && way == Way::kAcrossRanges) range_router_.forwarding().go_on_behind(call.target);
+    return at_once;
+  };
   if (const Admission admission = admit(call, way, reply); admission != Admission::kGoesOn)
-    return admission == Admission::kRefused;
+    return answered(admission == Admission::kRefused);
   if (is_vacant(place.keyspace)) {
     read_empty_database(call, loop_, level(), reply);
-    return true;
+    return answered(true);
   }
   if (way == Way::kOneRange) return range_router_.execute(call, reply);
   if (way == Way::kConvergent) return range_router_.execute_convergent(call, reply);
-  if (!waits) return transactions_.execute(call, reply);
+  if (!waits) return answered(transactions_.execute(call, reply));
   block(call);
   return false;
 }

@@ -2,6 +2,7 @@
 
 #include "base/codec.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 
@@ -12,14 +13,35 @@ struct ReplicaCount {
   uint64_t generation = 0, applied = 0;
   KeyCount count;
 };
+constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisecond;
 }  // namespace
 
-std::string report_key_counts(const Ranges& ranges) {
+void KeyCounter::tick() {
+  if (loop_.now() < next_look_) return;
+  next_look_ = loop_.now() + kLookEvery;
+  std::erase_if(countings_, [this](const auto& one) { return ranges_.find(one.first) == nullptr; });
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (range == kSystemRange || replica->blank()) continue;
+    const uint64_t generation = replica->shape().generation;
+    const auto [counting, is_new] = countings_.try_emplace(range, Counting{generation});
+    if (!is_new && counting->second.generation == generation) continue;
+    counting->second = {generation};
+    replica->tablet().count(loop_.unless_stopped([this, id = range, generation](const auto& /*sum*/) {
+      const auto found = countings_.find(id);
+      if (found != countings_.end() && found->second.generation == generation) found->second.done = true;
+    }));
+  }
+}
+
+std::string KeyCounter::report() const {
   std::string report;
-  for (const auto& [range, replica] : ranges.all()) {
-    if (range == kSystemRange || replica->keyspace() == kCursorKeyspace || replica->blank()) continue;
+  for (const auto& [range, counting] : countings_) {
+    Replica* replica = ranges_.find(range);
+    if (!counting.done || replica == nullptr || replica->blank() || replica->shape().generation != counting.generation)
+      continue;
     const sharding::RangeDescriptor& shape = replica->shape();
-    const storage::RowSum sum = replica->tablet().row_sum();
+    const storage::RowSum sum =
+        replica->keyspace() == kCursorKeyspace ? storage::RowSum() : replica->tablet().row_sum();
     for (const uint64_t part : {range.value, uint64_t{shape.number}, shape.generation, replica->applied().value})
       put_varint(report, part);
     for (const auto keys : {sum.rows, sum.expiring}) put_varint(report, keys > 0 ? static_cast<uint64_t>(keys) : 0);
@@ -27,13 +49,13 @@ std::string report_key_counts(const Ranges& ranges) {
   return report;
 }
 
-KeyCounts count_cluster_keys(const Ranges& ranges, std::span<const std::string> reports) {
+KeyCounts KeyCounter::sum(std::span<const std::string> reports) const {
   std::map<RangeId, ReplicaCount> newest;
   for (const std::string& report : reports) {
     for (Decoder in(report); in.ok() && !in.at_end();) {
       const RangeId range{in.varint()};
       const ReplicaCount next{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint()}};
-      if (!in.ok() || !ranges.map().has(range)) continue;
+      if (!in.ok() || !ranges_.map().has(range)) continue;
       ReplicaCount& known = newest[range];
       if (std::pair(next.generation, next.applied) >= std::pair(known.generation, known.applied)) known = next;
     }
@@ -45,7 +67,14 @@ KeyCounts count_cluster_keys(const Ranges& ranges, std::span<const std::string> 
     sum.keys += replica.count.keys;
     sum.expiring += replica.count.expiring;
   }
-  return counts;
+  const auto is_counted = [&](const auto& row) {
+    const auto found = newest.find(row.first);
+    return row.first == kSystemRange || (found != newest.end() && found->second.generation == row.second.generation);
+  };
+  if (!std::ranges::all_of(node_.directory.ranges(), is_counted))
+    return loop_.now() < complete_until_ ? complete_ : counts;
+  complete_until_ = loop_.now() + kCompleteSumKept;
+  return complete_ = counts;
 }
 
 }  // namespace cairn::server

@@ -1,18 +1,44 @@
 // The numbers of keys that INFO keyspace shows to a plain client, put together from what the replicas count.
 #pragma once
 
+#include <map>
 #include <span>
 #include <string>
 
+#include "server/call/loop.h"
 #include "server/call/peers.h"
 
 namespace cairn::server {
 
 class Ranges;
+struct NodeState;
 
-// Returns the counts of all replicas on this node, for count_cluster_keys() on any node.
-std::string report_key_counts(const Ranges& ranges);
-// Counts each range once, by the replica that has applied most. A range that no report names counts as empty.
-KeyCounts count_cluster_keys(const Ranges& ranges, std::span<const std::string> reports);
+// A tablet that a split or merge has just made does not know its number of keys. Until every range knows it again, the
+// last complete sum stands in, so that no monitor sees a database lose its keys.
+class KeyCounter {
+ public:
+  KeyCounter(const Loop& loop, const NodeState& node, const Ranges& ranges)
+      : loop_(loop), node_(node), ranges_(ranges) {}
+
+  void tick();                 // It has new tablets count their keys.
+  std::string report() const;  // Returns the counts of all replicas on this node, for sum() on any node.
+  // Counts each range once, by the replica that has applied most. A range that no report names counts as empty, unless
+  // the sum was complete within the last minute.
+  KeyCounts sum(std::span<const std::string> reports) const;
+
+ private:
+  struct Counting {
+    uint64_t generation = 0;
+    bool done = false;
+  };
+
+  const Loop& loop_;
+  const NodeState& node_;
+  const Ranges& ranges_;
+  std::map<RangeId, Counting> countings_;
+  Instant next_look_ = 0;
+  mutable KeyCounts complete_;
+  mutable Instant complete_until_ = 0;
+};
 
 }  // namespace cairn::server

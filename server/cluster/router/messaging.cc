@@ -1,7 +1,6 @@
 // The streams of notices between the nodes.
 #include "server/cluster/router/messaging.h"
 
-#include "server/cluster/router/key_counts.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -79,6 +78,7 @@ void Messaging::end_turn() {
 }
 
 void Messaging::tick(Instant now) {
+  key_counter_.tick();
   for (auto& [node, peer] : peers_) {
     if (now >= peer.sent_at + kNoticeBeat) flush(node, peer);
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
@@ -195,18 +195,16 @@ void Messaging::ask_about_clients(std::string words, Duration limit, std::functi
 void Messaging::count_keys(std::function<void(KeyCounts)> done) {
   ask_to_confirm(nodes_within_reach(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
                  [this, done = std::move(done)](PeerAnswers answers) {
-                   answers.texts.push_back(report_key_counts(ranges_));
-                   done(count_cluster_keys(ranges_, answers.texts));
+                   answers.texts.push_back(key_counter_.report());
+                   done(key_counter_.sum(answers.texts));
                  });
 }
 
-KeyCounts Messaging::count_keys_here() const {
-  return count_cluster_keys(ranges_, std::array{report_key_counts(ranges_)});
-}
+KeyCounts Messaging::count_keys_here() const { return key_counter_.sum(std::array{key_counter_.report()}); }
 
 std::string Messaging::answer_to(const Notice& request) {
   switch (static_cast<Question>(request.slot)) {
-    case Question::kKeyCounts: return report_key_counts(ranges_);
+    case Question::kKeyCounts: return key_counter_.report();
     case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
     default: return {};
   }

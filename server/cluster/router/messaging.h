@@ -8,6 +8,7 @@
 #include <unordered_map>
 
 #include "server/call/peers.h"
+#include "server/cluster/router/key_counts.h"
 #include "server/cluster/router/range_router.h"
 
 namespace cairn::server {
@@ -110,6 +111,7 @@ class Messaging final : ShardPart, public Peers {
   RangeRouter& range_router_;
   SharedRows& shared_rows_;
   SessionHub& hub_;
+  KeyCounter key_counter_{loop_, node_, ranges_};
   const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();
   std::map<NodeId, Peer> peers_;
   std::map<uint64_t, Confirmation> confirmations_;

@@ -158,8 +158,11 @@ void Messaging::deliver(Notice notice) {
   switch (notice.kind) {
     case Notice::Kind::kMessage:
     case Notice::Kind::kShardMessage: {
-      const bool foreign =
-          notice.slot < sharding::kSlots && node_.directory.other_owner({{}, notice.slot}, self()) != nullptr;
+      // The event of a lent slot is told by the owner of its range, like the events of all its other slots.
+      const auto* span =
+          notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
+      const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
+                                                                          self()) != nullptr;
       if (!is_repeated(notice)) listeners.post(std::move(notice), foreign);
       return;
     }

@@ -138,10 +138,7 @@ class DetachedCommand final : private ReplicaView {
   }
   uint64_t now_ms() const override { return facts_.now_ms; }
   uint64_t random() override { return random_.next(); }
-  bool use_key(std::string_view key) override {
-    if (!used_keys_.contains(key)) used_keys_.emplace(key);
-    return true;
-  }
+  bool use_key(std::string_view key) override;
   bool script_may_go_on() override { return !stopped(); }
   uint64_t script_time_us() override {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);

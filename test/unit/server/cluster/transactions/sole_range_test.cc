@@ -106,5 +106,37 @@ TEST_CASE_METHOD(SoleRange, "a client that is blocked on two slots is served bef
   CHECK(replies(pusher, 2, 50 * kMillisecond).back() == text_reply("next"));
 }
 
+TEST_CASE_METHOD(SoleRange, "a read that a split sends back does not hold up its connection for ever") {
+  Session& session = any_client();
+  begin_split();
+  for (int after = 0; after < 5; after += has_split() ? 1 : 0) {
+    const Commands commands{{"MGET", "a", "b"}, {"MSET", "a", "1", "b", "1"}, {"EXISTS", "a", "b"}, {"GET", "b"}};
+    send(session, commands);
+    REQUIRE(replies(session, commands.size()).back() == text_reply("1"));
+  }
+}
+
+TEST_CASE_METHOD(SoleRange, "of long scripts that take a place unless they list a taken one, only one wins") {
+  const std::string script =
+      "for i = 1, 300000 do end if #redis.call('keys', 'place:*') > 0 then return 0 end "
+      "return redis.call('incr', KEYS[1])";
+  Session &first = client(leader()), &second = client(follower());
+  send(first, {{"EVAL", script, "1", "place:1"}});
+  send(second, {{"EVAL", script, "1", "place:2"}});
+  CHECK(replies(first, 1) != replies(second, 1));
+  CHECK(last_reply(first, {{"DBSIZE"}}) == ":1\r\n");
+}
+
+TEST_CASE_METHOD(SoleRange, "INFO keyspace keeps all keys while the range splits") {
+  Session& session = any_client();
+  last_reply(session, {{"MSET", "a", "1", "b", "1"}});
+  h.run_for(kSecond);
+  begin_split();
+  for (int after = 0; after < 50; after += has_split() ? 1 : 0) {
+    REQUIRE_THAT(last_reply(session, {{"INFO", "keyspace"}}), Catch::Contains("db0:keys=2,"));
+    h.run_for(10 * kMillisecond);
+  }
+}
+
 }  // namespace
 }  // namespace cairn::server
