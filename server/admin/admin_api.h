@@ -15,7 +15,7 @@
 #include "server/http/http_server.h"
 #include "server/http/router.h"
 #include "server/observe/process_facts.h"
-#include "server/runtime/spare_memory.h"
+#include "server/runtime/spare_memory_purger.h"
 
 namespace cairn::config {
 struct NodeConfig;
@@ -26,7 +26,7 @@ namespace cairn::server {
 struct TlsFindings;
 
 namespace backup {
-class Backups;
+class BackupService;
 }
 class ClientServer;
 class EventLoop;
@@ -66,7 +66,7 @@ struct AdminSources {
   // Writes a line of the audit log, on any thread. With `often`, equal events are counted together.
   std::function<void(const AuditEvent&, bool often)> audit = {};
   const Counter* audit_lines_lost = nullptr;
-  backup::Backups* backups = nullptr;  // Use it only on the range loop.
+  backup::BackupService* backups = nullptr;  // Use it only on the range loop.
 };
 
 // Takes a parsed HTTP request, checks who has sent it, and runs the handler of its route.

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/clients/series_clients.h"
+#include "server/cluster/clients/time_series_command_runner.h"
 #include "server/cluster/node_admin.h"
 #include "server/commands/acl/authorize.h"
 #include "server/commands/acl/user_table.h"

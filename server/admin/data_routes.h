@@ -19,7 +19,7 @@ std::optional<Problem> refuse_without_token(const AdminSources& sources, const R
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                                        const EquivalentCommand& command);
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call);
-Problem problem_of(const Error& error);  // Turns an error of SeriesClients into an HTTP problem.
+Problem problem_of(const Error& error);  // Turns an error of TimeSeriesCommandRunner into an HTTP problem.
 
 // `use` gets the keyspace of the parameter `name`, if the request may use its series. Otherwise `done` gets the
 // problem.

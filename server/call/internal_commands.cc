@@ -4,9 +4,9 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/call/convergent_row_steps.h"
 #include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
-#include "server/call/row_steps.h"
 #include "server/call/transaction_steps.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"

@@ -11,7 +11,7 @@
 #include "base/coroutines.h"
 #include "base/executor.h"
 #include "base/random.h"
-#include "server/call/agreed_time.h"
+#include "server/call/cluster_wall_clock.h"
 #include "server/call/log_level.h"
 
 namespace cairn::server {
@@ -33,7 +33,7 @@ struct LoopEnvironment {
 class Loop {
  public:
   // Both arguments outlive the loop.
-  Loop(const LoopEnvironment& env, const AgreedTime& time) : env_(env), time_(time) {}
+  Loop(const LoopEnvironment& env, const ClusterWallClock& time) : env_(env), time_(time) {}
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
   ~Loop() { stop(); }
@@ -73,7 +73,7 @@ class Loop {
   void run_on(BackgroundExecutor* threads, Task work, Task done) const;
 
   const LoopEnvironment& env_;
-  const AgreedTime& time_;
+  const ClusterWallClock& time_;
   const std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
 };
 

@@ -14,7 +14,7 @@
 
 namespace cairn::server {
 
-class Libraries;
+class FunctionLibraries;
 
 using ReplyDone = std::function<void(std::string_view reply)>;
 
@@ -77,7 +77,7 @@ class SaveCommands {
 };
 
 // Values that clients set for the whole cluster. Thread safety: on the range loop.
-class SharedValues {
+class ClusterWideValues {
  public:
   enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
   enum class Currency : uint8_t {
@@ -89,10 +89,10 @@ class SharedValues {
   // times.
   using Change = std::function<Result<std::string>(std::string_view present)>;
 
-  virtual ~SharedValues() = default;
+  virtual ~ClusterWideValues() = default;
   virtual Currency currency() = 0;  // Tells whether value() and libraries() show every change that was acknowledged.
   virtual std::string_view value(Name name) const = 0;
-  virtual const Libraries& libraries() = 0;
+  virtual const FunctionLibraries& libraries() = 0;
   // `done` gets +OK when no node shows the earlier value as current, or an error.
   virtual void change(Name name, Change change, ReplyDone done) = 0;
   // `done` gets +OK when SessionHub::keyspaces has all that existed at this call, or an error. The lease of currency()

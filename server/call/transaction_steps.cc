@@ -1,4 +1,5 @@
-// The formats of the steps, and what they do with rows. The Participant of a leader decides whether they may.
+// The formats of the steps, and what they do with rows. The TransactionParticipant of a leader decides whether they
+// may.
 #include "server/call/transaction_steps.h"
 
 #include "server/commands/generic/scan.h"

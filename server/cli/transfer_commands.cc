@@ -11,8 +11,8 @@
 #include "config/node_config.h"
 #include "server/cli/client_pipeline.h"
 #include "server/cli/operator/operator_call.h"
-#include "server/cli/parts/interrupt_notice.h"
 #include "server/cli/parts/progress_bar.h"
+#include "server/cli/parts/sigint_message.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/source_options.h"
 #include "server/daemon/daemon.h"
@@ -21,8 +21,8 @@
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/comparison.h"
 #include "server/transfer/live/live_comparison.h"
+#include "server/transfer/live/replication_spool.h"
 #include "server/transfer/live/scan_source.h"
-#include "server/transfer/live/spool.h"
 
 namespace cairn::server {
 namespace {
@@ -156,7 +156,7 @@ Result<int> import_commands(const CliInput& input, Transfer& job) {
   if (!following) return advised(following.error(), "Nothing was written");
   transfer::LeftOutKeys left_out = job.plan.left_out_keys;
   if (!input.has("--dry-run")) {
-    const InterruptNotice notice(kGoOnFollowing);
+    const SigintMessage notice(kGoOnFollowing);
     if (const Result<void> done = replay_file(job, *following, left_out); !done)
       return advised(done.error(), kGoOnFollowing);
   }
@@ -180,7 +180,7 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
                terminal ? "" : "\n");
   };
   transfer::SourcePause pause(job.source);
-  const InterruptNotice notice(kGoOnFollowing, [&pause] { return pause.abandon(); });
+  const SigintMessage notice(kGoOnFollowing, [&pause] { return pause.abandon(); });
   const auto done = transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
   ProgressBar::erase();
   if (!done) return advised(done.error(), kGoOnFollowing);
@@ -237,7 +237,7 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   };
   if (input.has("--dry-run")) return tell("dry run: would import", job.plan.keys, job.plan.due, 0);
   const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
-  const InterruptNotice notice(advice);
+  const SigintMessage notice(advice);
   std::random_device chance;
   transfer::ClusterSink sink(job.target, job.plan, existing, job.clock,
                              fmt::format("import-{:x}{:x}{:x}", chance(), chance(), chance()));

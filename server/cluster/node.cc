@@ -109,7 +109,7 @@ void Node::on_cluster_client(std::string_view frame) {
   const auto client = ClusterClientFrame::decode(frame);
   if (!client) return;
   for (const auto& shard : shards_) {
-    ClusterClients& clients = shard->router().hub().cluster_clients;
+    ClusterClientDetector& clients = shard->router().hub().cluster_clients;
     (void)clients.asked(client->host, client->library, loop_.now(), client->map != 0 ? client->map : clients.map());
   }
 }

@@ -13,14 +13,14 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/cluster/duties/health.h"
 #include "server/cluster/duties/leadership_transfers.h"
 #include "server/cluster/duties/link_driver.h"
+#include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/duties/planner_driver.h"
-#include "server/cluster/duties/range_reports.h"
+#include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/duties/scrub_scheduler.h"
 #include "server/cluster/membership/bootstrap_check.h"
-#include "server/cluster/membership/joining.h"
+#include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/membership/quorum_loss_recovery.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/shard/shards.h"
@@ -68,8 +68,8 @@ class Node final : private ShardHost {
   const Identity& identity() const { return state_.identity; }
   const NodeOptions& options() const { return state_.options; }
   const Directory& directory() const { return state_.directory; }
-  const Health& health() const { return health_; }
-  const Joining& joining() const { return joining_; }
+  const NodeHealthMonitor& health() const { return health_; }
+  const ClusterJoin& joining() const { return joining_; }
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
   bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
@@ -118,9 +118,9 @@ class Node final : private ShardHost {
   Loop loop_{env_, state_.time};
   const NodePart part_{loop_, env_, state_, shards_};
   BootstrapCheck founding_{part_, joining_};
-  Joining joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
-  Health health_{part_};
-  RangeReports reports_{part_, health_};
+  ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
+  NodeHealthMonitor health_{part_};
+  RangeStatsReporter reports_{part_, health_};
   PlannerDriver planner_{part_, health_, reports_};
   LeadershipTransfers leaderships_{part_, health_};
   ScrubScheduler scrubs_{part_};

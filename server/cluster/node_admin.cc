@@ -231,7 +231,7 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
   });
 }
 
-SeriesClients& NodeAdmin::series() { return shards_.system().router().series(); }
+TimeSeriesCommandRunner& NodeAdmin::series() { return shards_.system().router().series(); }
 AdminCommandRunner& NodeAdmin::admin_commands() { return shards_.system().admin_commands(); }
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }

@@ -23,13 +23,13 @@
 
 namespace cairn::server {
 
-class Health;
+class NodeHealthMonitor;
 class AdminCommandRunner;
 class Node;
 class PlannerDriver;
-class RangeReports;
+class RangeStatsReporter;
 class ScrubScheduler;
-class SeriesClients;
+class TimeSeriesCommandRunner;
 class QuorumLossRecovery;
 class Users;
 struct Advice;
@@ -78,7 +78,7 @@ struct KeyspaceFacts {
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.
 class NodeAdmin : NodePart {
  public:
-  NodeAdmin(const NodePart& part, const Node& node, Health& health, const RangeReports& reports,
+  NodeAdmin(const NodePart& part, const Node& node, NodeHealthMonitor& health, const RangeStatsReporter& reports,
             const PlannerDriver& planner, ScrubScheduler& scrubs, QuorumLossRecovery& quorum_loss_recovery)
       : NodePart(part),
         node_(node),
@@ -154,7 +154,7 @@ class NodeAdmin : NodePart {
   // call.
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
-  SeriesClients& series();
+  TimeSeriesCommandRunner& series();
   AdminCommandRunner& admin_commands();
   bool has_password() const;  // Whether `requirepass` sets a password for clients.
   Users& users() const;
@@ -171,8 +171,8 @@ class NodeAdmin : NodePart {
 
  private:
   const Node& node_;
-  Health& health_;
-  const RangeReports& reports_;
+  NodeHealthMonitor& health_;
+  const RangeStatsReporter& reports_;
   const PlannerDriver& planner_;
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;

@@ -41,7 +41,7 @@ std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Director
                      moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
 }
 
-void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
+void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
                    std::function<void(std::string)> done) {
   const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -53,10 +53,10 @@ void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t 
   };
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
   if (dry_run) {
-    const Result<std::string> next = change(shared.value(SharedValues::Name::kBackups));
+    const Result<std::string> next = change(shared.value(ClusterWideValues::Name::kBackups));
     return done(next ? granted : error_reply(next.error().message));
   }
-  shared.change(SharedValues::Name::kBackups, change, [granted, done = std::move(done)](std::string_view reply) {
+  shared.change(ClusterWideValues::Name::kBackups, change, [granted, done = std::move(done)](std::string_view reply) {
     done(reply.starts_with('+') ? granted : std::string(reply));
   });
 }

@@ -22,7 +22,7 @@ void each_led_record(const Shards& shards,
 std::vector<TransactionFacts::HotLock> hottest_locks_of(const Shards& shards, const Directory& directory) {
   std::vector<TransactionFacts::HotLock> locks;
   for (const auto& shard : shards) {
-    for (HotLocks::Key& key : shard->counters().replica.hot_locks.hottest_first()) {
+    for (LockContentionStats::Key& key : shard->counters().replica.hot_locks.hottest_first()) {
       const bool usual = is_default(key.keyspace);
       if (key.waits == 0 || (!usual && !directory.keyspaces().contains(key.keyspace))) continue;
       locks.push_back({usual ? "default" : directory.keyspace(key.keyspace).name, std::move(key.name), key.waits});

@@ -240,7 +240,7 @@ enum class Cost : uint8_t {
   kKeyspace,  // all keys
 };
 
-// The handler of a leader's Participant that takes a step of a transaction or of a cut.
+// The handler of a leader's TransactionParticipant that takes a step of a transaction or of a cut.
 enum class StepKind : uint8_t {
   kNone,
   kLock,

@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "server/admin/admin_api.h"
-#include "server/backup/job/backups.h"
+#include "server/backup/job/backup_service.h"
 #include "server/cluster/membership/startup_responder.h"
 #include "server/cluster/node.h"
 #include "server/daemon/audit_log.h"
@@ -36,7 +36,7 @@
 #include "server/runtime/background_pool.h"
 #include "server/runtime/event_loop.h"
 #include "server/runtime/polled_reads.h"
-#include "server/runtime/spare_memory.h"
+#include "server/runtime/spare_memory_purger.h"
 #include "server/runtime/thread_coroutines.h"
 #include "server/runtime/thread_priority.h"
 #include "server/runtime/thread_writer.h"
@@ -175,7 +175,7 @@ class MemoryTrimmer {
   }
 
  private:
-  SpareMemory spare_memory_;
+  SpareMemoryPurger spare_memory_;
   HugePages huge_pages_;
 };
 
@@ -655,8 +655,8 @@ class Daemon {
   bool stopping_ = false;
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
-  backup::Backups backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,
-                            config_.backup, [this] { return node_.shards().leads_system(); }}};
+  backup::BackupService backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,
+                                  config_.backup, [this] { return node_.shards().leads_system(); }}};
   ClientServer clients_;
   PeerListener listener_;
   HttpServer http_;

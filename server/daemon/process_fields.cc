@@ -10,7 +10,7 @@
 
 #include "base/version.h"
 #include "server/observe/process_facts.h"
-#include "server/runtime/spare_memory.h"
+#include "server/runtime/spare_memory_purger.h"
 
 namespace cairn::server {
 namespace {

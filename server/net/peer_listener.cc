@@ -8,7 +8,7 @@
 
 #include "base/codec.h"
 #include "server/net/endpoints.h"
-#include "server/net/tls/worker_loop.h"
+#include "server/net/tls/handshake_loop.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -106,7 +106,7 @@ void PeerListener::start_tls(const std::shared_ptr<Pending>& pending) {
     refused(*pending, "it speaks TLS, and peer.tls is off here");
     return end_greeting(*pending);
   }
-  if (!worker_) worker_ = std::make_unique<WorkerLoop>("cairn-peer-tls");
+  if (!worker_) worker_ = std::make_unique<HandshakeLoop>("cairn-peer-tls");
   auto stream = TlsStream::accept(std::move(context));
   stream->feed(pending->buffer);
   pending->socket.start_tls(std::move(stream), &worker_->loop(), [this, pending](const ErrorCodeT& error) {

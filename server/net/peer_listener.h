@@ -17,7 +17,7 @@
 namespace cairn::server {
 
 class NodeTls;
-class WorkerLoop;
+class HandshakeLoop;
 
 // Accepts peer connections on `listen`, checks the handshake and hands the socket to the transport of its channel.
 class PeerListener {
@@ -47,8 +47,8 @@ class PeerListener {
 
   EventLoop& loop_;
   const PeerSecrets secrets_;
-  const NodeTls* const tls_;            // may be null
-  std::unique_ptr<WorkerLoop> worker_;  // Handshakes of TLS must not delay heartbeats.
+  const NodeTls* const tls_;               // may be null
+  std::unique_ptr<HandshakeLoop> worker_;  // Handshakes of TLS must not delay heartbeats.
   std::function<void(PeerSocket, const PeerHello&)> accept_;
   std::function<void(LogLevel, std::string_view)> log_;
   boost::asio::ip::tcp::acceptor acceptor_;

@@ -8,8 +8,8 @@
 
 #include "server/net/endpoints.h"
 #include "server/net/refusals.h"
+#include "server/net/tls/handshake_loop.h"
 #include "server/net/tls/tls_layer.h"
-#include "server/net/tls/worker_loop.h"
 
 namespace cairn::server {
 
@@ -176,7 +176,7 @@ class TlsAcceptor::Inside {
   TlsAcceptor& owner_;
   const NodeTls& tls_;
   const NodeTls::Log log_;
-  WorkerLoop worker_{"cairn-tls"};
+  HandshakeLoop worker_{"cairn-tls"};
   tcp::acceptor acceptor_{worker_.loop().context()};
   std::map<uint64_t, ShakePointer> shaking_;  // the oldest first
   uint64_t begun_ = 0;

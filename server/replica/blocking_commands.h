@@ -1,9 +1,10 @@
 // Serves blocking commands such as BLPOP on the leader of one term (docs/internals/decisions/blocking.md). The client's
-// node sends an attempt. An attempt that finds nothing waits among the Waiters until a write of its key wakes it.
+// node sends an attempt. An attempt that finds nothing waits among the BlockedClientQueues until a write of its key
+// wakes it.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
-#include "server/replica/waiting/waiters.h"
+#include "server/replica/waiting/blocked_client_queues.h"
 
 namespace cairn::server {
 
@@ -17,7 +18,7 @@ class BlockingCommands {
  public:
   BlockingCommands(ReplicaState& replica, Term term) : replica_(replica), term_(term) {}
 
-  Waiters& waiters() { return waiters_; }
+  BlockedClientQueues& waiters() { return waiters_; }
   bool idle() const { return waiters_.empty() && !waiters_.has_work(); }
   // Runs an attempt, or the wake command that looks at one key for a waiter. True: the reply was appended.
   bool evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
@@ -37,7 +38,7 @@ class BlockingCommands {
 
   ReplicaState& replica_;
   const Term term_;
-  Waiters waiters_;
+  BlockedClientQueues waiters_;
   bool serving_ = false;
 };
 

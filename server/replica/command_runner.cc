@@ -123,7 +123,7 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
 
 // What it has read or written so far belongs to a database as it no longer is.
 bool CommandRunner::is_void(const WaitingCommand& waiting) const {
-  const DataEpochs& epochs = evaluator_.epochs();
+  const DatabaseChangeTracker& epochs = evaluator_.epochs();
   return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
          (waiting.maps_databases && epochs.last() != waiting.data_epoch);
 }

@@ -2,11 +2,11 @@
 // CommandQueues for rows from disk, memory, room in the log, a lock, or an earlier command with one of its keys.
 #pragma once
 
-#include "server/replica/commit/batches.h"
-#include "server/replica/long_commands.h"
-#include "server/replica/participant.h"
+#include "server/replica/background_commands.h"
+#include "server/replica/commit/proposal_batcher.h"
+#include "server/replica/large_write_stager.h"
 #include "server/replica/replica.h"
-#include "server/replica/staged_rows.h"
+#include "server/replica/transaction_participant.h"
 
 namespace cairn::server {
 
@@ -18,11 +18,11 @@ class CommandRunner {
  public:
   CommandRunner(ReplicaState& replica, Leadership& leadership);
 
-  Batches& batches() { return batches_; }
+  ProposalBatcher& batches() { return batches_; }
   Evaluator& evaluator() { return evaluator_; }
-  LongCommands& long_commands() { return long_commands_; }
-  StagedRows& staged_rows() { return staged_rows_; }
-  Participant& participant() { return participant_; }
+  BackgroundCommands& long_commands() { return long_commands_; }
+  LargeWriteStager& staged_rows() { return staged_rows_; }
+  TransactionParticipant& participant() { return participant_; }
 
   // The functions from here to waiting_text() do the work of the Replica functions that replica.h describes.
   bool execute(const CommandCall& call, RespWriter& reply);
@@ -106,11 +106,11 @@ class CommandRunner {
   Leadership& leadership_;
   Lifetime life_;
   Evaluator evaluator_;
-  Batches batches_;
+  ProposalBatcher batches_;
   CommandQueues queues_{replica_.options, replica_.metrics.waiting_bytes};
-  LongCommands long_commands_{replica_, *this, batches_, queues_};
-  StagedRows staged_rows_{replica_, *this, queues_, life_};
-  Participant participant_;
+  BackgroundCommands long_commands_{replica_, *this, batches_, queues_};
+  LargeWriteStager staged_rows_{replica_, *this, queues_, life_};
+  TransactionParticipant participant_;
   bool begun_ = false;
   std::array<uint64_t, 3>
       maintained_{};  // What index_state() returned when the host was last told to maintain indexes.

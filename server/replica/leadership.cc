@@ -17,7 +17,7 @@ constexpr Duration kAfterChange = 5 * kMillisecond;
 constexpr Duration kAfterTransfer = 2 * kSecond;  // writes wait during each
 }  // namespace
 
-Leadership::Leadership(ReplicaState& replica, Applier& applier, const AckGate& rule)
+Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate& rule)
     : replica_(replica),
       applier_(applier),
       term_(replica.core().term()),

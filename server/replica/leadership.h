@@ -14,13 +14,13 @@ namespace cairn::server {
 // Thread safety: on the range loop.
 class Leadership {
  public:
-  Leadership(ReplicaState& replica, Applier& applier, const AckGate& rule);
+  Leadership(ReplicaState& replica, LogApplier& applier, const AckGate& rule);
 
   Term term() const { return term_; }
   ReplyGate& gate() { return gate_; }
   BlockingCommands& blocking() { return blocking_; }
   CommandRunner& runner() { return *runner_; }
-  Batches& batches() { return runner_->batches(); }
+  ProposalBatcher& batches() { return runner_->batches(); }
   bool directs() const;  // True: this replica may propose, and knows the effects of all that its log holds.
   // True: this replica takes commands. It does not during a transfer of leadership, a change of shape or a freeze.
   bool leads() const {
@@ -45,7 +45,7 @@ class Leadership {
   void propose_shape(const ShapeEntry& entry);
 
   ReplicaState& replica_;
-  Applier& applier_;
+  LogApplier& applier_;
   const Term term_;
   ReplyGate gate_;
   BlockingCommands blocking_;

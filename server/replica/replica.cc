@@ -30,7 +30,7 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_vie
              tablet,
              log_,
              options,
-             Receipts(tablet.applied().index),
+             BlockingReceipts(tablet.applied().index),
              WriteReceipts(tablet.applied().index)},
       log_(state_, *this, std::move(core)),
       applier_(state_, leadership_) {}
@@ -97,7 +97,7 @@ void Replica::dismiss_waiters(NodeId node) {
   leadership_->runner().participant().drop_origin(node);
 }
 
-Participant* Replica::participant() { return leads() ? &leadership_->runner().participant() : nullptr; }
+TransactionParticipant* Replica::participant() { return leads() ? &leadership_->runner().participant() : nullptr; }
 
 void Replica::resume_held() {
   if (leadership_) leadership_->runner().resume_held();
@@ -127,7 +127,7 @@ void Replica::core_changed() {
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
   if (leader && !leadership_ && !abandoned_) {
     leadership_ = std::make_unique<Leadership>(state_, applier_, rule_);
-    if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportWatch
+    if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportFenceUpdater
     state_.metrics.leader_changes.add_owned();
   }
   choose_to_tell();

@@ -1,5 +1,5 @@
-// One replica of one range. The LogDriver replicates its log, and the Applier brings what is committed into the tablet.
-// While it leads, it has a Leadership, which runs the commands.
+// One replica of one range. The LogDriver replicates its log, and the LogApplier brings what is committed into the
+// tablet. While it leads, it has a Leadership, which runs the commands.
 #pragma once
 
 #include <functional>
@@ -7,14 +7,14 @@
 #include <vector>
 
 #include "server/call/internal_commands.h"
-#include "server/replica/applier.h"
 #include "server/replica/commit/ack_gate.h"
+#include "server/replica/log_applier.h"
 #include "storage/tablet/stats.h"
 #include "storage/tablet/write_pacer.h"
 
 namespace cairn::server {
 
-class Participant;
+class TransactionParticipant;
 
 inline constexpr std::string_view kBusy = "BUSY too many commands wait for the disk";
 
@@ -42,8 +42,8 @@ class Replica final : private LogDriverOwner {
   void record(const consensus::ProtocolEvent& event, uint64_t count) { log_.record(event, count); }
   Instant next_deadline() const { return log_.next_deadline(); }
   storage::Tablet& tablet() { return state_.tablet; }
-  Applier& applier() { return applier_; }
-  const Applier& applier() const { return applier_; }
+  LogApplier& applier() { return applier_; }
+  const LogApplier& applier() const { return applier_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
   // Its log is its own, and it leads that (server/cluster/convergent).
   bool convergent() const { return state_.convergent(); }
@@ -84,9 +84,9 @@ class Replica final : private LogDriverOwner {
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.
   bool expire_due(size_t keys_max);
-  Participant* participant();         // in transactions across ranges; null: it does not lead
-  void dismiss_waiters(NodeId node);  // the blocked clients and the transactions of a node that is lost
-  void tick();                        // ends waits that were not renewed, and scripts that have run for too long
+  TransactionParticipant* participant();  // in transactions across ranges; null: it does not lead
+  void dismiss_waiters(NodeId node);      // the blocked clients and the transactions of a node that is lost
+  void tick();                            // ends waits that were not renewed, and scripts that have run for too long
   // Runs the writes that waited for memory. Cheap if there are none.
   void resume_held();
 
@@ -138,7 +138,7 @@ class Replica final : private LogDriverOwner {
   std::unique_ptr<Leadership> leadership_;  // null on a follower
   // A reply may end a leadership whose functions are on the stack. So only the next tick destroys it.
   std::vector<std::unique_ptr<Leadership>> ended_;
-  Applier applier_;
+  LogApplier applier_;
   storage::WritePacer pacer_{kMillisecond};
   AckGate rule_;
   bool touched_ = false;

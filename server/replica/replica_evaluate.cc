@@ -3,7 +3,7 @@
 #include <ranges>
 #include <utility>
 
-#include "server/call/row_steps.h"
+#include "server/call/convergent_row_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/inner_commands.h"
@@ -170,7 +170,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
   if (queues_.conflicts(call) || participant_.holds_back(call, nullptr)) return false;
   const size_t reply_start = reply.size();
   const Evaluation result = evaluator_.read(call, reply, batches_.turn_ms());
-  // As in Batches::settle_read(): the clock is asked after the rows.
+  // As in ProposalBatcher::settle_read(): the clock is asked after the rows.
   if (result.outcome == Evaluation::Outcome::kReplied && result.seen_batch <= batches_.done() &&
       replica_.core().may_serve(replica_.loop.now())) {
     replica_.metrics.evaluations.add_owned();
@@ -216,7 +216,7 @@ void CommandRunner::count_if_crossing(const CommandCall& call, bool crossed_slot
 
 // The operations are in the open batch, or become the next one.
 void CommandRunner::note_effects(const CommandCall& call, std::string_view operations, Notices notices) {
-  if (Waiters& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
+  if (BlockedClientQueues& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
   if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
   if (!participant_.idle()) participant_.note_effects(call, operations);
   batches_.announce(call, operations, std::move(notices));
@@ -259,7 +259,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     waiting->only_reads =
         (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script && !follows_rules(*call.spec, call.argv);
     replica_.loop.run_later(overdue ? with_waiting(waiting->id, this, &CommandRunner::start_again)
-                                    : with_waiting(waiting->id, &long_commands_, &LongCommands::detach));
+                                    : with_waiting(waiting->id, &long_commands_, &BackgroundCommands::detach));
   }
   return false;
 }

@@ -4,8 +4,8 @@
 #include "server/call/command_sink.h"
 #include "server/session/hub.h"
 #include "server/session/parts/client_state.h"
+#include "server/session/parts/reply_latencies.h"
 #include "server/session/parts/reply_queue.h"
-#include "server/session/parts/reply_times.h"
 
 namespace cairn::server {
 
@@ -66,7 +66,7 @@ class CommandAccounting final : public ReplyObserver {
   Instant started_ = 0;  // When the current command began.
   Duration worked_ = 0;  // How long the session has worked in this turn.
   LatencyTracker latency_;
-  ReplyTimes reply_times_;
+  ReplyLatencies reply_times_;
   CommandTrace trace_;  // Reused for each command that is answered at once.
 };
 

@@ -20,7 +20,7 @@
 #include "server/call/peers.h"
 #include "server/commands/command.h"
 #include "server/resp/long_command.h"
-#include "server/session/cluster_clients.h"
+#include "server/session/cluster_client_detector.h"
 #include "server/session/input_buffer.h"
 #include "server/session/listeners.h"
 #include "server/session/parts/command_stats.h"
@@ -82,7 +82,7 @@ class SessionHub {
   LatencyMonitor latency;
   ClientLimitMetrics limits;
   InputMemory input_memory;
-  ClusterClients cluster_clients;
+  ClusterClientDetector cluster_clients;
   Listeners listeners{*this};
   Users users;
   ScriptCache scripts;
@@ -93,7 +93,7 @@ class SessionHub {
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts
   Peers* peers = nullptr;                     // the node sets these three when it has loaded
-  SharedValues* shared = nullptr;
+  ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
   SaveCommands* saves = nullptr;  // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
@@ -119,7 +119,7 @@ class SessionHub {
   Session* find(uint64_t id) const;
   void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
   std::vector<Session*> in_order() const;                                                // by id
-  void script_has_run(std::string_view calls);  // as ScriptCalls::encode() writes them
+  void script_has_run(std::string_view calls);  // as ScriptCommandStats::encode() writes them
 
   // The table of users has changed. Connections lose what it no longer allows.
   void follow_users();

@@ -97,7 +97,7 @@ bool LazyKeyspaces::has_asked(Need need, Input input) const {
   return need == question_->need || question_->error->starts_with("CLUSTERDOWN");
 }
 
-std::optional<std::string_view> LazyKeyspaces::admit(const Invocation& command, Input input, SharedValues& shared,
+std::optional<std::string_view> LazyKeyspaces::admit(const Invocation& command, Input input, ClusterWideValues& shared,
                                                      const std::function<void()>& resume) {
   std::optional<Need> need = need_of(command);
   if (need == 0U && input.has_token && command.spec->place != CommandPlace::kEverywhere)

@@ -39,7 +39,7 @@ class LazyKeyspaces {
   void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
   // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
   // Returns nothing if the command must wait until `resume` is called.
-  std::optional<std::string_view> admit(const Invocation& command, Input input, SharedValues& shared,
+  std::optional<std::string_view> admit(const Invocation& command, Input input, ClusterWideValues& shared,
                                         const std::function<void()>& resume);
 
  private:

@@ -84,7 +84,7 @@ void Listeners::post(Notice notice, bool foreign) {
   inbox_.emplace_back(Posted{std::move(notice), foreign});
 }
 
-void Listeners::post(Tracking::Change change) {
+void Listeners::post(ClientTracking::Change change) {
   change.writer_told = tracking.tell_writer(change);
   inbox_.emplace_back(std::move(change));
 }
@@ -121,7 +121,7 @@ void Listeners::end_moved_channels() {
 
 void Listeners::deliver() {
   for (; !inbox_.empty(); inbox_.pop_front()) {
-    if (const auto* change = std::get_if<Tracking::Change>(&inbox_.front())) {
+    if (const auto* change = std::get_if<ClientTracking::Change>(&inbox_.front())) {
       tracking.changed(*change);
       continue;
     }

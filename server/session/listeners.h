@@ -8,8 +8,8 @@
 #include <variant>
 
 #include "server/commands/command.h"
+#include "server/session/client_tracking.h"
 #include "server/session/parts/subscriptions.h"
-#include "server/session/tracking.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -42,7 +42,7 @@ class Listeners {
   // Queues a notice for deliver(), which the node calls between commands. `foreign` means that the notice is about a
   // slot that cluster clients expect on another node, so they do not get it here.
   void post(Notice notice, bool foreign = false);
-  void post(Tracking::Change change);
+  void post(ClientTracking::Change change);
   void deliver();
 
   // set_slots() names the slots that the slot map now gives to this node. Cluster clients are unsubscribed from the
@@ -50,7 +50,7 @@ class Listeners {
   using Slots = std::bitset<sharding::kSlots>;
   void set_slots(const Slots& own);
 
-  Tracking tracking;
+  ClientTracking tracking;
 
  private:
   struct Posted {
@@ -65,7 +65,7 @@ class Listeners {
   SessionHub& hub_;
   Subscriptions subscriptions_;
   std::set<uint64_t> monitors_;
-  std::deque<std::variant<Posted, Tracking::Change>> inbox_;
+  std::deque<std::variant<Posted, ClientTracking::Change>> inbox_;
   Slots own_slots_, lost_slots_;  // Shard channels in `lost_slots_` are still to be ended.
   std::string next_channel_;      // The search for the channels of lost slots goes on at this name.
   bool looks_later_ = false;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/session/input_buffer.h"
-#include "server/session/parts/key_places.h"
+#include "server/session/parts/key_locator.h"
 
 namespace cairn::server {
 
@@ -12,7 +12,7 @@ class PipelinePrefetcher {
  public:
   static constexpr size_t kCommandsMax = 16;
 
-  PipelinePrefetcher(const InputBuffer& input, const KeyPlaces& places, CommandSink& sink)
+  PipelinePrefetcher(const InputBuffer& input, const KeyLocator& places, CommandSink& sink)
       : input_(input), places_(places), sink_(sink) {}
 
   // The command at the front of the input is about to run, and has so many bytes.
@@ -24,7 +24,7 @@ class PipelinePrefetcher {
   void look(bool on_followers);
 
   const InputBuffer& input_;
-  const KeyPlaces& places_;
+  const KeyLocator& places_;
   CommandSink& sink_;
   uint64_t seen_ = 0;  // The prefetcher has looked at the connection's input up to this offset.
 };

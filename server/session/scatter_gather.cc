@@ -72,7 +72,7 @@ void ScatterGather::begin(const CommandSpec& spec, Argv argv, std::string_view i
     runs ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;
   }
-  const KeyPlaces& places = sender_.places();
+  const KeyLocator& places = sender_.places();
   const Argv names = keys_of(spec, argv);
   const size_t keys = names.size();
   const bool by_slot = places.by_slot_alone();

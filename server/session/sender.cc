@@ -104,8 +104,8 @@ ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, In
 
 // A script counts as a read of the keys that it names.
 void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence) {
-  Tracking& tracking = hub_.listeners.tracking;
-  const Tracking::Mode* mode = tracking.find(client_.id);
+  ClientTracking& tracking = hub_.listeners.tracking;
+  const ClientTracking::Mode* mode = tracking.find(client_.id);
   if (mode == nullptr || !(mode->reads || mode->broadcast) || &spec == &kWatchCommand) return;
   if (is_exec(spec)) {
     std::vector<std::string_view> words;

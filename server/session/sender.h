@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/session/accounting.h"
-#include "server/session/parts/key_places.h"
+#include "server/session/parts/key_locator.h"
 
 namespace cairn::server {
 
@@ -50,7 +50,7 @@ class CommandSender {
         accounts_(accounts),
         places_(client, sink, hub_.keyspaces) {}
 
-  const KeyPlaces& places() const { return places_; }
+  const KeyLocator& places() const { return places_; }
   Barrier::Kind barrier() const { return barrier_.kind; }
   const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }
@@ -116,7 +116,7 @@ class CommandSender {
   SessionHub& hub_;
   ReplyQueue& replies_;
   CommandAccounting& accounts_;
-  KeyPlaces places_;
+  KeyLocator places_;
   Barrier barrier_;
   std::optional<Consistency> with_;
   WrittenSlots written_;

@@ -7,7 +7,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
-#include "server/commands/scripting/libraries.h"
+#include "server/commands/scripting/function_libraries.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
 #include "server/session/sender.h"
@@ -43,7 +43,7 @@ std::string_view check_key_count(Argv argv, bool function) {
 }
 
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyPlaces& places,
+Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyLocator& places,
                                           const CommandSpec& spec, Argv argv, const Selection& selected,
                                           KeyspaceId keyspace, uint8_t options, std::string& header,
                                           std::vector<std::string_view>& words) {

@@ -81,7 +81,7 @@ void show_to_monitors(Listeners& listeners, uint64_t wall_us, const ClientState&
 }
 
 // CLIENT CACHING holds for the next command, or for the next transaction.
-void begin_tracked(Tracking::Mode* mode, const CommandSpec& spec) {
+void begin_tracked(ClientTracking::Mode* mode, const CommandSpec& spec) {
   if (mode == nullptr) return;
   mode->reads = !mode->broadcast && (mode->opt_in ? mode->caching : !(mode->opt_out && mode->caching));
   if (spec.session != SessionCommand::kMulti && spec.session != SessionCommand::kClient) mode->caching = false;
@@ -221,9 +221,9 @@ bool Session::admit(Argv argv) {
               (once && !hub_.keyspaces.known)) &&
              spec->level <= sink_.level() && objection(command).empty() &&
              hub_.shared != nullptr) {  // null: the node loads
-    const SharedValues::Currency currency = hub_.shared->currency();
-    postponed_ = currency == SharedValues::Currency::kAsking;
-    if (currency != SharedValues::Currency::kCurrent) {
+    const ClusterWideValues::Currency currency = hub_.shared->currency();
+    postponed_ = currency == ClusterWideValues::Currency::kAsking;
+    if (currency != ClusterWideValues::Currency::kCurrent) {
       refusal =
           "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command was not "
           "applied";

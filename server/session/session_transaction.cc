@@ -108,7 +108,7 @@ void TransactionCommands::answer_status(std::string_view text) {
 std::optional<KeyPlace> TransactionCommands::join(const CommandSpec& spec, Argv argv) {
   const auto keys = sender_.places().of_keys(spec, argv);
   const std::optional<KeyPlace> earlier = client_.transaction.place();
-  const KeyPlaces& places = sender_.places();
+  const KeyLocator& places = sender_.places();
   const bool apart = keys && earlier &&
                      (!places.together(*earlier, *keys) ||
                       (is_ordered(keys->keyspace) && client_.transaction.key() != first_key(spec, argv)));
@@ -276,7 +276,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return exec(spec, &sent);
   if (client_.import != 0) return sender_.answer_error("ERR a restore gives tokens only to transactions");
-  const KeyPlaces& places = sender_.places();
+  const KeyLocator& places = sender_.places();
   std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
   if (consensus::is_convergent(place->keyspace)) return sender_.answer_error(kTokenWithoutLeader);

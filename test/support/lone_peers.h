@@ -4,12 +4,12 @@
 #include <map>
 
 #include "server/call/peers.h"
-#include "server/commands/scripting/libraries.h"
+#include "server/commands/scripting/function_libraries.h"
 #include "server/resp/writer.h"
 
 namespace cairn::test {
 
-class LonePeers final : public server::Peers, public server::SharedValues {
+class LonePeers final : public server::Peers, public server::ClusterWideValues {
  public:
   NodeId self() const override { return {1}; }
   const server::SubscriberCounts& audience() const override { return audience_; }
@@ -23,11 +23,11 @@ class LonePeers final : public server::Peers, public server::SharedValues {
 
   Currency currency() override { return Currency::kCurrent; }
   std::string_view value(Name name) const override { return values_[name]; }
-  const server::Libraries& libraries() override { return libraries_; }
+  const server::FunctionLibraries& libraries() override { return libraries_; }
   void change(Name name, Change change, server::ReplyDone done) override {
     const auto next = change(value(name));
     if (next) values_[name] = *next;
-    libraries_ = server::Libraries::decode(value(Name::kLibraries));
+    libraries_ = server::FunctionLibraries::decode(value(Name::kLibraries));
     std::string text;
     server::RespWriter reply(text, 2);
     next ? reply.ok() : reply.error(next.error().message);
@@ -39,7 +39,7 @@ class LonePeers final : public server::Peers, public server::SharedValues {
  private:
   server::SubscriberCounts audience_;
   mutable std::map<Name, std::string> values_;
-  server::Libraries libraries_;
+  server::FunctionLibraries libraries_;
 };
 
 }  // namespace cairn::test

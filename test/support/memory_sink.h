@@ -209,7 +209,7 @@ class MemorySink final : public server::CommandSink {
 
   Seams seams_{*this};
   const server::LoopEnvironment env_{.clock = &seams_, .random = &seams_, .loop = &seams_, .log = {}};
-  const server::AgreedTime time_{};
+  const server::ClusterWallClock time_{};
   const server::Loop loop_{env_, time_};
 };
 

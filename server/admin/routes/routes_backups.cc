@@ -7,7 +7,7 @@
 #include "server/admin/data_routes.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/routes/backups_json.h"
-#include "server/backup/job/backups.h"
+#include "server/backup/job/backup_service.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/keyspace_grants.h"
 

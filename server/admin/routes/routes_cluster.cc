@@ -8,7 +8,7 @@
 #include "base/version.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/data_routes.h"
-#include "server/admin/node_watch.h"
+#include "server/admin/member_status_history.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
@@ -170,7 +170,7 @@ json facts_json(const NodeFacts& facts) {
           {"disk_size_bytes", facts.disk_size_bytes}};
 }
 
-json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& peer) {
+json node_json(const NodeAdmin& node, const MemberStatusHistory& watch, const PeerView& peer) {
   const bool self = peer.record.id == node.identity().node;
   const auto down = watch.down_since_ms(peer.record.id);
   const PeerReportFacts report = node.report_of(peer.record.id);
@@ -204,13 +204,13 @@ json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& pe
           {"ranges_held", held}};
 }
 
-void nodes(const AdminSources& s, const NodeWatch& watch, const AdminDone& done) {
+void nodes(const AdminSources& s, const MemberStatusHistory& watch, const AdminDone& done) {
   json list = json::array();
   for (const auto& peer : s.node->peers()) list.push_back(node_json(*s.node, watch, peer));
   done(json_reply(list));
 }
 
-void node_by_id(const AdminSources& s, const NodeWatch& watch, uint64_t id, const AdminDone& done) {
+void node_by_id(const AdminSources& s, const MemberStatusHistory& watch, uint64_t id, const AdminDone& done) {
   for (const auto& peer : s.node->peers()) {
     if (peer.record.id.value == id) return done(json_reply(node_json(*s.node, watch, peer)));
   }
@@ -221,7 +221,7 @@ void node_by_id(const AdminSources& s, const NodeWatch& watch, uint64_t id, cons
 }  // namespace
 
 void add_cluster_routes(RouteTable& table, const AdminSources& s) {
-  const auto watch = std::make_shared<NodeWatch>(s);
+  const auto watch = std::make_shared<MemberStatusHistory>(s);
   watch->start();
   table.push_back({.method = "GET",
                    .path = "/v1/cluster",

@@ -7,7 +7,7 @@
 #include "server/admin/admin_api.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/planner/recovery.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 
 namespace cairn::server {
 namespace {

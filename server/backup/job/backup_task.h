@@ -12,10 +12,10 @@
 
 namespace cairn::server {
 class CommandRouter;
-class CutCoordinator;
+class ConsistentCutCoordinator;
 class LocalSession;
 class NodeAdmin;
-class SharedRows;
+class SystemRowStore;
 }  // namespace cairn::server
 
 namespace cairn::server::backup {
@@ -23,8 +23,8 @@ namespace cairn::server::backup {
 // The parts of a node that backup jobs use. Only the clock may be used outside of `loop`.
 struct NodeParts {
   NodeAdmin& admin;
-  CutCoordinator& cuts;
-  SharedRows& shared;
+  ConsistentCutCoordinator& cuts;
+  SystemRowStore& shared;
   CommandRouter& router;
   Executor& loop;
   const Clock& clock;
@@ -71,7 +71,7 @@ struct BackupTask {
   std::atomic<Instant> lease_end = 0;  // Until this time no other node takes over the step.
   std::atomic<uint64_t> moved = 0, bytes = 0;
   RestoreProgress news = {};
-  // OwnClient sends its commands through this session. The session must end on the loop, as the task does.
+  // RestoreClient sends its commands through this session. The session must end on the loop, as the task does.
   std::shared_ptr<LocalSession> session = {};
 
   // Waits while the task has no lease. Fails once the task is called off.
@@ -122,8 +122,8 @@ inline CatalogEdit end_of_share(const BackupTask& backup_task) {
 
 // The steps block their thread. If a share fails with kUnavailable, other nodes take it over; any other error ends the
 // job.
-class Uploader;
-Result<CatalogEdit> create_step(BackupTask& backup_task, Uploader& uploader);
+class BackupUploader;
+Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader);
 Result<CatalogEdit> delete_step(BackupTask& backup_task);
 Result<CatalogEdit> verify_step(BackupTask& backup_task);
 Result<CatalogEdit> restore_step(BackupTask& backup_task);

@@ -1,6 +1,6 @@
 #include "server/backup/job/restore_proof.h"
 
-#include "server/cluster/cut/cut_coordinator.h"
+#include "server/cluster/cut/consistent_cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "server/commands/databases.h"
 

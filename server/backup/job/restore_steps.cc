@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 #include "server/backup/cipher.h"
-#include "server/backup/job/own_client.h"
+#include "server/backup/job/restore_client.h"
 #include "server/backup/job/restore_proof.h"
 #include "server/backup/job/store_outages.h"
 #include "server/backup/reading.h"
@@ -11,12 +11,12 @@
 #include "server/client/retry.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
-#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/router/system_row_store.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/rdb_value.h"
-#include "server/commands/scripting/libraries.h"
+#include "server/commands/scripting/function_libraries.h"
 #include "server/resp/messages.h"
 #include "server/session/users/users.h"
 #include "storage/io/real_file_system.h"
@@ -256,7 +256,8 @@ class Restoration {
   Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
       const auto ask_in_time = [ask, job = backup_task_.job](const NodeParts& node, auto done) {
-        const bool may_ask = node.shared.currency() == SharedValues::Currency::kCurrent && is_waited_for(node, job);
+        const bool may_ask =
+            node.shared.currency() == ClusterWideValues::Currency::kCurrent && is_waited_for(node, job);
         may_ask ? ask(node, done) : done(error_reply(kJobInDoubt));
       };
       CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
@@ -379,7 +380,9 @@ class Restoration {
     return objection("{} has failed, because {}", what, found()->failure);
   }
 
-  const std::string& saved_row(SharedValues::Name name) const { return saved_.shared(static_cast<char>(name)).bytes; }
+  const std::string& saved_row(ClusterWideValues::Name name) const {
+    return saved_.shared(static_cast<char>(name)).bytes;
+  }
 
   // Repeats a change of a row of group 0 after passing errors.
   Result<void> change_row(std::string_view what, const Ask& ask) {
@@ -392,7 +395,7 @@ class Restoration {
     }
   }
   // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
-  Ask changing(SharedValues::Name name, const SharedValues::Change& change) const {
+  Ask changing(ClusterWideValues::Name name, const ClusterWideValues::Change& change) const {
     return [name, change, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, change, job](std::string_view present) {
         return is_waited_for(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
@@ -402,23 +405,25 @@ class Restoration {
   }
 
   Result<void> load_libraries() {
-    const auto add = [saved = saved_row(SharedValues::Name::kLibraries)](std::string_view row) -> Result<std::string> {
-      Libraries libraries = Libraries::decode(row);
-      const Libraries added = Libraries::decode(saved);
+    const auto add = [saved =
+                          saved_row(ClusterWideValues::Name::kLibraries)](std::string_view row) -> Result<std::string> {
+      FunctionLibraries libraries = FunctionLibraries::decode(row);
+      const FunctionLibraries added = FunctionLibraries::decode(saved);
       for (const auto& [name, library] : added.all()) CAIRN_TRY_VOID(libraries.add(library, true));
       std::string next = libraries.encode();
-      if (next.size() > Libraries::kBytesMax) return objection("ERR with those of the cluster they are too large");
+      if (next.size() > FunctionLibraries::kBytesMax)
+        return objection("ERR with those of the cluster they are too large");
       return next;
     };
-    if (saved_row(SharedValues::Name::kLibraries).empty()) return {};
-    return change_row("the functions", changing(SharedValues::Name::kLibraries, add));
+    if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
+    return change_row("the functions", changing(ClusterWideValues::Name::kLibraries, add));
   }
 
   Result<void> set_event_classes() {
-    const std::string& saved = saved_row(SharedValues::Name::kEventClasses);
+    const std::string& saved = saved_row(ClusterWideValues::Name::kEventClasses);
     const auto set = [saved](std::string_view /*row*/) { return Result<std::string>(saved); };
     return saved.empty() ? Result<void>()
-                         : change_row("notify-keyspace-events", changing(SharedValues::Name::kEventClasses, set));
+                         : change_row("notify-keyspace-events", changing(ClusterWideValues::Name::kEventClasses, set));
   }
 
   // No `db=` may come to mean another keyspace.
@@ -433,7 +438,7 @@ class Restoration {
   }
 
   Result<void> make_users() {
-    const auto edit = [users = acl::UserTable::decode(saved_row(SharedValues::Name::kUsers)),
+    const auto edit = [users = acl::UserTable::decode(saved_row(ClusterWideValues::Name::kUsers)),
                        foreign = numbers_of_others()](acl::UserTable& table) {
       for (const auto& [name, saved] : users.users()) {
         acl::User user = *saved;
@@ -467,7 +472,7 @@ class Restoration {
       note(load_libraries());
       note(set_event_classes());
     }
-    if (order_.users && (saved_row(SharedValues::Name::kUsers).empty() || note(make_users())))
+    if (order_.users && (saved_row(ClusterWideValues::Name::kUsers).empty() || note(make_users())))
       remarks += "; and the users";
     for (const auto& [id, name] : names_) {
       names.push_back(name);
@@ -489,7 +494,7 @@ class Restoration {
   const Store& store_;
   const Manifest& manifest_;
   BackupReader reader_;
-  OwnClient client_{backup_task_};
+  RestoreClient client_{backup_task_};
   Directory saved_, live_;
   std::map<KeyspaceId, std::string> names_;  // of the chosen keyspaces of the backup: their names in the cluster
 };

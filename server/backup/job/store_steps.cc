@@ -1,11 +1,11 @@
 // The steps that make, verify and delete backups.
 #include <fmt/format.h>
 
+#include "server/backup/backup_uploader.h"
 #include "server/backup/catalog.h"
 #include "server/backup/job/backup_task.h"
 #include "server/backup/reading.h"
-#include "server/backup/uploader.h"
-#include "server/cluster/cut/cut_coordinator.h"
+#include "server/cluster/cut/consistent_cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
@@ -45,10 +45,10 @@ Result<CatalogEdit> take_cut(const BackupTask& backup_task, const Store& store) 
 }
 
 // The flush of the mark may wait behind others.
-Result<CutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t cut, const CutPart& part) {
+Result<ConsistentCutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t cut, const CutPart& part) {
   constexpr int kTries = 12;
   for (int tries = 1;; ++tries) {
-    Result<CutCoordinator::Image> image = backup_task.on_loop<CutCoordinator::Image>(
+    Result<ConsistentCutCoordinator::Image> image = backup_task.on_loop<ConsistentCutCoordinator::Image>(
         [cut, part](const NodeParts& node, auto done) { node.cuts.open(cut, part, std::move(done)); });
     if (image) return image;
     if (image.error().code != ErrorCode::kUnavailable || tries == kTries)
@@ -57,7 +57,7 @@ Result<CutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t
 }
 
 // kUnavailable: this copy of the range cannot be read, so another holder should try.
-Result<SavedCensus> count_keys(const BackupTask& backup_task, Uploader& uploader,
+Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& uploader,
                                const sharding::RangeDescriptor& range, const storage::TabletImage& image,
                                uint64_t now_ms) {
   std::string descriptor;
@@ -71,7 +71,7 @@ Result<SavedCensus> count_keys(const BackupTask& backup_task, Uploader& uploader
 
 // Without `sends` it only counts the bytes that the store lacks.
 Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const Store& store, const Cut& cut,
-                                                 Uploader& uploader, bool sends) {
+                                                 BackupUploader& uploader, bool sends) {
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
   const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
@@ -96,7 +96,7 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
-    CAIRN_TRY(const CutCoordinator::Image image, open_image(backup_task, cut.id, part));
+    CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_image(backup_task, cut.id, part));
     // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
     std::optional<SavedCensus> counted;
     if (sends && part.range.id != kSystemRange) {
@@ -109,7 +109,7 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
   return saved;
 }
 
-Result<CatalogEdit> do_share(BackupTask& backup_task, Uploader& uploader) {
+Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) {
   const auto unshared = [&](const Error& error) {
     if (error.code != ErrorCode::kNotFound) return error;
     return Error{ErrorCode::kIoError, fmt::format("it does not find what another node has written to the store {}. All "
@@ -194,7 +194,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
 
 }  // namespace
 
-Result<CatalogEdit> create_step(BackupTask& backup_task, Uploader& uploader) {
+Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader) {
   if (backup_task.job.is_shared()) return do_share(backup_task, uploader);
   if (backup_task.job.attempt > BackupJob::kAttemptsMax) return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
   CAIRN_TRY(const Store store, backup_task.open_store(true));

@@ -6,7 +6,7 @@
 #include <cstdio>
 
 #include "server/cli/lab/lab_server.h"
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
@@ -34,7 +34,7 @@ void tell_ending(const RigNode& node) {
   say(fmt::format("node {} (pid {}) ended: {}", node.number, node.process.pid(), node.process.ending()));
 }
 
-void suggest_first_steps(const DemoFiles& files, const Rig& rig) {
+void suggest_first_steps(const DemoClusterDirectory& files, const LabCluster& rig) {
   const unsigned port = files.port();
   const size_t nodes = rig.nodes().size();
   const char* fate = files.options().ephemeral ? " (removed at the end)" : "";
@@ -52,7 +52,7 @@ void suggest_first_steps(const DemoFiles& files, const Rig& rig) {
 }
 
 // Until a write has gone through each node. False: a signal has come, or a node has ended.
-bool wait_for_writes(Rig& rig) {
+bool wait_for_writes(LabCluster& rig) {
   std::vector<const RigNode*> waiting;
   for (const RigNode& node : rig.nodes()) waiting.push_back(&node);
   Instant tell_at = rig.now() + kDemoPatience;
@@ -73,10 +73,10 @@ bool wait_for_writes(Rig& rig) {
   return false;
 }
 
-int watch_demo(const DemoFiles& files, Rig& rig) {
+int watch_demo(const DemoClusterDirectory& files, LabCluster& rig) {
   if (const auto started = rig.start(introduce_node); !started) return refuse_demo(started.error());
-  if (rig.first_dead() == nullptr && !Rig::interrupted()) suggest_first_steps(files, rig);
-  if (Rig::interrupted() || !wait_for_writes(rig)) {
+  if (rig.first_dead() == nullptr && !LabCluster::interrupted()) suggest_first_steps(files, rig);
+  if (LabCluster::interrupted() || !wait_for_writes(rig)) {
     const RigNode* dead = rig.first_dead();
     if (dead == nullptr) return kExitClean;
     fmt::print(stderr, "cairnd demo: node {} ended before the cluster was ready; its log is {}\n", dead->number,
@@ -102,9 +102,9 @@ int watch_demo(const DemoFiles& files, Rig& rig) {
 }  // namespace
 
 int run_demo(const DemoOptions& options) {
-  DemoFiles files(options);
+  DemoClusterDirectory files(options);
   if (const auto prepared = files.prepare(); !prepared) return refuse_demo(prepared.error());
-  Rig rig(files, tell_ending);
+  LabCluster rig(files, tell_ending);
   const int code = watch_demo(files, rig);
   rig.stop();
   return code;

@@ -1,7 +1,7 @@
 // `cairnd demo`: N nodes as child processes on loopback.
 #pragma once
 
-#include "server/cli/lab/rig/demo_files.h"
+#include "server/cli/lab/rig/demo_cluster_directory.h"
 
 namespace cairn::server {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "server/cli/lab/rig/demo_files.h"
-#include "server/cli/lab/rules/link_rules.h"
+#include "server/cli/lab/rig/demo_cluster_directory.h"
+#include "server/cli/lab/rules/link_fault_rules.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"

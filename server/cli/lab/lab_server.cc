@@ -53,7 +53,7 @@ AdminReply switch_reply(const Result<std::string>& effect, const LabServer::Say&
   return Problem{.status = status, .detail = effect.error().message}.reply();
 }
 
-void add_node_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
+void add_node_switches(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
   const auto add = [&](NodeSwitch what, std::string_view path, std::string_view id, std::string_view summary) {
     const Parameter node{.name = "node", .kind = ParameterKind::kNumber, .help = "number of a node", .example = "1"};
     table.push_back(
@@ -67,7 +67,7 @@ void add_node_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
   add(NodeSwitch::kStart, "/v1/lab/nodes/{node}/start", "startNode", "Starts a dead node again");
 }
 
-void add_link_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
+void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
   using Kind = LinkChange::Kind;
   const auto add = [&](Kind kind, std::string_view path, std::string_view id, std::string_view summary) {
     std::vector<Parameter> parameters = {{.name = "a", .help = "a node or a site", .example = "east"},
@@ -93,7 +93,7 @@ void add_link_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
   add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Ends cuts and delays; without sides, all");
 }
 
-RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
+RouteTable lab_routes(LabCluster& rig, LabStatusCache& views, const LabServer::Say& say) {
   RouteTable table;
   add_lab_files(table);
   add_node_switches(table, rig, say);
@@ -115,7 +115,7 @@ RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
   return table;
 }
 
-GuardOptions lab_guard(const DemoFiles& files) {
+GuardOptions lab_guard(const DemoClusterDirectory& files) {
   GuardOptions options{.token = files.token(), .hosts = {}};
   std::string names = files.hosts();
   std::ranges::replace(names, ',', ' ');
@@ -127,7 +127,7 @@ GuardOptions lab_guard(const DemoFiles& files) {
 }  // namespace
 
 struct LabServer::Parts {
-  Parts(Rig& rig, const DemoFiles& files, const Say& say)
+  Parts(LabCluster& rig, const DemoClusterDirectory& files, const Say& say)
       : views(rig),
         guard(lab_guard(files)),
         router(lab_routes(rig, views, say), rig.executor()),
@@ -140,14 +140,14 @@ struct LabServer::Parts {
     router.handle(std::move(request), std::move(done));
   }
 
-  NodeViews views;
+  LabStatusCache views;
   HttpGuard guard;
   Router router;
   HttpServer server;
   bool closed = false;
 };
 
-LabServer::LabServer(Rig& rig, const DemoFiles& files, const Say& say)
+LabServer::LabServer(LabCluster& rig, const DemoClusterDirectory& files, const Say& say)
     : parts_(std::make_unique<Parts>(rig, files, say)) {}
 LabServer::~LabServer() = default;
 

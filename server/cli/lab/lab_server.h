@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 
 namespace cairn::server {
 
@@ -13,7 +13,7 @@ namespace cairn::server {
 class LabServer {
  public:
   using Say = std::function<void(const std::string&)>;  // Gets a line on what each switch has done.
-  LabServer(Rig& rig, const DemoFiles& files, const Say& say);
+  LabServer(LabCluster& rig, const DemoClusterDirectory& files, const Say& say);
   ~LabServer();
   LabServer(const LabServer&) = delete;
   LabServer& operator=(const LabServer&) = delete;

@@ -37,7 +37,7 @@ json view_in(const HttpAnswer& answer, uint64_t node) {
 
 }  // namespace
 
-json lab_switches(const Rig& rig) {
+json lab_switches(const LabCluster& rig) {
   json nodes = json::array(), links = json::array();
   for (const RigNode& node : rig.nodes()) {
     nodes.push_back(switched_node(node));
@@ -50,7 +50,7 @@ json lab_switches(const Rig& rig) {
   return {{"nodes", nodes}, {"links", links}};
 }
 
-void NodeViews::gather(Done done) {
+void LabStatusCache::gather(Done done) {
   waiting_.push_back(std::move(done));
   if (open_ > 0) return;
   open_ = 1;
@@ -66,7 +66,7 @@ void NodeViews::gather(Done done) {
   answered();
 }
 
-void NodeViews::answered() {
+void LabStatusCache::answered() {
   if (--open_ > 0) return;
   json all = json::array();
   for (auto& [number, view] : std::exchange(views_, {})) {

@@ -6,25 +6,25 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 
 namespace cairn::server {
 
 // {"nodes": [...], "links": [...]}
-nlohmann::json lab_switches(const Rig& rig);
+nlohmann::json lab_switches(const LabCluster& rig);
 
 // Asks the running nodes, and only while somebody wants to know. Callers that come meanwhile share the answers.
-class NodeViews {
+class LabStatusCache {
  public:
   using Done = std::function<void(const nlohmann::json&)>;
-  explicit NodeViews(Rig& rig) : rig_(rig) {}
+  explicit LabStatusCache(LabCluster& rig) : rig_(rig) {}
   // An array with {"node", "status", "message", "leads"} for each node that answers within a second.
   void gather(Done done);
 
  private:
   void answered();
 
-  Rig& rig_;
+  LabCluster& rig_;
   std::vector<Done> waiting_;  // The callers that wait, at most one for each connection.
   std::map<uint64_t, nlohmann::json> views_;
   size_t open_ = 0;

@@ -149,7 +149,7 @@ BackupCatalog BackupCatalog::decode(std::string_view row) {
 }
 
 BackupCatalog BackupCatalog::of(const Directory& directory) {
-  return decode(directory.shared(static_cast<char>(SharedValues::Name::kBackups)).bytes);
+  return decode(directory.shared(static_cast<char>(ClusterWideValues::Name::kBackups)).bytes);
 }
 
 }  // namespace cairn::server

@@ -30,14 +30,14 @@ void BlockedAcross::attempt() {
   argv.insert(argv.end(), words_.begin(), words_.end());
   transactions_.submit(
       {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
-       .done = while_blocked([this](std::string_view reply, GatheredRows* rows) { answered(reply, rows); }),
+       .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) { answered(reply, rows); }),
        // A client that has closed its side still gets what is there at first.
        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
        .only_reads = !takes_,
        .watches = true});
 }
 
-void BlockedAcross::answered(std::string_view reply, GatheredRows* rows) {
+void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows) {
   under_way_ = false;
   if (reply.starts_with(verdict_text(Verdict::kReply))) return finish(reply.substr(1));
   if (rows == nullptr || reply.starts_with('-')) return finish(reply);
@@ -48,15 +48,15 @@ void BlockedAcross::answered(std::string_view reply, GatheredRows* rows) {
   listen(*rows);
 }
 
-void BlockedAcross::listen(GatheredRows& rows) {
+void BlockedAcross::listen(TransactionReadCache& rows) {
   std::map<size_t, std::pair<std::string, std::string>> marks;  // Each share has one of its keys, and all their marks.
   for (const std::string& name : keys_) {
-    const GatheredRows::Key& key = rows.want(name);
+    const TransactionReadCache::Key& key = rows.want(name);
     const std::string mark = WatchMark{key.moment}.encode();
     append_words(marks.try_emplace(key.share, name, "").first->second.second,
                  std::array<std::string_view, 2>{name, mark});
   }
-  const StepSender sender = transactions_.sender_for(call_.place.keyspace);
+  const TransactionStepSender sender = transactions_.sender_for(call_.place.keyspace);
   for (const auto& [share, of_range] : marks) {
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-class GatheredRows;
+class TransactionReadCache;
 class TransactionCoordinator;
 
 // Each attempt runs the form of the command that does not block, as a transaction. If it finds nothing, it asks the
@@ -19,8 +19,8 @@ class BlockedAcross final : public BlockedCommand {
 
  private:
   void attempt() override;
-  void answered(std::string_view reply, GatheredRows* rows);
-  void listen(GatheredRows& rows);
+  void answered(std::string_view reply, TransactionReadCache* rows);
+  void listen(TransactionReadCache& rows);
   bool key_changed(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
 
   TransactionCoordinator& transactions_;

@@ -37,7 +37,7 @@ CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
 }  // namespace
 
 CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                             SharedRows& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
+                             SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
     : ShardPart(part),
       host_(host),
       ranges_(ranges),

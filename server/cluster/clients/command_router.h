@@ -9,21 +9,21 @@
 
 #include "server/cluster/blocking/blocked_in_range.h"
 #include "server/cluster/clients/row_prefetcher.h"
-#include "server/cluster/clients/series_clients.h"
-#include "server/cluster/indexes/index_clients.h"
+#include "server/cluster/clients/time_series_command_runner.h"
+#include "server/cluster/indexes/search_command_runner.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
 #include "server/session/large_commands.h"
 
 namespace cairn::server {
 
-class SharedRows;
+class SystemRowStore;
 struct Request;
 
 class CommandRouter final : ShardPart, public CommandSink {
  public:
   CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                SharedRows& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
+                SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
 
   // Registers a connection of this node. The session must live until remove_session().
   void add_session(Session& session) { hub_.add(session); }
@@ -37,7 +37,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
   // gets its reply in a later turn.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
-  SeriesClients& series() { return series_; }
+  TimeSeriesCommandRunner& series() { return series_; }
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
@@ -103,13 +103,13 @@ class CommandRouter final : ShardPart, public CommandSink {
   ShardHost& host_;
   Ranges& ranges_;
   RangeRouter& range_router_;
-  SharedRows& shared_rows_;
+  SystemRowStore& shared_rows_;
   TransactionCoordinator& transactions_;
   SessionHub& hub_;
   BlockedConnections blocked_{*this, range_router_};
   BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
-  IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
-  SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
+  SearchCommandRunner indexes_{*this, ranges_, range_router_, shared_rows_};
+  TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
   RowPrefetcher hints_;
   LargeCommands large_commands_;
 };

@@ -10,7 +10,7 @@
 #include "server/cluster/clients/ordered_walk.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_broadcast.h"
-#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/router/system_row_store.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"

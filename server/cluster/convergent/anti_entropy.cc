@@ -88,7 +88,7 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
           CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
           --sessions_;
           const auto known = known_.find(id);
-          const LocalCopy* copy = ranges_.copy_of(id);
+          const ConvergentReplica* copy = ranges_.copy_of(id);
           if (known == known_.end() || copy == nullptr) return;
           Peer& peer = known->second.peers[node];
           peer.busy = false;

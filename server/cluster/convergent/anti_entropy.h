@@ -8,13 +8,13 @@
 #include <memory>
 #include <string>
 
-#include "server/cluster/convergent/range_table.h"
+#include "server/cluster/convergent/convergent_range_table.h"
 
 namespace cairn::server {
 
 class AntiEntropy : ShardPart {
  public:
-  AntiEntropy(const ShardPart& part, PeerExchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
+  AntiEntropy(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, ConvergentMetrics& metrics)
       : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
@@ -86,7 +86,7 @@ class AntiEntropy : ShardPart {
   void ask_rows(const SessionPointer& session);
 
   PeerExchange& exchange_;
-  RangeTable& ranges_;
+  ConvergentRangeTable& ranges_;
   ConvergentMetrics& metrics_;
   std::map<RangeId, Known> known_;
   size_t sessions_ = 0;

@@ -29,7 +29,7 @@ void Handover::clear_debts(ConvergentRange& range) {
 
 // What one of the replicas that have stayed has got, all get. If none has stayed, the new ones have fetched from them.
 std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range) {
-  const LocalCopy::Debts& debts = range.copy->debts();
+  const ConvergentReplica::Debts& debts = range.copy->debts();
   std::optional<uint64_t> of_stayed, of_any;
   for (const auto& [node, replica] : range.copy->replica().shape().members) {
     const bool stayed = std::ranges::count(range.members, std::pair(node, replica)) > 0;

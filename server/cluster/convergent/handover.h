@@ -18,7 +18,7 @@ namespace cairn::server {
 
 class Handover : ShardPart {
  public:
-  Handover(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, RangeTable& ranges,
+  Handover(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, ConvergentRangeTable& ranges,
            const HintedHandoff& hints, const AntiEntropy& anti_entropy)
       : ShardPart(part),
         host_(host),
@@ -55,7 +55,7 @@ class Handover : ShardPart {
 
   ConvergentHost& host_;
   PeerExchange& exchange_;
-  RangeTable& ranges_;
+  ConvergentRangeTable& ranges_;
   const HintedHandoff& hints_;
   const AntiEntropy& anti_entropy_;
   std::map<RangeId, std::shared_ptr<Walk>> walks_;  // One walk for each replica that still hands its writes over.

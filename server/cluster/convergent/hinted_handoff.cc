@@ -22,7 +22,7 @@ constexpr Duration kHintPause = 250 * kMillisecond;
 
 void HintedHandoff::note(RangeId range, NodeId node, std::string_view key) {
   if (bytes_ >= kNotedBytesMax) {
-    if (LocalCopy* copy = ranges_.copy_of(range)) copy->lose_hints(node);
+    if (ConvergentReplica* copy = ranges_.copy_of(range)) copy->lose_hints(node);
     return metrics_.hints_dropped.add_owned();
   }
   if (!owed_[{range, node}].keys.emplace(key).second) return;
@@ -54,7 +54,7 @@ void HintedHandoff::tick() {
   hand_on_at_ = loop_.now() + kHintPause;
   std::vector<std::pair<RangeId, RangeId>> stored;
   for (const RangeId holder : ranges_.local()) {
-    const LocalCopy& copy = *ranges_.copy_of(holder);
+    const ConvergentReplica& copy = *ranges_.copy_of(holder);
     for (const auto& [range, bytes] : copy.hints()) {
       if (copy.surveyed()) stored.emplace_back(holder, range);
     }
@@ -123,7 +123,7 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
 void HintedHandoff::store(ConvergentRange& range, const Note& request, const Source& source) {
   const auto& local = ranges_.local();
   const auto holder = std::ranges::find_if(local, [&](RangeId id) {
-    const LocalCopy& copy = *ranges_.copy_of(id);
+    const ConvergentReplica& copy = *ranges_.copy_of(id);
     const auto stored = copy.hints().find(range.id);
     return copy.surveyed() && copy.replica().keyspace() == range.keyspace &&
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
@@ -134,7 +134,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
     return now != nullptr && now->admits(source);
   };
   const consensus::ProtocolEvent event{.kind = EventKind::kHintStored, .node = source.node, .first = range.id.value};
-  const auto done = [this, source, id = request.id, holder = *holder, event](const LocalCopy::Merged& merged) {
+  const auto done = [this, source, id = request.id, holder = *holder, event](const ConvergentReplica::Merged& merged) {
     if (merged.taken) {
       metrics_.hints_stored.add_owned();
       ranges_.record(holder, event);
@@ -146,7 +146,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
 
 bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
   return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
-           const LocalCopy& copy = *ranges_.copy_of(id);
+           const ConvergentReplica& copy = *ranges_.copy_of(id);
            return copy.replica().keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
          });
 }
@@ -160,7 +160,7 @@ std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const
 
 void HintedHandoff::hand_on(RangeId holder, RangeId range) {
   const ConvergentRange* target = ranges_.find(range);
-  LocalCopy* copy = ranges_.copy_of(holder);
+  ConvergentReplica* copy = ranges_.copy_of(holder);
   const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
   if (target == nullptr || copy == nullptr || !std::ranges::all_of(receivers(*target), reached)) return;
   ++handing_on_;
@@ -178,7 +178,7 @@ void HintedHandoff::hand_on_row(RangeId holder, RangeId range, const std::pair<s
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();
   const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
-    LocalCopy* copy = ranges_.copy_of(holder);
+    ConvergentReplica* copy = ranges_.copy_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
     count_delivered(range);
     ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});

@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "server/cluster/convergent/range_table.h"
+#include "server/cluster/convergent/convergent_range_table.h"
 #include "server/cluster/convergent/values/wait_group.h"
 
 namespace cairn::server {
 
 class HintedHandoff : ShardPart {
  public:
-  HintedHandoff(const ShardPart& part, PeerExchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
+  HintedHandoff(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, ConvergentMetrics& metrics)
       : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void note(RangeId range, NodeId node, std::string_view key);
@@ -45,7 +45,7 @@ class HintedHandoff : ShardPart {
                    const std::shared_ptr<WaitGroup>& all);
 
   PeerExchange& exchange_;
-  RangeTable& ranges_;
+  ConvergentRangeTable& ranges_;
   ConvergentMetrics& metrics_;
   std::map<Debtor, Owed> owed_;
   uint64_t bytes_ = 0;

@@ -34,7 +34,7 @@ class ConvergentHost {
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // Sends the call to the node that coordinates the range now. `done` gets its reply.
   virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
-  // Destroys the replicas that have left their ranges and that Convergent::keeps() no longer holds.
+  // Destroys the replicas that have left their ranges and that ConvergentRanges::keeps() no longer holds.
   virtual void release_replicas() = 0;
   virtual void renew(RangeId range) = 0;  // Destroys the local replica, so that an empty one takes its place.
   virtual uint64_t import_of(KeyspaceId keyspace) = 0;  // The import that the keyspace follows, as in RowView::import.

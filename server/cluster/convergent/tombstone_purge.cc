@@ -61,7 +61,7 @@ void TombstonePurge::read_page(const SweepPointer& sweep) {
   sweep->marks.clear();
   sweep->empties = exchange_.level() >= kCrossingsLevel;
   range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
-    LocalCopy* copy = ranges_.copy_of(sweep->range);
+    ConvergentReplica* copy = ranges_.copy_of(sweep->range);
     if (!ok || copy == nullptr) return end(sweep, false);
     sweep->next = std::move(next);
     std::erase_if(rows, [&](const auto& row) {
@@ -107,7 +107,7 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
 // A replica that has purged a row writes as if the key had never been. Where that write meets the row, it must find
 // nothing in it: neither an expiry that takes it, nor values that it frees of their expiry.
 void TombstonePurge::buried(const SweepPointer& sweep) {
-  LocalCopy* copy = ranges_.copy_of(sweep->range);
+  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
   if (copy == nullptr) return end(sweep, false);
   std::erase_if(sweep->rows, [&](const auto& row) {
     if (!sweep->differing.contains(row.first)) return false;
@@ -132,7 +132,7 @@ void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
   CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
   const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
   if (ok && !sweep->next.empty()) return void(loop_.run_after(worked, [this, sweep] { read_page(sweep); }));
-  LocalCopy* copy = ranges_.copy_of(sweep->range);
+  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
   if (!ok && copy != nullptr) copy->note_dead(sweep->first, sweep->end);
   next_at_ = loop_.now() + worked;
 }

@@ -11,14 +11,14 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/convergent/convergent_range_table.h"
 #include "server/cluster/convergent/hinted_handoff.h"
-#include "server/cluster/convergent/range_table.h"
 
 namespace cairn::server {
 
 class TombstonePurge : ShardPart {
  public:
-  TombstonePurge(const ShardPart& part, PeerExchange& exchange, RangeTable& ranges, HintedHandoff& hints,
+  TombstonePurge(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
                  ConvergentMetrics& metrics)
       : ShardPart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
@@ -52,7 +52,7 @@ class TombstonePurge : ShardPart {
   bool is_dead(std::string_view row) const;
 
   PeerExchange& exchange_;
-  RangeTable& ranges_;
+  ConvergentRangeTable& ranges_;
   HintedHandoff& hints_;
   ConvergentMetrics& metrics_;
   Instant next_at_ = 0;

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/plant.h"
-#include "server/cluster/convergent/convergent.h"
+#include "server/cluster/convergent/convergent_ranges.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"

@@ -15,7 +15,7 @@ class TabletImage;
 
 namespace cairn::server {
 
-class Convergent;
+class ConvergentRanges;
 class Directory;
 class Ranges;
 class Replica;
@@ -29,7 +29,7 @@ class CutImages : ShardPart {
  public:
   using Image = std::shared_ptr<const storage::TabletImage>;
   using Opened = std::function<void(Result<Image>)>;
-  CutImages(const ShardPart& part, const Ranges& ranges, Convergent& convergent)
+  CutImages(const ShardPart& part, const Ranges& ranges, ConvergentRanges& convergent)
       : ShardPart(part), ranges_(ranges), convergent_(convergent) {}
 
   void marked(Replica& replica, uint64_t cut);  // The replica has just applied the mark of the cut: makes its image.
@@ -39,7 +39,7 @@ class CutImages : ShardPart {
   void release(uint64_t cut) { held_.erase(cut); }
   void tick(bool has_room);  // Drops the cuts whose lease is over, and all cuts if the disk is full.
 
-  // CutCoordinator::open() and CutCoordinator::directory() describe these two functions.
+  // ConsistentCutCoordinator::open() and ConsistentCutCoordinator::directory() describe these two functions.
   void open(uint64_t cut, RangeId range, LogIndex mark, Opened done);
   std::shared_ptr<const Directory> directory(uint64_t cut, LogIndex mark) const;
 
@@ -57,7 +57,7 @@ class CutImages : ShardPart {
   const Part* find(uint64_t cut, RangeId range, LogIndex mark) const;
 
   const Ranges& ranges_;
-  Convergent& convergent_;
+  ConvergentRanges& convergent_;
   std::map<uint64_t, Held> held_;
 };
 

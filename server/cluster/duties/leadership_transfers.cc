@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/cluster/duties/health.h"
+#include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 

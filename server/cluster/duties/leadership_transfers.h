@@ -9,11 +9,11 @@
 
 namespace cairn::server {
 
-class Health;
+class NodeHealthMonitor;
 
 class LeadershipTransfers : NodePart {
  public:
-  LeadershipTransfers(const NodePart& part, const Health& health) : NodePart(part), health_(health) {}
+  LeadershipTransfers(const NodePart& part, const NodeHealthMonitor& health) : NodePart(part), health_(health) {}
 
   // Hands leaderships to the nodes that the slot map advertises, if their replicas have caught up. It takes a few
   // ranges at a time, so call it often.
@@ -24,7 +24,7 @@ class LeadershipTransfers : NodePart {
  private:
   NodeId successor(const Replica& replica) const;
 
-  const Health& health_;
+  const NodeHealthMonitor& health_;
   // A handover of this range to this node is not tried again before the given time.
   std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;
 };

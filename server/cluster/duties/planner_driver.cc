@@ -4,8 +4,8 @@
 
 #include "base/assert.h"
 #include "server/cluster/clients/prefix_search.h"
-#include "server/cluster/duties/health.h"
-#include "server/cluster/duties/range_reports.h"
+#include "server/cluster/duties/node_health_monitor.h"
+#include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/shard/shards.h"

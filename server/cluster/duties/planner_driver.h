@@ -13,12 +13,12 @@
 
 namespace cairn::server {
 
-class Health;
-class RangeReports;
+class NodeHealthMonitor;
+class RangeStatsReporter;
 
 class PlannerDriver : NodePart {
  public:
-  PlannerDriver(const NodePart& part, const Health& health, const RangeReports& reports)
+  PlannerDriver(const NodePart& part, const NodeHealthMonitor& health, const RangeStatsReporter& reports)
       : NodePart(part), health_(health), reports_(reports) {}
   void tick();
   void request(std::string_view encoded, const ReplyTarget& target);
@@ -38,8 +38,8 @@ class PlannerDriver : NodePart {
   void go_on_later();
   void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
 
-  const Health& health_;
-  const RangeReports& reports_;
+  const NodeHealthMonitor& health_;
+  const RangeStatsReporter& reports_;
   Planner planner_;
   bool writing_ = false;
   bool later_ = false;

@@ -39,7 +39,7 @@
 #include "server/call/command_call.h"
 #include "server/cluster/forward/in_doubt_resolver.h"
 #include "server/cluster/forward/key_hashes.h"
-#include "server/cluster/forward/refused_streams.h"
+#include "server/cluster/forward/refused_forward_streams.h"
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/forward/unrouted_commands.h"
 

@@ -4,7 +4,7 @@
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
-#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/router/system_row_store.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/cluster/transactions/transaction_coordinator.h"
 #include "server/commands/index/global_index_writer.h"
@@ -103,7 +103,8 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
                               2,
                               {{ReplyTarget::Kind::kCallback, {}, kOwnLine | ++publications_, 0}}});
   chore.published = std::move(keys);
-  auto done = [this, name, keyspace, pause, next = std::move(next)](std::string_view reply, GatheredRows* /*rows*/) {
+  auto done = [this, name, keyspace, pause, next = std::move(next)](std::string_view reply,
+                                                                    TransactionReadCache* /*rows*/) {
     if (reply.starts_with('+')) {
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
       // It looks once more, for a publication may leave some terms to the next one.

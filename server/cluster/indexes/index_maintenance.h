@@ -10,13 +10,13 @@
 
 namespace cairn::server {
 
-class SharedRows;
+class SystemRowStore;
 class TransactionCoordinator;
 
 // Thread safety: on the range loop.
 class IndexMaintenance : ShardPart {
  public:
-  IndexMaintenance(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SharedRows& shared_rows,
+  IndexMaintenance(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows,
                    TransactionCoordinator& transactions)
       : ShardPart(part),
         ranges_(ranges),
@@ -50,7 +50,7 @@ class IndexMaintenance : ShardPart {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
-  SharedRows& shared_rows_;
+  SystemRowStore& shared_rows_;
   TransactionCoordinator& transactions_;
   std::map<Name, Chore> chores_;
   std::array<std::deque<Name>, 2> queued_;  // Index 0 is for drains, and index 1 for passes.

@@ -48,7 +48,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   const CommandCall call_;  // The client's call, without its arguments.
   const Plan plan_;
   ReplyDone done_;
-  const std::unique_ptr<search::ReplyMaker> maker_;
+  const std::unique_ptr<search::SearchReplyBuilder> maker_;
   const Instant began_;
   TimerId timeout_ = 0;
   std::vector<std::string> terms_;  // The terms that are still to be tried, the next one last.

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "base/text.h"
-#include "server/cluster/membership/joining.h"
+#include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/shard/shards.h"
 
 namespace cairn::server {

@@ -12,11 +12,11 @@
 
 namespace cairn::server {
 
-class Joining;
+class ClusterJoin;
 
 class BootstrapCheck : NodePart {
  public:
-  BootstrapCheck(const NodePart& part, Joining& joining) : NodePart(part), joining_(joining) {}
+  BootstrapCheck(const NodePart& part, ClusterJoin& joining) : NodePart(part), joining_(joining) {}
 
   Result<void> load() const;  // kInvalidArgument: another cluster has claimed this directory's node
   // Without --join the node creates a cluster at once. Otherwise it asks those nodes first: it joins if one is a member
@@ -37,7 +37,7 @@ class BootstrapCheck : NodePart {
   void decide(const Round& round);
   std::string claim_path() const;
 
-  Joining& joining_;
+  ClusterJoin& joining_;
   size_t rounds_ = 0;
   Instant yields_until_ = 0;  // Until then this node creates no cluster, because another node is about to create one.
   Instant new_until_ = 0;     // Until then claimed() can stop this node. 0: this process has created no cluster.

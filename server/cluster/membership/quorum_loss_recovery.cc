@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/cluster/duties/planner_driver.h"
-#include "server/cluster/membership/joining.h"
+#include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"

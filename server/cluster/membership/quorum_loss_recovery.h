@@ -4,16 +4,16 @@
 #include <set>
 
 #include "server/cluster/duties/node_part.h"
-#include "server/cluster/planner/recovery.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 
 namespace cairn::server {
 
 class PlannerDriver;
-class Joining;
+class ClusterJoin;
 
 class QuorumLossRecovery : NodePart {
  public:
-  QuorumLossRecovery(const NodePart& part, const PlannerDriver& planner, Joining& joining)
+  QuorumLossRecovery(const NodePart& part, const PlannerDriver& planner, ClusterJoin& joining)
       : NodePart(part), planner_(planner), joining_(joining) {}
 
   Result<Losses> losses(const std::set<NodeId>& lost) const;
@@ -24,7 +24,7 @@ class QuorumLossRecovery : NodePart {
 
  private:
   const PlannerDriver& planner_;
-  Joining& joining_;
+  ClusterJoin& joining_;
   Instant tell_at_ = 0;
 };
 

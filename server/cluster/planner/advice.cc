@@ -233,7 +233,7 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
   const Directory& directory = *planner.directory;
   facts.split_bytes = planner.settings->split_bytes;
   for (const auto& [id, record] : directory.keyspaces()) {
-    std::optional<TrafficWatch::Verdict> verdict = planner.traffic_of(id);
+    std::optional<WorkloadHistory::Verdict> verdict = planner.traffic_of(id);
     if (!verdict || !planner.settings->balance || directory.rebalancing(id) != sharding::Rebalancing::kDynamic)
       continue;
     const auto spans = directory.range_map().spans(id);

@@ -9,7 +9,7 @@
 
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
-#include "server/cluster/planner/traffic_watch.h"
+#include "server/cluster/planner/workload_history.h"
 
 namespace cairn::server {
 
@@ -29,7 +29,7 @@ struct AdviceFacts {
   // A keyspace whose rebalancing policy is `dynamic`.
   struct Keyspace {
     std::string name;
-    TrafficWatch::Verdict verdict = {};
+    WorkloadHistory::Verdict verdict = {};
     size_t ranges = 0, ranges_min = 0;
     uint64_t bytes = 0, largest_bytes = 0;  // The size of all ranges of the keyspace, and of the largest one.
     // The commands a second of the busiest range that has been too busy for long and could be split. 0: there is none.

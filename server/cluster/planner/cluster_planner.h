@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_director.h"
-#include "server/cluster/planner/recovery.h"
 #include "sharding/slot_map.h"
 
 namespace cairn::server {
@@ -29,7 +29,7 @@ class Planner {
   // std::monostate: nothing to do now. Ask again when the step before is done, or time has passed.
   PlannedStep next(const PlannerFacts& facts);
   void carried_out(const Request& report) { director_.carried_out(report); }
-  Recovery& recovery() { return recovery_; }
+  QuorumLossPlanner& recovery() { return recovery_; }
   // Encodes a change as rows of the system range, and adds the slot maps that follow from it.
   SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
 
@@ -39,7 +39,7 @@ class Planner {
   std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
 
   RangeDirector director_;
-  Recovery recovery_;
+  QuorumLossPlanner recovery_;
   // Whether each node is up, reached by a quorum and has room on its disk, and since when that is so or not so.
   std::map<NodeId, std::pair<bool, Instant>> serving_;
   std::vector<uint64_t> mapped_;        // The inputs for which the slot map was last found to need no change.

@@ -8,7 +8,7 @@
 #include "consensus/quorum_rule.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/planner/range_edits.h"
+#include "server/cluster/planner/range_change_orders.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -307,7 +307,7 @@ class Grant {
   const Request& request_;
   const PlannerFacts& facts_;
   const Directory& directory_;
-  RangeEdits edits_;
+  RangeChangeOrders edits_;
 };
 
 }  // namespace

@@ -6,7 +6,7 @@
 #include <tuple>
 
 #include "server/cluster/planner/index_grants.h"
-#include "server/cluster/planner/range_edits.h"
+#include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/databases.h"
@@ -277,7 +277,7 @@ class KeyspaceGrant {
   const PlannerFacts& facts_;
   const Directory& directory_;
   KeyspaceRecord wanted_;
-  RangeEdits edits_;
+  RangeChangeOrders edits_;
 };
 
 std::map<KeyspaceId, std::vector<std::string>> fences_of(const Directory& directory) {
@@ -328,7 +328,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   return KeyspaceGrant(facts, std::move(record)).create();
 }
 
-void follow_rules(const Directory& directory, RangeEdits& edits) {
+void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
   auto fences = fences_of(directory);
   auto under_way = static_cast<size_t>(std::ranges::count_if(
       directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));

@@ -15,7 +15,7 @@ namespace cairn::server {
 
 inline constexpr uint32_t kUsualRanges = 16;  // A hash keyspace begins with so many unless another number is named.
 
-class RangeEdits;
+class RangeChangeOrders;
 
 inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;
 inline constexpr uint32_t kNewRangesMax = 1024;
@@ -30,7 +30,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
 
 // Gives an order to each range whose fenced prefixes differ from the prefix rules, or whose indexes differ from those
 // of its keyspace.
-void follow_rules(const Directory& directory, RangeEdits& edits);
+void follow_rules(const Directory& directory, RangeChangeOrders& edits);
 // Whether all ranges of the keyspace refuse exactly the prefixes that rules take from it.
 bool fences_stand(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.

@@ -11,7 +11,7 @@
 #include "base/types.h"
 #include "config/settings/node.h"
 #include "consensus/replicated_log.h"
-#include "server/cluster/planner/traffic_watch.h"
+#include "server/cluster/planner/workload_history.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/range_facts.h"
 
@@ -45,7 +45,7 @@ struct PlannerFacts {
   const std::set<NodeId>* given_up = nullptr;
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // This number rises when `ranges` changes.
-  const TrafficWatch* traffic = nullptr;
+  const WorkloadHistory* traffic = nullptr;
 
   const PlannedNode& node(NodeId id) const {
     static const PlannedNode kUnknown;
@@ -63,7 +63,7 @@ struct PlannerFacts {
     return holds ? &found->second : nullptr;
   }
   // None: the cluster is below the level from which ranges report their kinds of commands.
-  std::optional<TrafficWatch::Verdict> traffic_of(KeyspaceId keyspace) const {
+  std::optional<WorkloadHistory::Verdict> traffic_of(KeyspaceId keyspace) const {
     if (traffic == nullptr || directory->level() < kSoleRangeLevel) return std::nullopt;
     return traffic->judge(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);
   }

@@ -7,8 +7,8 @@
 
 #include "base/plant.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/planner/range_edits.h"
-#include "server/cluster/planner/recovery.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
+#include "server/cluster/planner/range_change_orders.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
@@ -128,7 +128,7 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
 
 // An import or a restore is about to make its keyspace large, so its own commands are no reason for a merge.
 std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, KeyspaceId keyspace) {
-  const std::optional<TrafficWatch::Verdict> verdict = facts.traffic_of(keyspace);
+  const std::optional<WorkloadHistory::Verdict> verdict = facts.traffic_of(keyspace);
   if (!verdict) return std::nullopt;
   sharding::Traffic traffic = verdict->traffic;
   if ((traffic.mostly_crosses || traffic.steady_writes) && facts.directory->import_of(keyspace) != 0)
@@ -166,7 +166,7 @@ void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
   }
 }
 
-void give(const sharding::Order& order, const PlannerFacts& facts, RangeEdits& edits) {
+void give(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
   switch (order.kind) {
@@ -205,7 +205,7 @@ bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& 
   return 2 * done.size() > row.order.members.size() && std::ranges::all_of(row.order.members, excused);
 }
 
-void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeEdits& edits) {
+void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.kind == OrderKind::kFreeze) {
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
@@ -226,7 +226,7 @@ void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& r
 
 // The log of group 0 alone decides whether two frozen ranges merge or thaw.
 void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& left, const RangeDescriptor& right,
-                                   RangeEdits& edits) {
+                                   RangeChangeOrders& edits) {
   Progress &first = progress_of(left.id, left.serial), &second = progress_of(right.id, right.serial);
   first.since = std::min(first.since, facts.now);
   std::string hindrance;
@@ -269,7 +269,7 @@ bool RangeDirector::plan_is_due(const PlannerFacts& facts, const std::vector<sha
 
 DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  RangeEdits edits(facts, false);
+  RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
   for (const RangeId id : directory.with_orders()) conclude(facts, *directory.find_range(id), edits);
   update_nodes(facts, edits.change);

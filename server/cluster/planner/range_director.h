@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 
-class RangeEdits;
+class RangeChangeOrders;
 
 class RangeDirector {
  public:
@@ -33,9 +33,9 @@ class RangeDirector {
     Duration length = 0;
   };
   bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
-  void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeEdits& edits);
+  void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
-                      const sharding::RangeDescriptor& right, RangeEdits& edits);
+                      const sharding::RangeDescriptor& right, RangeChangeOrders& edits);
   Progress& progress_of(RangeId range, uint64_t serial);
   bool plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes);
 

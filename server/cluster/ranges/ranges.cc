@@ -7,8 +7,8 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/cluster/convergent/convergent.h"
-#include "server/cluster/ranges/repairs.h"
+#include "server/cluster/convergent/convergent_ranges.h"
+#include "server/cluster/ranges/replica_repairs.h"
 #include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/commit/move_steps.h"
@@ -45,8 +45,8 @@ bool is_answer(const consensus::Message& message) {
 }
 }  // namespace
 
-Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events,
-               Convergent& convergent, Repairs& repairs, SplitsAndMerges& reshapes)
+Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeObserver& events,
+               ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes)
     : ShardPart(part),
       storage_(storage),
       host_(host),
@@ -442,7 +442,7 @@ void Ranges::follow_shapes() {
   }
   by_place_.clear();
   for (const KeyspaceId keyspace : keyspaces) {
-    by_place_.emplace_back(keyspace, SlotReplicas(map.spans(keyspace), [&](RangeId id) {
+    by_place_.emplace_back(keyspace, LocalReplicaBySlot(map.spans(keyspace), [&](RangeId id) {
                              Replica* replica = find(id);
                              return replica != nullptr && !replica->blank() ? replica : nullptr;
                            }));

@@ -15,8 +15,8 @@
 
 #include "base/key_place.h"
 #include "consensus/replicated_log.h"
+#include "server/cluster/ranges/local_replica_by_slot.h"
 #include "server/cluster/ranges/shard_storage.h"
-#include "server/cluster/ranges/slot_replicas.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
 
@@ -28,16 +28,16 @@ class Tablet;
 
 namespace cairn::server {
 
-class Convergent;
-class Repairs;
+class ConvergentRanges;
+class ReplicaRepairs;
 class ReplicaHost;
 class SplitsAndMerges;
 struct ConsensusFrame;
 
 // These callbacks tell the rest of a shard what has become of its replicas.
-class RangeEvents {
+class RangeObserver {
  public:
-  virtual ~RangeEvents() = default;
+  virtual ~RangeObserver() = default;
   virtual void replica_added(Replica& replica) = 0;
   virtual void replica_removed(Replica& replica) = 0;  // The replica is about to be destroyed.
   virtual void snapshot_installed(Replica& replica) = 0;
@@ -50,8 +50,8 @@ class RangeEvents {
 class Ranges : ShardPart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
-  Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events, Convergent& convergent,
-         Repairs& repairs, SplitsAndMerges& reshapes);
+  Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeObserver& events,
+         ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes);
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
@@ -127,16 +127,16 @@ class Ranges : ShardPart {
 
   ShardStorage& storage_;
   ReplicaHost& host_;
-  RangeEvents& events_;
-  Convergent& convergent_;
-  Repairs& repairs_;
+  RangeObserver& events_;
+  ConvergentRanges& convergent_;
+  ReplicaRepairs& repairs_;
   SplitsAndMerges& reshapes_;
   Instant started_at_ = 0;
   // A faster index of `replicas_`, because a forwarded command looks up its replica several times.
   boost::unordered_flat_map<uint64_t, Replica*> by_id_;
   Replicas replicas_;
   sharding::RangeMap map_;
-  std::vector<std::pair<KeyspaceId, SlotReplicas>> by_place_;
+  std::vector<std::pair<KeyspaceId, LocalReplicaBySlot>> by_place_;
   // The version of the directory's ranges that the replicas match. 0: reconcile() has work left.
   uint64_t reconciled_ = 0;
   std::map<RangeId, ReplicaId> tombstones_;

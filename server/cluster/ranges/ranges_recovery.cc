@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include "server/cluster/ranges/ranges.h"
-#include "server/cluster/ranges/repairs.h"
+#include "server/cluster/ranges/replica_repairs.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/commit/move_steps.h"

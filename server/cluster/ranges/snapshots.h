@@ -19,7 +19,7 @@
 
 namespace cairn::server {
 
-class RangeEvents;
+class RangeObserver;
 class Ranges;
 class Replica;
 class ShardStorage;
@@ -54,7 +54,7 @@ std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t sna
 // Thread safety: on the range loop; file reads and writes run in the background.
 class Snapshots : ShardPart {
  public:
-  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeEvents& events)
+  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeObserver& events)
       : ShardPart(part), storage_(storage), ranges_(ranges), events_(events) {}
 
   // Leader: `need` came out of the core.
@@ -150,7 +150,7 @@ class Snapshots : ShardPart {
 
   ShardStorage& storage_;
   Ranges& ranges_;
-  RangeEvents& events_;
+  RangeObserver& events_;
   uint64_t ids_given_ = 0;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
   std::map<uint64_t, Incoming> incoming_;  // by snapshot id

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "server/call/outcome.h"
-#include "server/cluster/convergent/convergent.h"
+#include "server/cluster/convergent/convergent_ranges.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -27,8 +27,8 @@ void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) 
 }
 }  // namespace
 
-RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
-                         Resume resume)
+RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay,
+                         SessionHub& hub, Resume resume)
     : ShardPart(part),
       ranges_(ranges),
       convergent_(convergent),

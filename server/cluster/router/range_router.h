@@ -8,11 +8,11 @@
 #include "server/call/peers.h"
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/router/follower_reads.h"
-#include "server/cluster/router/peer_commands.h"
+#include "server/cluster/router/forwarded_command_server.h"
 
 namespace cairn::server {
 
-class Convergent;
+class ConvergentRanges;
 
 inline constexpr RangeId kAnyRange{~uint64_t{0}};  // The range of a call that has to find its range by its slot.
 
@@ -20,7 +20,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
  public:
   // This callback takes up a command of a client that has waited for its range. See ForwardingHost::resume().
   using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
-  RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
+  RangeRouter(const ShardPart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay, SessionHub& hub,
               Resume resume);
 
   // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.
@@ -78,7 +78,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
 
   Forwarding& forwarding() { return forwarding_; }
   FollowerReads& follower_reads() { return follower_reads_; }
-  PeerCommands& peer_commands() { return peer_commands_; }
+  ForwardedCommandServer& peer_commands() { return peer_commands_; }
 
  private:
   // ForwardingHost
@@ -101,14 +101,14 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool is_convergent(RangeId range) const;
 
   Ranges& ranges_;
-  Convergent& convergent_;
+  ConvergentRanges& convergent_;
   Relay& relay_;
   SessionHub& hub_;
   const Resume resume_;
   Forwarding forwarding_;
   InDoubtResolver in_doubt_resolver_;
   FollowerReads follower_reads_{*this, *this, ranges_, hub_};
-  PeerCommands peer_commands_{*this, *this, ranges_, relay_};
+  ForwardedCommandServer peer_commands_{*this, *this, ranges_, relay_};
   std::map<RangeId, NodeId> leader_hints_;
   std::map<RangeId, KnownLog> known_logs_;
   std::string spare_reply_;

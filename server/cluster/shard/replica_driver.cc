@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
-#include "server/cluster/convergent/convergent.h"
+#include "server/cluster/convergent/convergent_ranges.h"
 #include "server/cluster/cut/cut_images.h"
 #include "server/cluster/indexes/index_maintenance.h"
-#include "server/cluster/ranges/repairs.h"
+#include "server/cluster/ranges/replica_repairs.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -158,7 +158,7 @@ void ReplicaDriver::forget(Replica& replica) {
 
 // ---- what replicas ask for ----
 
-RowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
+ConvergentRowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
 
 void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(replica, cut); }
 

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "server/cluster/router/messaging.h"
+#include "server/cluster/router/cluster_pub_sub.h"
 #include "server/cluster/shard/write_admission.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -20,9 +20,9 @@ class Snapshots;
 class ReplicaDriver final : ShardPart, public ReplicaHost {
  public:
   ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
-                WriteAdmission& admission, RangeRouter& range_router, Messaging& messaging, Convergent& convergent,
-                Snapshots& snapshots, SplitsAndMerges& reshapes, Repairs& repairs, IndexMaintenance& index_maintenance,
-                CutImages& cut_images)
+                WriteAdmission& admission, RangeRouter& range_router, ClusterPubSub& messaging,
+                ConvergentRanges& convergent, Snapshots& snapshots, SplitsAndMerges& reshapes, ReplicaRepairs& repairs,
+                IndexMaintenance& index_maintenance, CutImages& cut_images)
       : ShardPart(part),
         host_(host),
         storage_(storage),
@@ -83,7 +83,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   bool admits_writes(Replica& replica) override { return admission_.admits(replica); }
   void wrote(Replica& replica, size_t bytes) override { admission_.wrote(replica, bytes); }
   ReplicaMetrics& metrics() override { return counters_.replica; }
-  RowSteps& row_steps() override;
+  ConvergentRowSteps& row_steps() override;
 
  private:
   void pursue_order(Replica& replica);
@@ -93,11 +93,11 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   Ranges& ranges_;
   WriteAdmission& admission_;
   RangeRouter& range_router_;
-  Messaging& messaging_;
-  Convergent& convergent_;
+  ClusterPubSub& messaging_;
+  ConvergentRanges& convergent_;
   Snapshots& snapshots_;
   SplitsAndMerges& reshapes_;
-  Repairs& repairs_;
+  ReplicaRepairs& repairs_;
   IndexMaintenance& index_maintenance_;
   CutImages& cut_images_;
   uint64_t status_changes_ = 0;

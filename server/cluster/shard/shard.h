@@ -5,26 +5,26 @@
 
 #include "server/cluster/clients/admin_command_runner.h"
 #include "server/cluster/clients/command_router.h"
-#include "server/cluster/convergent/convergent.h"
-#include "server/cluster/cut/cut_coordinator.h"
-#include "server/cluster/cut/exports.h"
+#include "server/cluster/convergent/convergent_ranges.h"
+#include "server/cluster/cut/consistent_cut_coordinator.h"
+#include "server/cluster/cut/rdb_exports.h"
+#include "server/cluster/indexes/index_build_monitor.h"
 #include "server/cluster/indexes/index_maintenance.h"
-#include "server/cluster/indexes/index_watch.h"
-#include "server/cluster/ranges/log_purge.h"
-#include "server/cluster/ranges/repairs.h"
+#include "server/cluster/ranges/log_truncation.h"
+#include "server/cluster/ranges/replica_repairs.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/ranges/splits_and_merges.h"
-#include "server/cluster/router/shared_rows.h"
-#include "server/cluster/router/user_row.h"
-#include "server/cluster/shard/disk_watch.h"
+#include "server/cluster/router/cluster_user_store.h"
+#include "server/cluster/router/system_row_store.h"
 #include "server/cluster/shard/replica_driver.h"
 #include "server/cluster/shard/replica_reports.h"
+#include "server/cluster/shard/timed_log_writer.h"
 #include "server/cluster/transactions/transaction_coordinator.h"
 
 namespace cairn::server {
 
 // It joins its parts, and hands them the events of its data transport and of its node. Thread safety: on its loop.
-class Shard final : public TransportEvents, private RangeEvents, private ConvergentHost {
+class Shard final : public TransportEvents, private RangeObserver, private ConvergentHost {
  public:
   // The references outlive the shard. It lists its replicas in `all_replicas`.
   Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node,
@@ -46,12 +46,12 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   CommandRouter& router() { return router_; }  // The commands of this shard's connections go here.
   RangeRouter& range_router() { return range_router_; }
   Ranges& ranges() { return ranges_; }
-  Convergent& convergent() { return convergent_; }
-  CutCoordinator& cuts() { return cuts_; }
-  Repairs& repairs() { return repairs_; }
+  ConvergentRanges& convergent() { return convergent_; }
+  ConsistentCutCoordinator& cuts() { return cuts_; }
+  ReplicaRepairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
-  const UserRow& user_row() const { return user_row_; }
-  SharedRows& shared_rows() { return shared_rows_; }
+  const ClusterUserStore& user_row() const { return user_row_; }
+  SystemRowStore& shared_rows() { return shared_rows_; }
   ReplicaReports& reports() { return reports_; }
   AdminCommandRunner& admin_commands() { return admin_commands_; }
   FrameSender& sender() { return sender_; }
@@ -77,7 +77,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   // Handles a frame about forwarded commands or notices. It may have come through a relay.
   void on_command_frame(const PeerIdentity& from, const SharedBytes& frame);
 
-  // RangeEvents
+  // RangeObserver
   void replica_added(Replica& replica) override;
   void replica_removed(Replica& replica) override;
   void snapshot_installed(Replica& replica) override;
@@ -107,29 +107,30 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   FrameSender sender_{*env_.data, counters_.frames};
   const ShardPart part_{loop_, node_, sender_, counters_};
   // The order of the members matters: those above `ranges_` outlive the replicas, which use them.
-  Repairs repairs_{part_, storage_, ranges_, snapshots_};
+  ReplicaRepairs repairs_{part_, storage_, ranges_, snapshots_};
   Relay relay_{part_};
-  Messaging messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
-  SharedRows shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
-  DiskWatch disk_watch_{*env_.writer, *env_.clock};
+  ClusterPubSub messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
+  SystemRowStore shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
+  TimedLogWriter disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
   CutImages cut_images_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_, host_};
   ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,
                         convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
-  Convergent convergent_{part_, *this};
+  ConvergentRanges convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
   SplitsAndMerges reshapes_{part_, storage_, ranges_, driver_};
-  LogPurge purge_{ranges_};
+  LogTruncation purge_{ranges_};
   SessionHub hub_{node_.options.parameters};
-  UserRow user_row_{part_, shared_rows_, hub_};  // The constructor registers it with `shared_rows_` and `hub_`.
+  ClusterUserStore user_row_{part_, shared_rows_,
+                             hub_};  // The constructor registers it with `shared_rows_` and `hub_`.
   RangeRouter range_router_;
   TransactionCoordinator transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
   IndexMaintenance index_maintenance_{part_, ranges_, range_router_, shared_rows_, transactions_};
-  IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
-  CutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
-  Exports exports_{part_, cuts_, hub_};  // The constructor registers it with `hub_`.
+  IndexBuildMonitor index_watch_{part_, ranges_, range_router_, shared_rows_};
+  ConsistentCutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
+  RdbExports exports_{part_, cuts_, hub_};  // The constructor registers it with `hub_`.
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
   AdminCommandRunner admin_commands_{loop_, router_};

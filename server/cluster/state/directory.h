@@ -34,7 +34,7 @@ struct ClusterRecord {
   // The highest ones that were given out, also to keyspaces that are deleted.
   uint32_t last_keyspace = 0, last_number = 0;
   RangeId last_range = {};  // as of the last deletion or recovery
-  // By recoveries (recovery.h): the nodes, and the ranges whose replicas were of no use any more.
+  // By recoveries (quorum_loss_planner.h): the nodes, and the ranges whose replicas were of no use any more.
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
   bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
@@ -121,7 +121,7 @@ class Directory {
     return !keyspaces_.contains(id) && id != kCursorKeyspace && cluster_ && serial_of(id) <= cluster_->last_keyspace;
   }
 
-  // What clients have set for the cluster (SharedValues), by the one letter of its key. Empty: nothing.
+  // What clients have set for the cluster (ClusterWideValues), by the one letter of its key. Empty: nothing.
   struct Shared {
     std::string bytes;
     uint64_t hash = 0;

@@ -25,7 +25,7 @@ struct Identity {
   Incarnation outlived;     // peers have seen this life of the node, which the directory does not know: it is an older
                             // copy and refused for good; 0: no
   uint32_t level = kFirstLevel;  // of the cluster; a build below it does not start
-  std::set<NodeId> given_up;     // see recovery.h
+  std::set<NodeId> given_up;     // see quorum_loss_planner.h
 };
 
 // Reads it, or makes a fresh one if the directory has none. Damage is kCorruption: never guess an identity.

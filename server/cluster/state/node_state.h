@@ -8,7 +8,7 @@
 #include <string>
 
 #include "consensus/replicated_log.h"
-#include "server/call/agreed_time.h"
+#include "server/call/cluster_wall_clock.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/follower_pressure.h"
 #include "server/cluster/state/identity.h"
@@ -44,7 +44,7 @@ struct NodeState final : consensus::LivenessView {
   std::map<NodeId, PeerReport> liveness;
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
-  AgreedTime time;
+  ClusterWallClock time;
   FullDisks full;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
   const size_t shards;

@@ -5,15 +5,15 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
-#include "server/replica/participant.h"
 #include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
 
 namespace cairn::server {
 namespace {
 constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the decisions of that time
 }  // namespace
 
-void IntentResolver::commit(const StepSender& sender, const std::string& id, const std::string& anchor,
+void IntentResolver::commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
                             const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
   if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
   tell_ranges(
@@ -36,7 +36,7 @@ void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
   if (!untold.empty()) run_next_slice(loop_, [this, commit] { tell_ranges(commit); });
 }
 
-void IntentResolver::forget(const StepSender& sender, const std::string& id, const std::string& anchor) {
+void IntentResolver::forget(const TransactionStepSender& sender, const std::string& id, const std::string& anchor) {
   if (followed_.empty()) {
     loop_.run_after(kForgetAfter, [this] {
       for (const auto& [range, followed] : std::exchange(followed_, {})) {
@@ -49,15 +49,15 @@ void IntentResolver::forget(const StepSender& sender, const std::string& id, con
 }
 
 void IntentResolver::tick() {
-  std::vector<std::pair<KeyspaceId, Participant::Overdue>> overdue;
+  std::vector<std::pair<KeyspaceId, TransactionParticipant::Overdue>> overdue;
   for (Replica* replica : ranges_.attended()) {
-    Participant* participant = replica->participant();
+    TransactionParticipant* participant = replica->participant();
     if (participant == nullptr) continue;
-    for (Participant::Overdue& item : participant->take_overdue())
+    for (TransactionParticipant::Overdue& item : participant->take_overdue())
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
   for (const auto& [keyspace, item] : overdue) {
-    const StepSender sender(router_, keyspace, node_.gate(keyspace));
+    const TransactionStepSender sender(router_, keyspace, node_.gate(keyspace));
     // The anchor asks itself too, for its decision may not be committed yet.
     const auto told = [this, sender, item = item](std::string_view reply) {
       if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);

@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "server/cluster/transactions/step_sender.h"
+#include "server/cluster/transactions/transaction_step_sender.h"
 
 namespace cairn::server {
 
@@ -21,7 +21,7 @@ class IntentResolver : ShardPart {
 
   // Tells the other ranges that the anchor has committed. `anchor` and `others` are one key of each range. `done` runs
   // when all have answered. One turn of the loop tells `ranges_at_once` of them.
-  void commit(const StepSender& sender, const std::string& id, const std::string& anchor,
+  void commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
               const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
               size_t ranges_at_once = SIZE_MAX);
   void tick();  // Looks for overdue intents and decisions in the ranges that this node leads.
@@ -29,13 +29,13 @@ class IntentResolver : ShardPart {
  private:
   // The decisions of one anchor range that all other ranges have followed. One step forgets them together.
   struct Followed {
-    StepSender sender;
+    TransactionStepSender sender;
     std::string key;
     std::vector<std::string> ids = {};
   };
   // A committed transaction whose other ranges are being told.
   struct Commit {
-    StepSender sender;
+    TransactionStepSender sender;
     std::string id, anchor, resolution;
     std::vector<std::string> untold;  // One key of each range that has not been told yet.
     size_t ranges_at_once = 0;
@@ -44,7 +44,7 @@ class IntentResolver : ShardPart {
     bool all_followed = true;
   };
   void tell_ranges(const std::shared_ptr<Commit>& commit);
-  void forget(const StepSender& sender, const std::string& id, const std::string& anchor);
+  void forget(const TransactionStepSender& sender, const std::string& id, const std::string& anchor);
 
   Ranges& ranges_;
   RangeRouter& router_;

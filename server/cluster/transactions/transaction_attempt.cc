@@ -13,7 +13,7 @@
 namespace cairn::server {
 namespace {
 
-using Evaluated = GroupEvaluation::Result;
+using Evaluated = TransactionEvaluator::Result;
 
 // A range that is silent for so long has no leader. Meanwhile the keys of other ranges are let go.
 constexpr Duration kSilenceMax = 1500 * kMillisecond;
@@ -41,8 +41,8 @@ constexpr std::string_view kTooFewCopies =
 
 }  // namespace
 
-TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, StepSender sender, Plan plan,
-                                       std::shared_ptr<GroupEvaluation> evaluation, Owner owner)
+TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender,
+                                       Plan plan, std::shared_ptr<TransactionEvaluator> evaluation, Owner owner)
     : loop_(loop),
       intent_resolver_(intent_resolver),
       sender_(sender),
@@ -54,7 +54,7 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_
       began_(loop.now()),
       renew_at_(began_ + kLockRenewal) {}
 
-GroupEvaluation& TransactionAttempt::evaluation() {
+TransactionEvaluator& TransactionAttempt::evaluation() {
   CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
   return *evaluation_;
 }
@@ -108,7 +108,7 @@ void TransactionAttempt::gather() {
 }
 
 bool TransactionAttempt::ends_at_limit() {
-  const GatheredRows& rows = evaluation().rows();
+  const TransactionReadCache& rows = evaluation().rows();
   if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
     end(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
@@ -118,7 +118,7 @@ bool TransactionAttempt::ends_at_limit() {
 }
 
 void TransactionAttempt::place(Key& key) {
-  if (key.share == GatheredRows::kNoShare) {
+  if (key.share == TransactionReadCache::kNoShare) {
     const std::optional<RangeId> range = sender_.range_of(key.name);
     const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
     key.share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
@@ -191,7 +191,7 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
   }
   evaluation().parts()[share].version_counter = answer->version_counter;
   if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
-  GatheredRows& rows = evaluation().rows();
+  TransactionReadCache& rows = evaluation().rows();
   if (rows.take(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
     time_.now_ms = std::max(time_.now_ms, answer->now_ms);
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
@@ -221,7 +221,7 @@ bool TransactionAttempt::begin_run() {
 void TransactionAttempt::evaluate() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (!evaluation().is_paused() && !begin_run()) return gather();
-  const GroupEvaluation::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
+  const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
   const Evaluated here =
@@ -255,15 +255,17 @@ void TransactionAttempt::take_any_range() {
 void TransactionAttempt::evaluated(Evaluated result) {
   if (result == Evaluated::kNeedsRows) return gather();
   if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
-  std::vector<GroupEvaluation::Part>& parts = evaluation().parts();
+  std::vector<TransactionEvaluator::Part>& parts = evaluation().parts();
   const std::string& messages = evaluation().messages();
   if (parts.empty() && !messages.empty()) return take_any_range();
-  const auto size = [](const GroupEvaluation::Part& part) { return part.effects.bytes().size() + part.notices.size(); };
+  const auto size = [](const TransactionEvaluator::Part& part) {
+    return part.effects.bytes().size() + part.notices.size();
+  };
   const auto largest = std::ranges::max_element(parts, {}, size);
   if (largest != parts.end()) largest->notices += messages;  // they leave before the reply
   if (largest == parts.end() || size(*largest) == 0) return confirm();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
-  const auto fits = [&](const GroupEvaluation::Part& part) {
+  const auto fits = [&](const TransactionEvaluator::Part& part) {
     return RowView::Effects{size(part), part.effects.count()}.within(evaluation().part_max());
   };
   if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
@@ -322,7 +324,7 @@ void TransactionAttempt::decide() {
 
 void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   const RangeShare& sent = shares_[share];
-  const GroupEvaluation::Part part = std::exchange(evaluation().parts()[share], {});
+  const TransactionEvaluator::Part part = std::exchange(evaluation().parts()[share], {});
   const bool decides = share == anchor_;
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
@@ -404,7 +406,7 @@ void TransactionAttempt::end(End how, std::string_view error) {
 // that.
 void TransactionAttempt::free_rows() {
   if (lent_) return;
-  const GatheredRows& rows = evaluation().rows();
+  const TransactionReadCache& rows = evaluation().rows();
   const bool clears = unanswered_ == 0 && (rows.bytes() > kFreedOnLoopMax || rows.keys().size() > kKeysInTurnMax);
   if (!clears && !evaluation().is_paused()) return;
   lent_ = true;

@@ -10,8 +10,8 @@
 // Invariant: from then on the attempt aborts nothing, unless the anchor has said that it did not commit.
 #pragma once
 
-#include "server/cluster/transactions/group_evaluation.h"
 #include "server/cluster/transactions/intent_resolver.h"
+#include "server/cluster/transactions/transaction_evaluator.h"
 
 namespace cairn::server {
 
@@ -56,8 +56,8 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     std::function<void(End)> ended;   // Called once, perhaps inside start(), and never after abandon().
   };
 
-  TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, StepSender sender, Plan plan,
-                     std::shared_ptr<GroupEvaluation> evaluation, Owner owner);
+  TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
+                     std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
 
   void start(KeyNames further_keys);  // The attempt locks `further_keys` beside the keys that its commands name.
   void tick();                        // Renews the locks, and enforces the time limits.
@@ -65,7 +65,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
 
   // Requires: no background thread has the evaluation. That holds while the owner is told of kDone. After any other
   // end, a cancelled run may still go on in the background.
-  GroupEvaluation& evaluation();
+  TransactionEvaluator& evaluation();
   // After the end, returns the further keys of start() and the keys that the evaluation has found, for the next
   // attempt.
   KeyNames take_further_keys() { return std::move(further_keys_); }
@@ -74,7 +74,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   bool wrote() const { return deciding_; }             // True: the anchor was asked to commit, and has not refused.
 
  private:
-  using Key = GatheredRows::Key;
+  using Key = TransactionReadCache::Key;
   using Next = void (TransactionAttempt::*)();
   // Sends one step to the range of shares_[share], and returns the number of keys that the step deals with.
   using Send = size_t (TransactionAttempt::*)(size_t share);
@@ -105,7 +105,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   bool begin_run();
   void evaluate();
   void take_any_range();
-  void evaluated(GroupEvaluation::Result result);
+  void evaluated(TransactionEvaluator::Result result);
   void confirm();
   void prepare();
   void decide();
@@ -132,9 +132,9 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
 
   const Loop& loop_;
   IntentResolver& intent_resolver_;
-  const StepSender sender_;
+  const TransactionStepSender sender_;
   const Plan plan_;
-  std::shared_ptr<GroupEvaluation> evaluation_;
+  std::shared_ptr<TransactionEvaluator> evaluation_;
   // A background thread has the evaluation. Meanwhile only its cancel() and time_passed() may be called.
   bool lent_ = false;
   Owner owner_;
@@ -147,7 +147,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   std::vector<Key*> unplaced_;
   std::vector<RangeShare> shares_;
   size_t anchor_ = 0;                      // The index of the anchor range in shares_.
-  GroupEvaluation::Time time_;             // The latest time that a leader has told with its locks.
+  TransactionEvaluator::Time time_;        // The latest time that a leader has told with its locks.
   uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.
   const Instant began_;
   Instant renew_at_ = 0;

@@ -120,7 +120,7 @@ bool TransactionCoordinator::read_at_once(const CommandCall& call, RespWriter& r
   return true;
 }
 
-StepSender TransactionCoordinator::sender_for(KeyspaceId keyspace, Consistency level) const {
+TransactionStepSender TransactionCoordinator::sender_for(KeyspaceId keyspace, Consistency level) const {
   return {router_, keyspace, node_.gate(keyspace), level};
 }
 
@@ -252,13 +252,13 @@ void TransactionCoordinator::start(uint64_t number) {
     if (script && listing_scripts_.contains(*script))
       group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
     if (group.listings > kRangesListedSinglyMax) add_all_ranges(group, keyspace);
-    const StepSender sender = sender_for(keyspace, commands.front().target().consistency);
+    const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency);
     const auto all_wanted = [this, number] {
       return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
     };
     const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
         loop_, intent_resolver_, sender, plan_for(group),
-        std::make_shared<GroupEvaluation>(std::move(commands), facts_of(keyspace)),
+        std::make_shared<TransactionEvaluator>(std::move(commands), facts_of(keyspace)),
         TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
     attempt->start(std::exchange(group.further_keys, {}));
   }
@@ -303,14 +303,14 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(const Group& group) {
   return plan;
 }
 
-GroupEvaluation::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace) const {
+TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
-  GroupEvaluation::Facts facts{{},
-                               audience_,
-                               node_.level(),
-                               {record.retention_ms, leased_import(keyspace, hub_)},
-                               node_.options.replica,
-                               loop_.random() | 1};
+  TransactionEvaluator::Facts facts{{},
+                                    audience_,
+                                    node_.level(),
+                                    {record.retention_ms, leased_import(keyspace, hub_)},
+                                    node_.options.replica,
+                                    loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
   facts.keyspace.number = record.number;
   facts.indexes = node_.directory.indexes(keyspace).catalog;
@@ -391,7 +391,7 @@ void TransactionCoordinator::fall_apart(std::vector<Member> members) {
   }
 }
 
-void TransactionCoordinator::answer(Member& member, std::string_view reply, GatheredRows* rows) {
+void TransactionCoordinator::answer(Member& member, std::string_view reply, TransactionReadCache* rows) {
   const uint64_t session = member.command.target().id;
   if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
     line->second.waiting.empty() ? void(lines_.erase(line)) : loop_.run_later([this, session] { advance(session); });

@@ -25,7 +25,7 @@ class TransactionCoordinator : ShardPart {
     OwnedCommand command;
     // If set, this gets the reply in place of the connection. `rows` tells since when the keys are watched, and is null
     // if the transaction has not run.
-    std::function<void(std::string_view reply, GatheredRows* rows)> done = {};
+    std::function<void(std::string_view reply, TransactionReadCache* rows)> done = {};
     std::function<bool()> is_wanted = {};  // If set, the transaction is given up once this returns false.
     bool only_reads = false, watches = false;
     bool alone = false;  // The transaction joins no group, because its earlier group has fallen apart.
@@ -40,7 +40,7 @@ class TransactionCoordinator : ShardPart {
   // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);
   void submit(Member member);  // The member may be answered inside this call.
-  StepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
+  TransactionStepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
 
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
@@ -84,12 +84,12 @@ class TransactionCoordinator : ShardPart {
   void add_all_ranges(Group& group, KeyspaceId keyspace) const;
   void learn_from_scripts(const Group& group, TransactionAttempt& attempt);
   TransactionAttempt::Plan plan_for(const Group& group);
-  GroupEvaluation::Facts facts_of(KeyspaceId keyspace) const;
+  TransactionEvaluator::Facts facts_of(KeyspaceId keyspace) const;
   void ended(uint64_t number, End how);
   void try_again(Group& group, End how);
   void release_followers(Group& group);
   void fall_apart(std::vector<Member> members);
-  void answer(Member& member, std::string_view reply, GatheredRows* rows = nullptr);
+  void answer(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
 
   Ranges& ranges_;
   RangeRouter& router_;

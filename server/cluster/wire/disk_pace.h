@@ -1,4 +1,4 @@
-// What a node says of the disk under its log (disk_watch.h).
+// What a node says of the disk under its log (timed_log_writer.h).
 #pragma once
 
 #include <cstdint>

@@ -30,7 +30,7 @@ enum class FrameKind : uint8_t {
   kRelay = 24,      // relay.h
   kRelayLost = 25,  // relay.h
   kLeaving = 26,
-  kNotices = 27,     // messaging.h
+  kNotices = 27,     // cluster_pub_sub.h
   kRangeFacts = 28,  // range_facts.h
   kConvergent = 29,  // server/cluster/convergent/values/notes.h
   kForwardWrite = 30,
@@ -42,7 +42,7 @@ enum class FrameKind : uint8_t {
   kSnapshotResume = 36,
   kReportRequest = 37,  // replica_report.h
   kReport = 38,
-  kCutRequest = 44,  // server/cluster/cut/cut_requests.h
+  kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
   kJoin = 48,
   kJoinReply = 49,

@@ -42,8 +42,8 @@ std::string GlobalIndexWriter::owners_of(const search::Definition& index, std::s
 
 void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
-  KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobalAtOnce);
-  for (const KeyEntries::Entry& entry : entries.entries()) {
+  KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobalAtOnce);
+  for (const KeyIndexEntries::Entry& entry : entries.entries()) {
     const TermChange change = entry.terms.empty() ? TermChange() : entries.global_change(entry);
     if (!change.added.empty()) write(document, *entry.index, change);
   }
@@ -53,8 +53,8 @@ void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
 void GlobalIndexWriter::publish(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
   document.delete_what_is_due();
-  KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
-  for (const KeyEntries::Entry& entry : entries.entries()) {
+  KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
+  for (const KeyIndexEntries::Entry& entry : entries.entries()) {
     const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.global_change(entry);
     if (!change.empty()) write(document, *entry.index, change);
   }
@@ -91,8 +91,8 @@ void GlobalIndexWriter::claim(StoredDocument& document, const search::Definition
   for (const std::string& name : owners) {
     StoredDocument owner(rows_, prefix_of_key(rows_.range->keyspace_id, name));
     owner.delete_what_is_due();
-    KeyEntries entries(rows_, owner, KeyEntries::Indexes::kGlobalAtOnce);
-    const auto entry = std::ranges::find(entries.entries(), &index, &KeyEntries::Entry::index);
+    KeyIndexEntries entries(rows_, owner, KeyIndexEntries::Indexes::kGlobalAtOnce);
+    const auto entry = std::ranges::find(entries.entries(), &index, &KeyIndexEntries::Entry::index);
     if (entry == entries.entries().end()) continue;
     TermChange change = entries.global_change(*entry);
     complete_ = complete_ && entries.complete();

@@ -2,7 +2,7 @@
 // every key that it uses.
 #pragma once
 
-#include "server/commands/index/key_entries.h"
+#include "server/commands/index/key_index_entries.h"
 
 namespace cairn::server::indexing {
 

@@ -5,7 +5,7 @@
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/global_index_writer.h"
-#include "server/commands/index/key_entries.h"
+#include "server/commands/index/key_index_entries.h"
 #include "server/commands/leaving.h"
 #include "sharding/key_encoding.h"
 #include "sharding/token_keys.h"
@@ -84,14 +84,17 @@ IndexUpdater::Step IndexUpdater::keep(const Key& key, bool may_leave, RowView::E
   (void)rows_.work.spend(2 * WorkBudget::kRow);
   StoredDocument document(rows_, key.prefix);
   document.refuse_long_values();
-  KeyEntries entries(rows_, document, key.labels ? KeyEntries::Indexes::kAll : KeyEntries::Indexes::kOfHashes);
+  KeyIndexEntries entries(rows_, document,
+                          key.labels ? KeyIndexEntries::Indexes::kAll : KeyIndexEntries::Indexes::kOfHashes);
   if (document.state() == StoredDocument::State::kHasLongValue) {
-    const auto at_once = [](const KeyEntries::Entry& entry) { return entry.index->scope == search::Scope::kGlobal; };
+    const auto at_once = [](const KeyIndexEntries::Entry& entry) {
+      return entry.index->scope == search::Scope::kGlobal;
+    };
     if (may_leave && std::ranges::any_of(entries.entries(), at_once)) return Step::kLeaves;
     defer(key.prefix);
     return Step::kDone;
   }
-  const KeyEntries::Unpublished unpublished = entries.unpublished();
+  const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
   if (may_leave && unpublished.at_once && !CAIRN_PLANTED("global-term-waits")) return Step::kLeaves;
   const std::string_view position = position_of(key.prefix);
   const Segment segment({get_big_u32(key.prefix.data())}, *rows_.range, slot_at(position));

@@ -172,8 +172,8 @@ class IndexMaintainer {
   bool refresh(const std::string& key_prefix, const Segment& segment, uint32_t built = UINT32_MAX) {
     if (!hold(key_prefix)) return true;
     StoredDocument document(rows_, key_prefix);
-    KeyEntries entries(rows_, document, KeyEntries::Indexes::kAll);
-    const KeyEntries::Unpublished unpublished = entries.unpublished();
+    KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kAll);
+    const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
     const bool waits = unpublished.newest > built && !CAIRN_PLANTED("built-before-published");
     if (waits) ask_to_publish(document, unpublished);
     // The keys behind one that waits come again too.
@@ -190,14 +190,14 @@ class IndexMaintainer {
     const std::string key_prefix = row_at(ctx_.keyspace, position);
     if (!hold(key_prefix)) return;
     StoredDocument document(rows_, key_prefix);
-    KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
-    const KeyEntries::Unpublished unpublished = entries.unpublished();
+    KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
+    const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
     complete_ = complete_ && entries.complete();
     unpublished.terms > 0 ? ask_to_publish(document, unpublished)
                           : rows_.remove(segment.rows(Part::kOutbox) + position);
   }
 
-  void ask_to_publish(const StoredDocument& document, const KeyEntries::Unpublished& unpublished) {
+  void ask_to_publish(const StoredDocument& document, const KeyIndexEntries::Unpublished& unpublished) {
     step_.keys.emplace_back(document.key());
     terms_ += unpublished.terms;
   }

@@ -110,7 +110,7 @@ class PageWalk {
 
   EvalContext& ctx_;
   const search::SearchRequest& question_;
-  const std::unique_ptr<search::PageMaker> maker_;
+  const std::unique_ptr<search::SearchPageBuilder> maker_;
   const bool deletes_;
   QueryPage page_;
   uint64_t work_ = 0;

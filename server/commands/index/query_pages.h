@@ -17,14 +17,14 @@ struct QueryPage {
   uint64_t keys = 0;  // So many of the keys that the request has named are done.
   uint64_t range = 0, documents = 0;
   bool by_scan = false;
-  std::string result = {};  // What a search::PageMaker has made of the page's documents.
+  std::string result = {};  // What a search::SearchPageBuilder has made of the page's documents.
 
   std::string encode() const;
   static std::optional<QueryPage> decode(std::string_view bytes);
 };
 
-// The arguments of the next three commands begin with encode_question() and the ReplyMaker's hint. Their reply is a
-// bulk string with a QueryPage.
+// The arguments of the next three commands begin with encode_question() and the SearchReplyBuilder's hint. Their reply
+// is a bulk string with a QueryPage.
 extern const CommandSpec kQueryPageCommand;   // Two positions follow the hint.
 extern const CommandSpec kQueryKeysCommand;   // Keys follow the hint, sorted by slot.
 extern const CommandSpec kDeletePageCommand;  // Works as kQueryPageCommand, but deletes the documents of the index.

@@ -38,7 +38,7 @@ struct Notice {
     kListenersAnew = 17,  // The sending node has no listeners but those that follow.
     kAskListeners = 18,
     // Asks for a kConfirmed with this `number`, once the system range has applied the index `sender`. See
-    // Messaging::Question.
+    // ClusterPubSub::Question.
     kConfirm = 19,
     kConfirmed = 20,  // Answers the kConfirm `number`. `data` answers its question.
     kScript = 21,     // A client has loaded the script `data` by SCRIPT LOAD.

@@ -31,7 +31,7 @@ struct Catalog;
 }  // namespace indexing
 
 class SubscriberCounts;
-class RowSteps;
+class ConvergentRowSteps;
 
 enum class RowState : uint8_t {
   kFound,
@@ -206,7 +206,7 @@ class RowView : public RowLimits {
   bool crossed_slots = false;
   uint32_t level = kBuildLevel;                // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
-  RowSteps* steps = nullptr;                   // in a convergent range
+  ConvergentRowSteps* steps = nullptr;         // in a convergent range
 
   uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()
 

@@ -12,7 +12,7 @@
 #include "server/commands/leaving.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
-#include "server/commands/scripting/script_calls.h"
+#include "server/commands/scripting/script_command_stats.h"
 #include "server/resp/messages.h"
 #include "sharding/slot.h"
 
@@ -126,7 +126,7 @@ class ScriptRun final : private lua::Host {
   }
 
   std::string deny(const acl::Denial& denial) {
-    ScriptCalls::Denials& noted = calls_.denials;
+    ScriptCommandStats::Denials& noted = calls_.denials;
     noted.user = call_.rights.user;
     noted.session = call_.rights.session;
     if (noted.each.size() < noted.kMax) noted.each.emplace_back(denial.reason_name(), denial.object);
@@ -236,7 +236,7 @@ class ScriptRun final : private lua::Host {
   const RowView::Effects effects_start_;
   size_t notices_counted_;
   size_t notice_bytes_ = 0;
-  ScriptCalls calls_;
+  ScriptCommandStats calls_;
   std::optional<uint16_t> first_slot_;  // The first key that the script has used has this slot.
   bool placed_ = false;                 // it has used a key
   std::string refusal_;                 // a whole reply

@@ -23,7 +23,7 @@ bool begins_field(Words words) {
   return at % 2 == 0;
 }
 
-bool read_field_option(WordReader& in, Field& field) {
+bool read_field_option(ArgumentReader& in, Field& field) {
   const bool tag = field.type == FieldType::kTag, text = field.type == FieldType::kText;
   const auto flag = [&in](std::string_view keyword, bool& value) { return in.take(keyword) && (value = true); };
   if (tag && in.take("SEPARATOR")) {
@@ -43,7 +43,7 @@ bool read_field_option(WordReader& in, Field& field) {
   return true;
 }
 
-void read_field(WordReader& in, Definition& index) {
+void read_field(ArgumentReader& in, Definition& index) {
   Failure& failure = in.failure();
   Field field;
   field.name = in.word();
@@ -73,7 +73,7 @@ void read_field(WordReader& in, Definition& index) {
   failure.limit(index.fields.size(), kFieldsMax, "fields in an index");
 }
 
-void read_index_option(WordReader& in, Definition& index) {
+void read_index_option(ArgumentReader& in, Definition& index) {
   if (in.take("ON")) {
     if (in.take("JSON")) in.failure().refuse("ON JSON");
     if (!in.take("HASH")) in.reject();
@@ -160,7 +160,7 @@ std::optional<Definition> Definition::decode(std::string_view bytes) {
 
 Result<Definition> parse_definition(Words argv) {
   Failure failure;
-  WordReader in(argv, failure);
+  ArgumentReader in(argv, failure);
   in.word();
   Definition index{.name = std::string(in.word())};
   if (index.name.empty()) failure.fail("ERR an index needs a name");

@@ -38,36 +38,36 @@ void Failure::limit(size_t count, size_t most, std::string_view what) {
   if (count > most && !failed()) message_.append("ERR more than ").append(std::to_string(most) + ' ').append(what);
 }
 
-WordReader::WordReader(Words words, Failure& failure) : words_(words), failure_(failure) {
+ArgumentReader::ArgumentReader(Words words, Failure& failure) : words_(words), failure_(failure) {
   failure.limit(words.size(), kCommandWordsMax, "arguments");
   size_t bytes = 0;
   for (const std::string_view word : words) bytes += word.size();
   failure.limit(bytes, kCommandBytesMax, "bytes in the command");
 }
 
-bool WordReader::take(std::string_view keyword) {
+bool ArgumentReader::take(std::string_view keyword) {
   if (!more() || !equals_ignoring_case(words_[at_], keyword)) return false;
   ++at_;
   return true;
 }
 
-bool WordReader::take_any(std::initializer_list<std::string_view> keywords) {
+bool ArgumentReader::take_any(std::initializer_list<std::string_view> keywords) {
   return std::ranges::any_of(keywords, [this](std::string_view keyword) { return take(keyword); });
 }
 
-std::string_view WordReader::word() {
+std::string_view ArgumentReader::word() {
   const Words one = words(1);
   return one.empty() ? std::string_view() : one[0];
 }
 
-Words WordReader::words(uint64_t count) {
+Words ArgumentReader::words(uint64_t count) {
   if (count > rest().size()) failure_.fail("ERR an argument is missing behind ", words_.empty() ? "" : words_.back());
   if (failure_.failed()) return {};
   at_ += count;
   return words_.subspan(at_ - count, count);
 }
 
-uint64_t WordReader::count() {
+uint64_t ArgumentReader::count() {
   const std::string_view text = word();
   int64_t value = 0;
   if (parse_integer(text, value) && value >= 0) return static_cast<uint64_t>(value);
@@ -75,14 +75,14 @@ uint64_t WordReader::count() {
   return 0;
 }
 
-double WordReader::number() {
+double ArgumentReader::number() {
   const std::string_view text = word();
   const auto value = number_in(text);
   if (!value) failure_.fail("ERR ", text, " is not a number");
   return value.value_or(0);
 }
 
-void WordReader::reject(std::initializer_list<std::string_view> features) {
+void ArgumentReader::reject(std::initializer_list<std::string_view> features) {
   const std::string_view text = word(), feature = keyword_among(text, features);
   if (!feature.empty()) failure_.refuse(feature);
   failure_.fail("ERR unknown argument ", text);

@@ -29,9 +29,9 @@ class Failure {
   std::string message_;
 };
 
-class WordReader {
+class ArgumentReader {
  public:
-  WordReader(Words words, Failure& failure);
+  ArgumentReader(Words words, Failure& failure);
 
   Failure& failure() const { return failure_; }
   bool more() const { return at_ < words_.size() && !failure_.failed(); }

@@ -83,7 +83,7 @@ double Accumulator::result() const {
   }
 }
 
-Bucketer::Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit)
+SampleDownsampler::SampleDownsampler(const Query& query, uint64_t wanted_from_ms, Emit emit)
     : query_(query),
       aggregator_(query.aggregator.value_or(Aggregator::kAvg)),
       wanted_from_ms_(wanted_from_ms),
@@ -91,7 +91,7 @@ Bucketer::Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit)
       left_(query.count),
       values_(aggregator_) {}
 
-bool Bucketer::add(std::span<const Sample> samples) {
+bool SampleDownsampler::add(std::span<const Sample> samples) {
   while (!samples.empty() && left_ > 0) {
     if (!bucket_ || samples.front().ms >= bucket_->end_ms) begin(samples.front());
     const auto beyond = [end_ms = bucket_->end_ms](const Sample& sample) { return sample.ms >= end_ms; };
@@ -107,9 +107,9 @@ bool Bucketer::add(std::span<const Sample> samples) {
   return left_ > 0;
 }
 
-void Bucketer::finish(const std::optional<Sample>& behind) { close(behind); }
+void SampleDownsampler::finish(const std::optional<Sample>& behind) { close(behind); }
 
-void Bucketer::begin(Sample first) {
+void SampleDownsampler::begin(Sample first) {
   const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
   close(first);
   if (query_.empty) fill(next.start_ms, first);
@@ -119,7 +119,7 @@ void Bucketer::begin(Sample first) {
   area_ = 0;
 }
 
-void Bucketer::close(const std::optional<Sample>& next) {
+void SampleDownsampler::close(const std::optional<Sample>& next) {
   if (!bucket_ || !previous_) return;
   if (aggregator_ != Aggregator::kTwa) return give(bucket_->start_ms, values_.result());
   const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
@@ -129,7 +129,7 @@ void Bucketer::close(const std::optional<Sample>& next) {
 }
 
 // The buckets between the closed one and `to_ms` are counted before they are made.
-void Bucketer::fill(uint64_t to_ms, Sample next) {
+void SampleDownsampler::fill(uint64_t to_ms, Sample next) {
   if (!bucket_ || !previous_) return;
   uint64_t start_ms = std::max(bucket_->end_ms, wanted_from_ms_);
   const uint64_t buckets = start_ms < to_ms ? std::min((to_ms - start_ms) / query_.bucket_ms, left_) : 0;
@@ -148,7 +148,7 @@ void Bucketer::fill(uint64_t to_ms, Sample next) {
   }
 }
 
-void Bucketer::give(uint64_t start_ms, double value) {
+void SampleDownsampler::give(uint64_t start_ms, double value) {
   if (left_ == 0 || start_ms < wanted_from_ms_) return;
   if (query_.stamp != Query::Stamp::kStart)
     start_ms += query_.stamp == Query::Stamp::kEnd ? query_.bucket_ms : query_.bucket_ms / 2;

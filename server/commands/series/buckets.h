@@ -44,12 +44,12 @@ class Accumulator {
 };
 
 // Takes the samples that pass a query's filters by rising time, and emits the query's buckets by rising time.
-class Bucketer {
+class SampleDownsampler {
  public:
   using Emit = std::function<bool(Sample)>;  // The callback returns false if it wants no more buckets.
 
   // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this.
-  Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit);
+  SampleDownsampler(const Query& query, uint64_t wanted_from_ms, Emit emit);
 
   void lead_in(Sample before) { previous_ = before; }  // Gives twa the last sample before the query's interval.
   bool add(std::span<const Sample> samples);           // False: no more samples are wanted.

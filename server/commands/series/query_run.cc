@@ -105,7 +105,7 @@ class QueryRun {
       results.clear();
       return more;
     };
-    Bucketer buckets(query_, wanted_from_ms, [&](Sample result) {
+    SampleDownsampler buckets(query_, wanted_from_ms, [&](Sample result) {
       results.push_back(result);
       return results.size() < kResultsAtOnce || hand_over();
     });

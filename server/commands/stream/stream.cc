@@ -1,8 +1,8 @@
 // The commands that add, delete and list the entries of a stream.
 #include <algorithm>
 
-#include "server/commands/stream/references.h"
 #include "server/commands/stream/stream_commands.h"
+#include "server/commands/stream/stream_entry_references.h"
 
 namespace cairn::server {
 namespace {
@@ -61,7 +61,7 @@ bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
 
 // The oldest entries that the groups let go are deleted: at most `count`, and none above `highest`.
 uint64_t trim_released(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
-  References references(stream, rule);
+  StreamEntryReferences references(stream, rule);
   Call& call = stream.rows.call();
   std::vector<StreamId> going;
   highest = std::min(highest, references.highest_released());

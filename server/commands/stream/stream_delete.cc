@@ -1,6 +1,6 @@
 // XDELEX and XACKDEL.
-#include "server/commands/stream/references.h"
 #include "server/commands/stream/stream_commands.h"
+#include "server/commands/stream/stream_entry_references.h"
 
 namespace cairn::server {
 namespace {
@@ -31,13 +31,13 @@ bool parse_deletion(Call& call, size_t at, Deletion& deletion) {
   return !deletion.ids.empty() || call.reject("ERR IDS option is required");
 }
 
-int64_t delete_entry(Stream& stream, References& references, StreamId id) {
+int64_t delete_entry(Stream& stream, StreamEntryReferences& references, StreamId id) {
   if (!references.release(id)) return kIdSpared;
   return stream.erase(id) ? kIdDeleted : kNoSuchId;
 }
 
 // The answer is about the delivery, so an entry that had gone before counts as deleted.
-int64_t acknowledge_and_delete(Stream& stream, References& references, Group& group, StreamId id) {
+int64_t acknowledge_and_delete(Stream& stream, StreamEntryReferences& references, Group& group, StreamId id) {
   const auto delivery = group.delivery(id);
   if (!delivery) return kNoSuchId;
   group.acknowledge(*delivery);
@@ -48,7 +48,7 @@ void delete_entries(Call& call, bool acknowledges) {
   Stream stream(call, call.argv[1]);
   Deletion deletion;
   if (!stream.usable() || !parse_deletion(call, acknowledges ? 3 : 2, deletion)) return;
-  References references(stream, deletion.rule.value_or(OnReference::kKeep));
+  StreamEntryReferences references(stream, deletion.rule.value_or(OnReference::kKeep));
   Group* group = acknowledges ? references.find(call.argv[2]) : nullptr;
   if (!stream.exists() || (acknowledges && group == nullptr)) {
     call.reply.array(deletion.ids.size());

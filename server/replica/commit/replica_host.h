@@ -12,7 +12,7 @@
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
-#include "server/replica/commit/hot_locks.h"
+#include "server/replica/commit/lock_contention_stats.h"
 
 namespace cairn::storage {
 struct AppliedPosition;
@@ -26,7 +26,7 @@ struct RangeDescriptor;
 namespace cairn::server {
 
 class Replica;
-class RowSteps;
+class ConvergentRowSteps;
 
 // Counters of all replicas of a node. Single writer: the range loop.
 struct ReplicaMetrics {
@@ -45,7 +45,7 @@ struct ReplicaMetrics {
   Counter leader_changes;
   Counter indeterminate;
   Counter lock_waits;                 // Commands and transactions that have waited for a transaction across ranges.
-  HotLocks hot_locks;                 // Only the range loop may read the hot locks.
+  LockContentionStats hot_locks;      // Only the range loop may read the hot locks.
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
   uint64_t waiting_bytes = 0;  // The size of all commands that wait in replicas. Only the range loop may read it.
@@ -91,7 +91,7 @@ class ReplicaHost {
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied is the mark of this cut.
   virtual void marked(Replica& replica, uint64_t cut) = 0;
-  // The replica has reached an entry that splits it. The host splits the tablet, and calls Applier::end_reshape().
+  // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   // Passes the request of an operator to the leader of group 0 on this node.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
@@ -106,7 +106,7 @@ class ReplicaHost {
   // Reports a write that was admitted, with the size of its operations.
   virtual void wrote(Replica& replica, size_t bytes) = 0;
   virtual ReplicaMetrics& metrics() = 0;
-  virtual RowSteps& row_steps() = 0;
+  virtual ConvergentRowSteps& row_steps() = 0;
 };
 
 }  // namespace cairn::server

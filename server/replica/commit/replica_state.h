@@ -14,7 +14,7 @@
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/retention.h"
-#include "server/replica/waiting/receipts.h"
+#include "server/replica/waiting/blocking_receipts.h"
 #include "server/replica/waiting/write_receipts.h"
 
 namespace cairn::storage {
@@ -36,7 +36,7 @@ struct ReplicaState {
   storage::Tablet& tablet;
   LogDriver& log;
   const ReplicaOptions options;
-  Receipts receipts;
+  BlockingReceipts receipts;
   WriteReceipts write_receipts;
   const Loop& loop = host.loop();
   ReplicaMetrics& metrics = host.metrics();

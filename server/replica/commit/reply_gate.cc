@@ -217,7 +217,7 @@ bool ReplyGate::awaits_copies() const {
                        std::ranges::any_of(short_, has_one));
 }
 
-void ReplyGate::own_commands(std::vector<Reply>& replies, BatchCommands& commands) {
+void ReplyGate::own_commands(std::vector<Reply>& replies, RetryableCommands& commands) {
   for (Reply& reply : replies) {
     if (std::exchange(reply.only_read, false))
       reply.retry = std::make_unique<OwnedCommand>(commands.take(std::exchange(reply.number, 0), reply.target));

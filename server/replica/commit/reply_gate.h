@@ -36,7 +36,7 @@ struct ReplicaState;
 
 // Copies of the commands whose replies wait for one batch, so that they can run elsewhere if it never commits. They
 // share a buffer, because nearly always they are all dropped together. Thread safety: none.
-class BatchCommands {
+class RetryableCommands {
  public:
   // Returns the number of the command, which counts from 1.
   uint32_t add(const CommandCall& call) {
@@ -110,8 +110,8 @@ class ReplyGate {
     // The batch that was open when a command without effects ran. If that batch commits, the reply was right.
     uint64_t batch = 0;
     bool writes = false;     // The reply waits for the durability of a write.
-    bool only_read = false;  // The command had no effects, and its copy is in the BatchCommands.
-    // The number of the command in the BatchCommands of its batch, or 0.
+    bool only_read = false;  // The command had no effects, and its copy is in the RetryableCommands.
+    // The number of the command in the RetryableCommands of its batch, or 0.
     uint32_t number = 0;
     std::unique_ptr<OwnedCommand> retry;  // A copy of the command, if it may safely run again at another leader.
   };
@@ -195,7 +195,7 @@ class ReplyGate {
     // The term that is written into the entry, by which a later leader can tell whether it has committed. 0: the entry
     // names no term.
     Term term = {};
-    BatchCommands commands = {};
+    RetryableCommands commands = {};
   };
 
   static Connection connection_of(const ReplyTarget& target) { return {target.node, target.session()}; }
@@ -208,7 +208,7 @@ class ReplyGate {
   static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
   void pass(Batch batch, Instant now = 0);
   void leave(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
-  static void own_commands(std::vector<Reply>& replies, BatchCommands& commands);
+  static void own_commands(std::vector<Reply>& replies, RetryableCommands& commands);
   void sort_out_uncommitted(Leftovers& left);
   static void sort_out_write(Reply& write, Batch& batch, Leftovers& left);
   void sort_out_overtaken(Reply& read, Leftovers& left);
@@ -223,10 +223,10 @@ class ReplyGate {
   LogIndex answered_index_;
   uint64_t done_round_ = 0;
 
-  std::vector<Reply> open_;  // The replies that wait for the open batch.
-  BatchCommands commands_;   // The commands of the replies in open_.
-  BatchCommands spare_;      // The emptied buffers of a committed batch, for the next batch.
-  size_t last_replies_ = 0;  // How many replies the previous batch had. open_ reserves room for as many.
+  std::vector<Reply> open_;     // The replies that wait for the open batch.
+  RetryableCommands commands_;  // The commands of the replies in open_.
+  RetryableCommands spare_;     // The emptied buffers of a committed batch, for the next batch.
+  size_t last_replies_ = 0;     // How many replies the previous batch had. open_ reserves room for as many.
   LazyQueue<Batch> proposed_;
   LazyQueue<Batch> unapplied_;                     // Committed batches whose reply waits for applied().
   LazyQueue<Batch> short_;                         // Committed batches whose replies wait for more copies.

@@ -16,7 +16,7 @@
 #include "server/commands/index/index_updater.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
-#include "server/replica/evaluation/data_epochs.h"
+#include "server/replica/evaluation/database_change_tracker.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/overlay.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -71,7 +71,7 @@ class Evaluator final : private ReplicaView {
     Term term;
     uint64_t leadership = 0;  // Tells the evaluators of one term apart.
     const SubscriberCounts* audience = nullptr;
-    RowSteps* steps = nullptr;                          // Set only in a convergent range.
+    ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
     std::function<bool(std::string_view key)> may_use;  // Says whether the running script may use a key.
     uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
   };
@@ -130,7 +130,7 @@ class Evaluator final : private ReplicaView {
   std::shared_ptr<const indexing::Catalog> indexes();  // The present indexes of the range.
   bool take_index_work() { return index_updater_.take_left_work(); }
   // When databases were flushed or swapped. Effects that were undone do not count.
-  const DataEpochs& epochs() const { return epochs_; }
+  const DatabaseChangeTracker& epochs() const { return epochs_; }
 
  private:
   // The functions of RowView follow. The longer ones are in evaluator_rows.cc.
@@ -190,7 +190,7 @@ class Evaluator final : private ReplicaView {
   size_t batch_bytes_expected_ = 0;
   uint64_t batch_number_ = 1;  // The number of the open batch.
   uint64_t version_counter_ = 0;
-  DataEpochs epochs_;                     // Its moments are the numbers of evaluations.
+  DatabaseChangeTracker epochs_;          // Its moments are the numbers of evaluations.
   std::optional<Instant> scripts_began_;  // When the scripts of the present evaluation began.
 
   // The number of the present evaluation. All members below belong to that evaluation.

@@ -84,7 +84,7 @@ void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(pr
 void Evaluator::clear_all() {
   batch_.clear_all();
   overlay_.clear_all(batch_end());
-  databases.changed = DataEpochs::kAll;
+  databases.changed = DatabaseChangeTracker::kAll;
   databases.mapped = true;
 }
 

@@ -32,9 +32,10 @@ struct WaitingCommand {
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
-  uint64_t data_epoch = 0;    // DataEpochs::last() when `state` was gathered. 0: `state` is outdated in any case.
-  DatabaseSet databases = 0;  // The databases that the command is known to use.
-  uint32_t voided = 0;        // How often a flush or a swap has made the command begin again.
+  uint64_t data_epoch =
+      0;  // DatabaseChangeTracker::last() when `state` was gathered. 0: `state` is outdated in any case.
+  DatabaseSet databases = 0;                  // The databases that the command is known to use.
+  uint32_t voided = 0;                        // How often a flush or a swap has made the command begin again.
   std::shared_ptr<DetachedCommand> detached;  // The command's evaluation in the background, or null.
   bool proposed = false;                      // The effects of the background evaluation are in the log.
   bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.

@@ -11,7 +11,7 @@
 // 2. T1 releases its lock. The node of T2 stands still, so T2 loses its lock when its lease of 2 s ends. The SET runs.
 // 3. T3 locks `stock` exclusively and prepares, which leaves an intent. Now GET stock waits too.
 // 4. The node of T3 dies, and the lease ends. The lock stays, because T3 may have committed in another range. It goes
-//    only when that range has told the outcome. participant.h has an example of that.
+//    only when that range has told the outcome. transaction_participant.h has an example of that.
 #pragma once
 
 #include <map>

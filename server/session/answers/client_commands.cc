@@ -281,7 +281,7 @@ std::string Session::client_line() const {
   const Instant now = sink_.now();
   const auto seconds = [&](Instant since) { return std::to_string((now - std::min(now, since)) / kSecond); };
   std::string flags;
-  const Tracking::Mode* tracked = hub_.listeners.tracking.find(client_.id);
+  const ClientTracking::Mode* tracked = hub_.listeners.tracking.find(client_.id);
   const auto subscriptions = [&](Topic topic) {
     return std::to_string(hub_.listeners.subscriptions().of(client_.id, topic).size());
   };

@@ -17,7 +17,7 @@ const std::string kEventsParameter = "notify-keyspace-events";  // of the whole 
 void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
-    parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
+    parameters[kEventsParameter] = call.hub.shared->value(ClusterWideValues::Name::kEventClasses);
   // A node that loads does not know its cluster.
   if (call.hub.shared != nullptr && (has_databases(call.sink) || has_lazy_keyspaces(call.sink)))
     parameters["databases"] = std::to_string(kDatabases);
@@ -64,7 +64,7 @@ void set(const ConnectionCall& call) {
   if (!events || old_level) return call.reply.ok();
   call.answer_later([&shared = *call.hub.shared, text = event_classes_text(*events)](ReplyDone done) {
     shared.change(
-        SharedValues::Name::kEventClasses, [text](std::string_view) { return Result<std::string>(text); },
+        ClusterWideValues::Name::kEventClasses, [text](std::string_view) { return Result<std::string>(text); },
         std::move(done));
   });
 }

@@ -18,7 +18,7 @@ void change_imports(SessionHub& hub, std::function<std::string(Imports&)> edit, 
     if (std::string error = edit(imports); !error.empty()) return Error{ErrorCode::kInvalidArgument, std::move(error)};
     return encode_imports(imports);
   };
-  hub.shared->change(SharedValues::Name::kImports, change, std::move(done));
+  hub.shared->change(ClusterWideValues::Name::kImports, change, std::move(done));
 }
 
 // For each database: its number, the number of its keyspace, and the id of its import or an empty text.

@@ -4,7 +4,7 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
-#include "server/commands/scripting/libraries.h"
+#include "server/commands/scripting/function_libraries.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
@@ -60,19 +60,19 @@ void script_debug(const ConnectionCall& call) {
 // ---- FUNCTION ----
 
 // `success`: the reply, once all nodes have the change.
-void change_libraries(const ConnectionCall& call, std::function<Result<void>(Libraries&)> edit,
+void change_libraries(const ConnectionCall& call, std::function<Result<void>(FunctionLibraries&)> edit,
                       std::string success = "+OK\r\n") {
   const auto change = [edit = std::move(edit)](std::string_view row) -> Result<std::string> {
-    Libraries libraries = Libraries::decode(row);
+    FunctionLibraries libraries = FunctionLibraries::decode(row);
     CAIRN_TRY_VOID(edit(libraries));
     std::string next = libraries.encode();
-    if (next.size() <= Libraries::kBytesMax) return next;
+    if (next.size() <= FunctionLibraries::kBytesMax) return next;
     return Error{ErrorCode::kInvalidArgument, std::string(kLibrariesTooLarge)};
   };
   call.answer_later([&shared = *call.hub.shared, change, success = std::move(success)](ReplyDone done) {
-    shared.change(SharedValues::Name::kLibraries, change, [success, done = std::move(done)](std::string_view reply) {
-      done(reply.starts_with('-') ? reply : success);
-    });
+    shared.change(
+        ClusterWideValues::Name::kLibraries, change,
+        [success, done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : success); });
   });
 }
 
@@ -84,7 +84,7 @@ Result<StoredLibrary> checked_library(std::string_view text) {
 }
 
 // A cluster client sends each change to every node. So it may make the same change twice.
-Result<void> add_library(Libraries& libraries, const StoredLibrary& library, bool replace, bool repeats) {
+Result<void> add_library(FunctionLibraries& libraries, const StoredLibrary& library, bool replace, bool repeats) {
   const auto known = libraries.all().find(library.declared.name);
   return libraries.add(library,
                        replace || (repeats && known != libraries.all().end() && known->second.text == library.text));
@@ -99,13 +99,13 @@ void function_load(const ConnectionCall& call) {
   const auto library = checked_library(call.argv.back());
   if (!library) return call.reply.error(library.error().message);
   const auto add = [library = *library, replace = !options.empty(), repeats = call.session.of_cluster_client()](
-                       Libraries& libraries) { return add_library(libraries, library, replace, repeats); };
+                       FunctionLibraries& libraries) { return add_library(libraries, library, replace, repeats); };
   change_libraries(call, add, bulk_text(library->declared.name));
 }
 
 void function_delete(const ConnectionCall& call) {
   change_libraries(
-      call, [name = std::string(call.argv[2]), repeats = call.session.of_cluster_client()](Libraries& all) {
+      call, [name = std::string(call.argv[2]), repeats = call.session.of_cluster_client()](FunctionLibraries& all) {
         return all.remove(name) || repeats ? Result<void>() : Error{ErrorCode::kNotFound, "ERR Library not found"};
       });
 }
@@ -114,7 +114,7 @@ void function_flush(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("FUNCTION", call.argv[1]));
   if (!is_flush_mode(call.argv.subspan(2)))
     return call.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  change_libraries(call, [](Libraries& libraries) {
+  change_libraries(call, [](FunctionLibraries& libraries) {
     libraries = {};
     return Result<void>();
   });
@@ -126,18 +126,18 @@ void function_restore(const ConnectionCall& call) {
   const bool flush = equals_ignoring_case(policy, "FLUSH"), replace = equals_ignoring_case(policy, "REPLACE");
   if (!flush && !replace && !equals_ignoring_case(policy, "APPEND"))
     return call.reply.error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-  if (call.argv[2].size() > Libraries::kBytesMax) return call.reply.error(kLibrariesTooLarge);
+  if (call.argv[2].size() > FunctionLibraries::kBytesMax) return call.reply.error(kLibrariesTooLarge);
   const auto payload = rdb::check_footer(call.argv[2]);
   if (!payload) return call.reply.error("ERR DUMP payload version or checksum are wrong");
-  const auto texts = rdb::read_libraries(payload->body, Libraries::kBytesMax);
+  const auto texts = rdb::read_libraries(payload->body, FunctionLibraries::kBytesMax);
   if (!texts) return call.reply.error("ERR given type is not a function");
-  Libraries restored;
+  FunctionLibraries restored;
   for (const std::string& text : *texts) {
     auto library = checked_library(text);
     const Result<void> added = library ? restored.add(std::move(*library), false) : library.error();
     if (!added) return call.reply.error(added.error().message);
   }
-  change_libraries(call, [=, repeats = call.session.of_cluster_client()](Libraries& libraries) -> Result<void> {
+  change_libraries(call, [=, repeats = call.session.of_cluster_client()](FunctionLibraries& libraries) -> Result<void> {
     if (flush) libraries = {};
     for (const auto& [name, library] : restored.all()) {
       if (replace) libraries.remove(name);
@@ -204,7 +204,7 @@ void function_list(const ConnectionCall& call) {
 }
 
 void function_stats(const ConnectionCall& call) {
-  const Libraries& libraries = call.hub.shared->libraries();
+  const FunctionLibraries& libraries = call.hub.shared->libraries();
   call.reply.map(2);
   call.reply.bulk("running_script");
   call.reply.null();

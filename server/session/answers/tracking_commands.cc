@@ -16,7 +16,7 @@ bool is_of_same_user(const ClientState& client, const Session* other) {
 }
 
 // These return the error, or nothing.
-std::string_view parse_tracking_options(const ConnectionCall& call, Tracking::Mode& mode,
+std::string_view parse_tracking_options(const ConnectionCall& call, ClientTracking::Mode& mode,
                                         std::vector<std::string_view>& prefixes) {
   const std::pair<std::string_view, bool*> flags[] = {
       {"BCAST", &mode.broadcast}, {"OPTIN", &mode.opt_in}, {"OPTOUT", &mode.opt_out}, {"NOLOOP", &mode.no_loop}};
@@ -46,7 +46,7 @@ std::string_view parse_tracking_options(const ConnectionCall& call, Tracking::Mo
   return {};
 }
 
-std::string_view check_modes(const Tracking::Mode& mode, const Tracking::Mode* earlier, bool prefixes) {
+std::string_view check_modes(const ClientTracking::Mode& mode, const ClientTracking::Mode* earlier, bool prefixes) {
   if (prefixes && !mode.broadcast) return "ERR PREFIX option requires BCAST mode to be enabled";
   if (earlier != nullptr && earlier->broadcast != mode.broadcast) {
     return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it "
@@ -61,9 +61,9 @@ std::string_view check_modes(const Tracking::Mode& mode, const Tracking::Mode* e
   return {};
 }
 
-std::string check_prefixes(Argv prefixes, const Tracking::Mode* earlier) {
+std::string check_prefixes(Argv prefixes, const ClientTracking::Mode* earlier) {
   const auto known = earlier != nullptr ? earlier->prefixes : decltype(earlier->prefixes)();
-  if (known.size() + prefixes.size() > Tracking::kPrefixesMax) return "ERR a connection may track 1000 prefixes";
+  if (known.size() + prefixes.size() > ClientTracking::kPrefixesMax) return "ERR a connection may track 1000 prefixes";
   for (size_t i = 0; i < prefixes.size(); ++i) {
     const auto overlaps = [&](std::string_view other) {
       return other.starts_with(prefixes[i]) || prefixes[i].starts_with(other);
@@ -83,7 +83,7 @@ std::string check_prefixes(Argv prefixes, const Tracking::Mode* earlier) {
 // Reads are tracked once every leader tells this node of its writes.
 void confirm_tracking(const ConnectionCall& call) {
   const auto confirm = [&tracking = call.hub.listeners.tracking, id = call.client.id](const ReplyDone& done) {
-    Tracking::Mode* mode = tracking.find(id);
+    ClientTracking::Mode* mode = tracking.find(id);
     const bool broken = mode != nullptr && mode->redirect_broken;
     if (mode != nullptr) mode->confirmed = true;
     if (broken) tracking.stop(id);
@@ -99,8 +99,8 @@ void confirm_tracking(const ConnectionCall& call) {
 }
 
 void client_tracking(const ConnectionCall& call) {
-  Tracking& tracking = call.hub.listeners.tracking;
-  Tracking::Mode mode;
+  ClientTracking& tracking = call.hub.listeners.tracking;
+  ClientTracking::Mode mode;
   std::vector<std::string_view> prefixes;
   if (const auto error = parse_tracking_options(call, mode, prefixes); !error.empty()) return call.reply.error(error);
   if (equals_ignoring_case(call.argv[2], "OFF")) {
@@ -109,7 +109,7 @@ void client_tracking(const ConnectionCall& call) {
   }
   if (!equals_ignoring_case(call.argv[2], "ON")) return call.reply.error(kSyntaxError);
   if (call.sink.level() < kCollectionsLevel) return call.reply.error(needs_level("CLIENT TRACKING"));
-  const Tracking::Mode* earlier = tracking.find(call.client.id);
+  const ClientTracking::Mode* earlier = tracking.find(call.client.id);
   if (const auto error = check_modes(mode, earlier, !prefixes.empty()); !error.empty()) return call.reply.error(error);
   if (const auto error = check_prefixes(prefixes, earlier); !error.empty()) return call.reply.error(error);
   mode.prefixes.insert(prefixes.begin(), prefixes.end());
@@ -119,7 +119,7 @@ void client_tracking(const ConnectionCall& call) {
 }
 
 void client_caching(const ConnectionCall& call) {
-  Tracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
+  ClientTracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
   if (mode == nullptr) {
     return call.reply.error(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled");
@@ -135,13 +135,13 @@ void client_caching(const ConnectionCall& call) {
 }
 
 void client_getredir(const ConnectionCall& call) {
-  const Tracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
+  const ClientTracking::Mode* mode = call.hub.listeners.tracking.find(call.client.id);
   call.reply.integer(mode == nullptr ? -1 : static_cast<int64_t>(mode->redirect));
 }
 
 void client_trackinginfo(const ConnectionCall& call) {
-  const Tracking::Mode off, *found = call.hub.listeners.tracking.find(call.client.id);
-  const Tracking::Mode& mode = found != nullptr ? *found : off;
+  const ClientTracking::Mode off, *found = call.hub.listeners.tracking.find(call.client.id);
+  const ClientTracking::Mode& mode = found != nullptr ? *found : off;
   const std::pair<std::string_view, bool> flags[] = {{found != nullptr ? "on" : "off", true},
                                                      {"bcast", mode.broadcast},
                                                      {"optin", mode.opt_in},

@@ -62,7 +62,7 @@ struct ClientState {
   ExportOptions file;
   Transaction transaction;
 
-  // What is known about whether this is a cluster client. cluster_clients.h has the rules.
+  // What is known about whether this is a cluster client. cluster_client_detector.h has the rules.
   bool cluster_port = false;    // The client has connected to the cluster port.
   bool cluster_client = false;  // The client may be told MOVED.
   bool asked_for_map = false;

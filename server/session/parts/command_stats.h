@@ -10,7 +10,7 @@
 
 #include "base/metrics.h"
 #include "server/commands/command.h"
-#include "server/commands/scripting/script_calls.h"
+#include "server/commands/scripting/script_command_stats.h"
 #include "server/session/parts/command_latency.h"
 #include "server/session/parts/latency.h"
 
@@ -65,8 +65,8 @@ struct CommandStats {
     if (errors.size() < kErrorKindsMax || errors.contains(name)) errors[name] += number;
   }
   // Counts the commands that a script has called. Their time is part of the script's time, and is not counted again.
-  void count_script_calls(const ScriptCalls& script) {
-    for (const ScriptCalls::Count& count : script.counts()) {
+  void count_script_calls(const ScriptCommandStats& script) {
+    for (const ScriptCommandStats::Count& count : script.counts()) {
       Entry& entry = of(*count.spec, count.subcommand);
       entry.calls.add_owned(count.calls);
       entry.failed.add_owned(count.failed);

@@ -10,7 +10,7 @@
 #include "base/checksum.h"
 #include "server/commands/command.h"
 #include "server/transfer/cluster_sink.h"
-#include "server/transfer/live/source_link.h"
+#include "server/transfer/live/source_replication_link.h"
 #include "server/transfer/rdb_source.h"
 
 namespace cairn::server::transfer {
@@ -34,7 +34,7 @@ bool flushes_slots(const Command& command) {
 // One master's way from its spool into the cluster.
 class ShardFeed final : private Sink {
  public:
-  ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, Spool& spool)
+  ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, ReplicationSpool& spool)
       : job_(job),
         following_(following),
         whole_source_(shard.slots.all()),
@@ -118,7 +118,7 @@ class ShardFeed final : private Sink {
   const LiveJob& job_;
   ImportProgress& following_;
   const bool whole_source_;
-  Spool& spool_;
+  ReplicationSpool& spool_;
   LeftOutKeys left_out_;  // These are the keys that are left out behind the commands that were sent.
   size_t reasons_told_ = 0;
   ImportSurvey survey_;
@@ -126,7 +126,7 @@ class ShardFeed final : private Sink {
   CommandsRead sent_;
   std::deque<std::pair<uint64_t, Instant>> arrivals_;  // when the spool was first seen with each size
   std::set<std::string> warned_;
-  SourceLink link_;
+  SourceReplicationLink link_;
 };
 
 class LiveImport {
@@ -139,7 +139,7 @@ class LiveImport {
     CAIRN_TRY(shards_, shards_of(job_.source, job_.source.address));
     CAIRN_TRY_VOID(make_spool_directory(job_.spool));
     for (size_t i = 0; i < shards_.size(); ++i) {
-      CAIRN_TRY(spools_.emplace_back(), Spool::open(fmt::format("{}/shard-{}", job_.spool, i)));
+      CAIRN_TRY(spools_.emplace_back(), ReplicationSpool::open(fmt::format("{}/shard-{}", job_.spool, i)));
     }
     CAIRN_TRY(ImportProgress following, ImportProgress::open(job_.target, name()));
     CAIRN_TRY_VOID(following.flush({}, 1));  // if it was interrupted while it began again
@@ -202,7 +202,7 @@ class LiveImport {
       if (done || !refused || refused->position < kCommandPositions) return done;
       const auto shard =
           std::ranges::find_if(shards_, [&](const SourceShard& one) { return one.slots[refused->slot]; });
-      Spool& spool = *spools_.at(static_cast<size_t>(shard - shards_.begin()));
+      ReplicationSpool& spool = *spools_.at(static_cast<size_t>(shard - shards_.begin()));
       if (spool.refused().contains(*refused)) return done;
       if (!job_.choices.skip_unsupported) {
         done.error().message += ". --skip-unsupported leaves its keys out";
@@ -284,7 +284,7 @@ class LiveImport {
 
   bool has_all() const {
     for (size_t i = 0; i < last_offsets_.size(); ++i) {
-      const Spool::State state = spools_[i]->state();
+      const ReplicationSpool::State state = spools_[i]->state();
       if (state.at_source(state.applied.offset) < last_offsets_[i]) return false;
     }
     return !last_offsets_.empty();
@@ -308,8 +308,8 @@ class LiveImport {
   const std::function<void(Lag)>& show_;
   LeftOutKeys left_out_;  // It has those of all shards, once they have caught up.
   std::vector<SourceShard> shards_;
-  std::vector<std::unique_ptr<Spool>> spools_;  // by shard
-  std::vector<uint64_t> last_offsets_;          // the same, once the writes are paused
+  std::vector<std::unique_ptr<ReplicationSpool>> spools_;  // by shard
+  std::vector<uint64_t> last_offsets_;                     // the same, once the writes are paused
   Instant pause_ends_ = kNever;
 };
 }  // namespace

@@ -10,7 +10,7 @@
 #include "base/codec.h"
 #include "server/commands/dump/rdb.h"
 #include "server/resp/reply_parser.h"
-#include "server/transfer/live/spool.h"
+#include "server/transfer/live/replication_spool.h"
 
 namespace cairn::server::transfer {
 namespace {

@@ -88,7 +88,7 @@ class BackupLife {
         return Result<std::string>(edited->encode());
       };
       const auto reply = answer_of<std::string>(awake_machine(), [change](server::Shard& shard, auto done) {
-        shard.shared_rows().change(server::SharedValues::Name::kBackups, change, done);
+        shard.shared_rows().change(server::ClusterWideValues::Name::kBackups, change, done);
       });
       catalog_ = *edited;
       return reply && reply->starts_with('+');
@@ -198,7 +198,7 @@ class BackupLife {
       if (std::ranges::count(share.ranges, part.range.id) == 0) continue;
       SimMachine* machine = cluster_.machine_of(share.node);
       if (machine == nullptr) return false;
-      const auto image = answer_of<Result<server::CutCoordinator::Image>>(
+      const auto image = answer_of<Result<server::ConsistentCutCoordinator::Image>>(
           *machine, [id = cut.id, part](server::Shard& shard, auto done) { shard.cuts().open(id, part, done); });
       if (!image || !*image) return false;
       saved_[part.range.id] = read_image(***image, part.range);

@@ -177,12 +177,13 @@ std::optional<Happening> take_cut(const Scene& scene) {
   const auto check = [origin, progress](const Result<server::Cut>& cut) {
     --progress->awaited;
     if (!cut) return void(progress->fault = cut.error().message);
-    server::CutCoordinator& cuts = origin->node()->shard(0).cuts();
+    server::ConsistentCutCoordinator& cuts = origin->node()->shard(0).cuts();
     for (const server::CutPart& part : cut->parts) {
       if (part.holders.front() != origin->node()->identity().node || part.convergent()) continue;
       ++progress->awaited;
       cuts.open(cut->id, part,
-                [&cuts, progress, id = cut->id, mark = part.mark](const Result<server::CutCoordinator::Image>& image) {
+                [&cuts, progress, id = cut->id,
+                 mark = part.mark](const Result<server::ConsistentCutCoordinator::Image>& image) {
                   if (!image || (*image)->position().index != mark)
                     progress->fault = "a leader has no image of its mark";
                   if (--progress->awaited == 0) cuts.release(id);

@@ -5,8 +5,8 @@
 
 #include "server/call/outcome.h"
 #include "server/commands/dump/rdb_value.h"
-#include "server/replica/participant.h"
 #include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
 #include "test/sim/protocol_workload.h"
 #include "test/sim/transactions/ambush.h"
 #include "test/sim/transactions/history.h"

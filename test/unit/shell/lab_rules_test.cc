@@ -4,7 +4,7 @@
 #include "base/random.h"
 #include "server/cli/lab/rules/delay_queue.h"
 #include "server/cli/lab/rules/dialler.h"
-#include "server/cli/lab/rules/link_rules.h"
+#include "server/cli/lab/rules/link_fault_rules.h"
 #include "server/net/peer_wire.h"
 
 using namespace cairn;
@@ -14,14 +14,14 @@ namespace {
 
 using LinkKind = LinkChange::Kind;
 
-LinkRules lab_of(const std::vector<std::string>& sites) {
-  LinkRules rules;
+LinkFaultRules lab_of(const std::vector<std::string>& sites) {
+  LinkFaultRules rules;
   for (size_t i = 0; i < sites.size(); ++i) rules.add_node(i + 1, sites[i]);
   return rules;
 }
 
 // Such as "1-2 cut, 1-3 50". Also checks that a link is the same from both ends.
-std::string disturbed_links(const LinkRules& rules) {
+std::string disturbed_links(const LinkFaultRules& rules) {
   std::string text;
   for (uint64_t a = 1; a <= 5; ++a) {
     for (uint64_t b = a + 1; b <= 5; ++b) {
@@ -35,7 +35,7 @@ std::string disturbed_links(const LinkRules& rules) {
   return text;
 }
 
-std::string switched(LinkRules& rules, const LinkChange& change) {
+std::string switched(LinkFaultRules& rules, const LinkChange& change) {
   const Result<std::string> effect = rules.apply(change);
   return effect ? *effect : "refused: " + effect.error().message;
 }
@@ -43,7 +43,7 @@ std::string switched(LinkRules& rules, const LinkChange& change) {
 }  // namespace
 
 TEST_CASE("lab: a cut concerns the links between its two sides, and no others") {
-  LinkRules rules = lab_of({"east", "west", "east", "west"});
+  LinkFaultRules rules = lab_of({"east", "west", "east", "west"});
   SECTION("two nodes") {
     CHECK(switched(rules, {LinkKind::kCut, "3", "1"}) == "cut 1 link between node 3 and node 1");
     CHECK(disturbed_links(rules) == "1-3 cut");
@@ -64,17 +64,17 @@ TEST_CASE("lab: a cut concerns the links between its two sides, and no others") 
 }
 
 TEST_CASE("lab: a delay without sides spares the links inside a site") {
-  LinkRules rules = lab_of({"east", "west", "east"});
+  LinkFaultRules rules = lab_of({"east", "west", "east"});
   CHECK(switched(rules, {LinkKind::kDelay, "", "", 50}) == "delayed 2 links between sites by 50 ms each way");
   CHECK(disturbed_links(rules) == "1-2 50, 2-3 50");
 
-  LinkRules without_sites = lab_of({"", "", ""});
+  LinkFaultRules without_sites = lab_of({"", "", ""});
   REQUIRE(without_sites.apply({LinkKind::kDelay, "", "", kLinkDelayMsMax}));
   CHECK(disturbed_links(without_sites) == "1-2 1000, 1-3 1000, 2-3 1000");
 }
 
 TEST_CASE("lab: a cut and a delay leave each other alone, and healing ends both") {
-  LinkRules rules = lab_of({"east", "west", "north"});
+  LinkFaultRules rules = lab_of({"east", "west", "north"});
   REQUIRE(rules.apply({LinkKind::kDelay, "", "", 20}));
   REQUIRE(rules.apply({LinkKind::kCut, "1"}));
   CHECK(disturbed_links(rules) == "1-2 cut 20, 1-3 cut 20, 2-3 20");
@@ -87,7 +87,7 @@ TEST_CASE("lab: a cut and a delay leave each other alone, and healing ends both"
 }
 
 TEST_CASE("lab: a wrong switch names the choices, and changes nothing") {
-  LinkRules rules = lab_of({"east", "west", "east"});
+  LinkFaultRules rules = lab_of({"east", "west", "east"});
   REQUIRE(rules.apply({LinkKind::kCut, "1", "2"}));
   const std::vector<std::pair<LinkChange, std::string>> slips = {
       {{LinkKind::kCut, "1", "9"}, "no node or site '9'; the nodes are 1, 2, 3; the sites are east, west"},
@@ -102,7 +102,7 @@ TEST_CASE("lab: a wrong switch names the choices, and changes nothing") {
     CHECK_THAT(switched(rules, change), Catch::StartsWith("refused") && Catch::Contains(words));
     CHECK(disturbed_links(rules) == "1-2 cut");
   }
-  LinkRules one_site = lab_of({"east", "east"}), without_sites = lab_of({"", ""});
+  LinkFaultRules one_site = lab_of({"east", "east"}), without_sites = lab_of({"", ""});
   CHECK(switched(one_site, {LinkKind::kDelay, "", "", 5}) == "refused: all nodes are in one site: name the nodes");
   CHECK_THAT(switched(without_sites, {LinkKind::kPart, "east"}), Catch::Contains("--sites"));
 }

@@ -1,4 +1,4 @@
-#include "server/admin/node_watch.h"
+#include "server/admin/member_status_history.h"
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -40,9 +40,9 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
     return *members;
   };
   stats.commands.add_owned(1);
-  nodes.run_for(NodeWatch::kPeriod + kSecond);
+  nodes.run_for(MemberStatusHistory::kPeriod + kSecond);
   stats.commands.add_owned(500);
-  nodes.run_for(NodeWatch::kPeriod);
+  nodes.run_for(MemberStatusHistory::kPeriod);
   json members = ask();
   const json& facts = members[0].at("facts");
   CHECK(facts.at("version").get<std::string>() == kVersion);

@@ -1,4 +1,4 @@
-#include "server/runtime/spare_memory.h"
+#include "server/runtime/spare_memory_purger.h"
 
 #include <sys/mman.h>
 #include <unistd.h>
@@ -11,21 +11,21 @@ using namespace cairn;
 using namespace cairn::server;
 
 TEST_CASE("memory is given back once it was free for a whole period") {
-  constexpr uint64_t kMuch = SpareMemory::kKept + 1;
-  SpareMemory spare;
+  constexpr uint64_t kMuch = SpareMemoryPurger::kKept + 1;
+  SpareMemoryPurger spare;
   Instant now = kSecond;
   const auto after = [&](Duration time, uint64_t free_bytes) {
     now += time;
     return spare.spared(free_bytes, now);
   };
   CHECK_FALSE(after(0, kMuch));
-  CHECK_FALSE(after(SpareMemory::kPeriod / 2, kMuch));
-  CHECK(after(SpareMemory::kPeriod / 2, kMuch));
+  CHECK_FALSE(after(SpareMemoryPurger::kPeriod / 2, kMuch));
+  CHECK(after(SpareMemoryPurger::kPeriod / 2, kMuch));
   // It was needed in between.
-  CHECK_FALSE(after(SpareMemory::kPeriod / 2, 0));
-  CHECK_FALSE(after(SpareMemory::kPeriod / 2, kMuch));
-  CHECK(after(SpareMemory::kPeriod, kMuch));
-  CHECK_FALSE(after(SpareMemory::kPeriod, SpareMemory::kKept));
+  CHECK_FALSE(after(SpareMemoryPurger::kPeriod / 2, 0));
+  CHECK_FALSE(after(SpareMemoryPurger::kPeriod / 2, kMuch));
+  CHECK(after(SpareMemoryPurger::kPeriod, kMuch));
+  CHECK_FALSE(after(SpareMemoryPurger::kPeriod, SpareMemoryPurger::kKept));
 }
 
 TEST_CASE("huge pages are for nodes with data") {

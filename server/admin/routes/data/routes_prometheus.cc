@@ -7,7 +7,7 @@
 
 #include "base/ascii.h"
 #include "server/admin/data_routes.h"
-#include "server/cluster/clients/series_clients.h"
+#include "server/cluster/clients/time_series_command_runner.h"
 #include "server/cluster/node_admin.h"
 #include "server/prometheus/remote.h"
 

@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/admin/data_routes.h"
-#include "server/cluster/clients/series_clients.h"
+#include "server/cluster/clients/time_series_command_runner.h"
 #include "server/cluster/node_admin.h"
 #include "server/commands/series/search/packed.h"
 #include "server/commands/series/search/plot.h"

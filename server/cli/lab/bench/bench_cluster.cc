@@ -68,13 +68,13 @@ Result<void> BenchCluster::start_nodes() {
   rig_.reset();
   {
     const HeldSignals held;  // there is a directory before the rig takes the signals
-    files_ = std::make_unique<DemoFiles>(std::move(options));
+    files_ = std::make_unique<DemoClusterDirectory>(std::move(options));
     CAIRN_TRY_VOID(files_->prepare());
-    rig_ = std::make_unique<Rig>(*files_);
+    rig_ = std::make_unique<LabCluster>(*files_);
   }
   CAIRN_TRY_VOID(rig_->start());
   const RigNode* dead = rig_->first_dead();
-  if (dead == nullptr && !Rig::interrupted()) return {};
+  if (dead == nullptr && !LabCluster::interrupted()) return {};
   Error error = gave_up("the nodes");
   if (dead != nullptr && dead->process.exit_code() == kExitInUse) error.code = ErrorCode::kInUse;
   return error;

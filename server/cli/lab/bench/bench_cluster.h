@@ -11,7 +11,7 @@
 #include "base/result.h"
 #include "server/cli/lab/bench/bench_facts.h"
 #include "server/cli/lab/bench/bench_plan.h"
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 
 namespace cairn::server {
 
@@ -34,7 +34,7 @@ class BenchCluster {
   // `what`, such as "the first write", is for the error.
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
-  Rig& rig() { return *rig_; }
+  LabCluster& rig() { return *rig_; }
   unsigned number_of(std::string_view keyspace) const;  // Returns the number that SELECT takes for the keyspace.
   // A range that `node` owns, and leads if it has a leader. Each of its replicas is in another site.
   Result<BenchRange> range_of(std::string_view keyspace, const RigNode& node) const;
@@ -48,8 +48,8 @@ class BenchCluster {
   Error gave_up(std::string_view what) const;
 
   BenchLayout layout_;
-  std::unique_ptr<DemoFiles> files_;
-  std::unique_ptr<Rig> rig_;
+  std::unique_ptr<DemoClusterDirectory> files_;
+  std::unique_ptr<LabCluster> rig_;
   std::vector<BenchRange> ranges_;  // The ranges as restore() has found them.
   std::string last_answer_;
 };

@@ -17,7 +17,7 @@
 #include "server/cli/lab/bench/bench_report.h"
 #include "server/cli/lab/bench/fault_bench.h"
 #include "server/cli/lab/bench/speed_bench.h"
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
 
@@ -32,8 +32,8 @@ void tell_of_bench(const std::string& text) {
 }
 
 int refuse_bench(const Error& error) {
-  tell_of_bench(Rig::interrupted() ? "interrupted" : error.message);
-  return Rig::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
+  tell_of_bench(LabCluster::interrupted() ? "interrupted" : error.message);
+  return LabCluster::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
 }
 
 // Before minutes of work. It leaves the file as it is.

@@ -109,7 +109,7 @@ class FaultRound {
   }
 
   BenchCluster& cluster_;
-  Rig& rig_;
+  LabCluster& rig_;
   const BenchPlan& plan_;
   BenchFault fault_;
   unsigned number_;

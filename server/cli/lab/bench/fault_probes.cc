@@ -14,10 +14,10 @@ bool has_value(const ReplyHead& reply) { return reply.type == '$' && reply.numbe
 
 }  // namespace
 
-FaultProbes::Side::Side(Rig& rig, const RigNode& node, unsigned keyspace)
+FaultProbes::Side::Side(LabCluster& rig, const RigNode& node, unsigned keyspace)
     : writer(rig.context(), node.place.client, keyspace), reader(rig.context(), node.place.client, keyspace) {}
 
-FaultProbes::FaultProbes(Rig& rig, Places places)
+FaultProbes::FaultProbes(LabCluster& rig, Places places)
     : rig_(rig),
       places_(std::move(places)),
       struck_(rig, *places_.struck, places_.keyspace),

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/cli/lab/bench/bench_connection.h"
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/lab_cluster.h"
 #include "server/cli/lab/rules/client_history.h"
 
 namespace cairn::server {
@@ -20,7 +20,7 @@ class FaultProbes {
     unsigned keyspace = 0;
     std::string prefix;  // The prefix of the keys. It keeps them in one range, and no earlier key has it.
   };
-  FaultProbes(Rig& rig, Places places);
+  FaultProbes(LabCluster& rig, Places places);
 
   bool connecting() const;
   std::string failure() const;  // Says why a connection to the spared node has failed, or is empty.
@@ -37,7 +37,7 @@ class FaultProbes {
 
  private:
   struct Side {
-    Side(Rig& rig, const RigNode& node, unsigned keyspace);
+    Side(LabCluster& rig, const RigNode& node, unsigned keyspace);
     BenchConnection writer, reader;
     std::optional<size_t> unread;  // The newest write of the other side that this side has not read yet.
     bool reading = false;
@@ -48,7 +48,7 @@ class FaultProbes {
   void read(Side& side);
   void audit_one(size_t write);
 
-  Rig& rig_;
+  LabCluster& rig_;
   Places places_;
   Side struck_, spared_;
   BenchConnection latecomer_, auditor_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/cli/lab/bench/set_load.h"
+#include "server/cli/lab/bench/set_load_generator.h"
 #include "server/cli/lab/rules/figure_table.h"
 
 namespace cairn::server {
@@ -24,7 +24,7 @@ double median_ratio(const std::vector<double>& own, const std::vector<double>& b
 }
 
 Result<SetFigures> highest_load(BenchCluster& cluster, std::string_view keyspace, Duration time, uint64_t seed) {
-  SetLoad load(cluster, keyspace, seed);
+  SetLoadGenerator load(cluster, keyspace, seed);
   CAIRN_TRY_VOID(load.connect());
   load.start(time);
   return load.finish();
@@ -49,7 +49,7 @@ Result<KeyspaceScores> speed_round(BenchCluster& cluster, const BenchKeyspace& k
 }
 
 Result<double> p99_beside(BenchCluster& cluster, std::string_view keyspace, Duration time, double rate, uint64_t seed) {
-  SetLoad watched(cluster, "default", seed), neighbour(cluster, keyspace, seed + 1);
+  SetLoadGenerator watched(cluster, "default", seed), neighbour(cluster, keyspace, seed + 1);
   CAIRN_TRY_VOID(watched.connect());
   CAIRN_TRY_VOID(neighbour.connect());
   neighbour.start(time, rate);

@@ -62,7 +62,7 @@ Gathering::Group& Gathering::group(std::string_view values) {
   if (found != groups_.end() && found->first == values) return found->second;
   Group& made = groups_.emplace_hint(found, values, Group())->second;
   bytes_ += kNodeBytes + values.size();
-  for (const Reducer& reducer : stage_.reducers) bytes_ += made.emplace_back(Reduction::of(reducer.kind))->bytes();
+  for (const Reducer& reducer : stage_.reducers) bytes_ += made.emplace_back(ReducerState::of(reducer.kind))->bytes();
   return made;
 }
 

@@ -27,7 +27,7 @@ class Gathering {
   RankedRows finish();  // Returns the rows that go on to the next stage.
 
  private:
-  using Group = std::vector<std::unique_ptr<Reduction>>;
+  using Group = std::vector<std::unique_ptr<ReducerState>>;
 
   bool can_enter(std::string_view rank) const;
   void insert(std::string_view rank, std::string encoded);

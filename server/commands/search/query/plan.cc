@@ -64,7 +64,7 @@ class PlanParser {
   }
 
   void load_named(Words names) {
-    for (WordReader in(names, failure_); in.more();) {
+    for (ArgumentReader in(names, failure_); in.more();) {
       const std::string_view word = in.word(), name = plan_.form == Plan::Form::kSearch ? word : without_at(word);
       const size_t slot = load(name);
       name_slot(in.take("AS") ? in.word() : name, slot);
@@ -102,7 +102,7 @@ class PlanParser {
 
   bool read_common_option() {
     if (in_.take("PARAMS")) {
-      for (WordReader in(in_.list(), failure_); in.more();) {
+      for (ArgumentReader in(in_.list(), failure_); in.more();) {
         const std::string_view name = in.word();
         if (!options_.params.emplace(name, in.word()).second)
           failure_.fail("ERR the parameter ", name, " is given twice");
@@ -247,7 +247,7 @@ class PlanParser {
     return arguments;
   }
 
-  std::vector<SortKey> sort_keys(WordReader& in) {
+  std::vector<SortKey> sort_keys(ArgumentReader& in) {
     std::vector<SortKey> keys;
     while (in.more()) keys.push_back({slot_of(without_at(in.word())), in.take_descending()});
     return keys;
@@ -260,9 +260,9 @@ class PlanParser {
     const Words arguments = step_arguments();
     // node-redis counts MAX and its number among the arguments.
     const bool inside = arguments.size() > 2 && ascii_lower(arguments[arguments.size() - 2]) == "max";
-    WordReader keys(arguments.first(arguments.size() - (inside ? 2 : 0)), failure_);
+    ArgumentReader keys(arguments.first(arguments.size() - (inside ? 2 : 0)), failure_);
     stage().by = sort_keys(keys);
-    WordReader last(arguments.last(inside ? 1 : 0), failure_);
+    ArgumentReader last(arguments.last(inside ? 1 : 0), failure_);
     const uint64_t most = inside ? last.count() : in_.take("MAX") ? in_.count() : 0;
     failure_.limit(most, kRowsMax, "rows in the MAX of a SORTBY");
     if (!limited) stage().to = most > 0 ? most : kUsualRows;
@@ -311,13 +311,13 @@ class PlanParser {
     const auto* known =
         std::ranges::find_if(kKnown, [&](const auto& each) { return equals_ignoring_case(function, each.first); });
     if (known == std::end(kKnown)) {
-      WordReader({&function, 1}, failure_).reject({"RANDOM_SAMPLE", "COLLECT", "HLL", "HLL_SUM"});
+      ArgumentReader({&function, 1}, failure_).reject({"RANDOM_SAMPLE", "COLLECT", "HLL", "HLL_SUM"});
       return {};
     }
     Reducer made{known->second};
     if (arguments.size() < (made.kind == kCount ? 0U : made.kind == kQuantile ? 2U : 1U))
       failure_.fail("ERR wrong number of arguments for ", function);
-    WordReader in(arguments, failure_);
+    ArgumentReader in(arguments, failure_);
     if (made.kind != kCount) made.slot = slot_of(without_at(in.word()));
     if (made.kind == kQuantile) made.quantile = in.number();
     if (made.quantile < 0 || made.quantile > 1) failure_.fail("ERR a QUANTILE is a number from 0 to 1");
@@ -328,7 +328,7 @@ class PlanParser {
 
   const Definition& index_;
   Failure failure_;
-  WordReader in_;
+  ArgumentReader in_;
   QueryOptions options_;
   Plan plan_;
   std::map<std::string, size_t, std::less<>> column_called_;

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "server/commands/search/query/expression.h"
-#include "server/commands/search/query/reduction.h"
+#include "server/commands/search/query/reducer_state.h"
 
 namespace cairn::server::search {
 

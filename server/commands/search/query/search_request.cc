@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::string_view kGathersTooMuch = "ERR the query would gather more than 268435456 bytes; ask for less";
 
-class PlanPageMaker final : public PageMaker {
+class PlanPageMaker final : public SearchPageBuilder {
  public:
   PlanPageMaker(const Definition& index, const Plan& plan, std::string_view hint)
       : index_(index),
@@ -97,7 +97,7 @@ class PlanPageMaker final : public PageMaker {
   std::string_view failure_;
 };
 
-class PlanReplyMaker final : public ReplyMaker {
+class PlanReplyMaker final : public SearchReplyBuilder {
  public:
   explicit PlanReplyMaker(const Plan& plan) : plan_(plan), first_(plan.stages[0]) {}
 
@@ -161,10 +161,10 @@ class PlannedQuestion final : public SearchRequest {
     explain_clause(index_, plan_.query, 0, lines);
     return lines;
   }
-  std::unique_ptr<PageMaker> page_maker(std::string_view hint) const override {
+  std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint) const override {
     return std::make_unique<PlanPageMaker>(index_, plan_, hint);
   }
-  std::unique_ptr<ReplyMaker> reply_maker() const override { return std::make_unique<PlanReplyMaker>(plan_); }
+  std::unique_ptr<SearchReplyBuilder> reply_maker() const override { return std::make_unique<PlanReplyMaker>(plan_); }
 
  private:
   const Definition index_;

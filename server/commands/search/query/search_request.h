@@ -12,9 +12,9 @@ namespace cairn::server::search {
 inline constexpr size_t kGatheredBytesMax = size_t{256} << 20;
 
 // Makes one page of a search in a range. It gets each document at most once.
-class PageMaker {
+class SearchPageBuilder {
  public:
-  virtual ~PageMaker() = default;
+  virtual ~SearchPageBuilder() = default;
   // Offers a document whose key the index covers, whether it matches or not. Returns the work that this took, in units
   // of 0.1 us.
   virtual uint64_t offer(Document& document) = 0;
@@ -24,9 +24,9 @@ class PageMaker {
 
 // Makes the reply of a search on the node of the connection. Pages come in any order, and the reply depends neither on
 // that nor on their bounds.
-class ReplyMaker {
+class SearchReplyBuilder {
  public:
-  virtual ~ReplyMaker() = default;
+  virtual ~SearchReplyBuilder() = default;
   // Adds a page. The work for that grows only with the page's size.
   virtual Result<void> take(std::string_view page) = 0;
   virtual std::string hint() const = 0;  // Tells later pages which rows can no longer enter the reply.
@@ -36,7 +36,7 @@ class ReplyMaker {
   virtual std::string finish(int proto) = 0;
 };
 
-// Thread safety: immutable. A request must outlive its PageMaker and ReplyMaker.
+// Thread safety: immutable. A request must outlive its SearchPageBuilder and SearchReplyBuilder.
 class SearchRequest {
  public:
   // `argv` is the whole command, with a valid number of arguments. The request keeps no view of `index` or `argv`.
@@ -51,8 +51,8 @@ class SearchRequest {
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.
   virtual std::string explain() const = 0;  // Returns the tree of the query, as lines that each end with \n.
 
-  virtual std::unique_ptr<PageMaker> page_maker(std::string_view hint) const = 0;
-  virtual std::unique_ptr<ReplyMaker> reply_maker() const = 0;
+  virtual std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint) const = 0;
+  virtual std::unique_ptr<SearchReplyBuilder> reply_maker() const = 0;
 };
 
 }  // namespace cairn::server::search

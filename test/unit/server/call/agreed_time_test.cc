@@ -1,5 +1,5 @@
 // Which clock a node follows, and how a range whose time is ahead comes back.
-#include "server/call/agreed_time.h"
+#include "server/call/cluster_wall_clock.h"
 
 #include <catch2/catch.hpp>
 
@@ -12,7 +12,7 @@ constexpr int64_t kHourMs = 3'600'000;
 
 // The first clock is that of the node.
 struct HeardClocks {
-  server::AgreedTime time;
+  server::ClusterWallClock time;
   Instant now = kSecond;
   std::string log;
 

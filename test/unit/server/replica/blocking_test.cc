@@ -61,7 +61,7 @@ TEST_CASE_METHOD(BlockedClient,
 }
 
 TEST_CASE("receipts know from where on they are complete") {
-  Receipts receipts(LogIndex{10});
+  BlockingReceipts receipts(LogIndex{10});
   BlockingTicket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
   CHECK_FALSE(receipts.complete_for(ticket));
   ticket.unserved_to = 10;
@@ -71,7 +71,7 @@ TEST_CASE("receipts know from where on they are complete") {
   REQUIRE(receipts.find(ticket.client) != nullptr);
   CHECK(receipts.find(ticket.client)->reply == "Rx");
   CHECK(receipts.complete_for(ticket));
-  receipts.applied(LogIndex{12}, 1001 + Receipts::kKeptMs, {});
+  receipts.applied(LogIndex{12}, 1001 + BlockingReceipts::kKeptMs, {});
   CHECK(receipts.find(ticket.client) == nullptr);
   CHECK_FALSE(receipts.complete_for(ticket));
 }

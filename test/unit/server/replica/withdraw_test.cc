@@ -129,7 +129,7 @@ TEST_CASE("a long reply comes in pieces through a node that does not lead") {
   argv[0] = "MGET";
   std::string whole = "*10\r\n", got;
   for (int i = 0; i < 10; ++i) whole += bulk(value);
-  REQUIRE(whole.size() > LongReplies::kPieceBytes);
+  REQUIRE(whole.size() > LargeReplySender::kPieceBytes);
   Session& reader = c.client(other);
   reader.on_input(request(argv));
   CHECK(c.h.run_until([&] { return (got += c.take(reader)).size() >= whole.size(); }));

@@ -192,14 +192,14 @@ TEST_CASE("the wait for a commit is not the command's own time") {
 }
 
 TEST_CASE("commands of a pipeline that wait together share the time") {
-  ReplyTimes times;
+  ReplyLatencies times;
   CHECK(times.took(0, 10, 110) == 100);
   CHECK(times.took(0, 20, 111) == 1);
   CHECK(times.took(50, 60, 121) == 10);
   CHECK(times.took(0, 30, 121) == 10);  // sent before the last one
   CHECK(times.took(60, 70, 125) == 4);
   // It arrived before all that was answered meanwhile.
-  ReplyTimes slow;
+  ReplyLatencies slow;
   for (Instant t = 100; t < 10'000; t += 100) CHECK(slow.took(t, t, t + 50) == 50);
   CHECK(slow.took(0, 0, 10'000) == 10'000);
 }

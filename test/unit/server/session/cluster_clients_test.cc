@@ -1,5 +1,5 @@
 // Clients that go by the slot map: who they are, and what the nodes answer them.
-#include "server/session/cluster_clients.h"
+#include "server/session/cluster_client_detector.h"
 
 #include <catch2/catch.hpp>
 #include <set>
@@ -15,15 +15,15 @@ using cairn::test::NodeCluster;
 using cairn::test::request;
 
 TEST_CASE("a library on a host is known for an hour after it asked for the slot map") {
-  ClusterClients clients;
+  ClusterClientDetector clients;
   constexpr Instant kStart = 10 * kSecond;
   CHECK(clients.empty());
   CHECK_FALSE(clients.asked("10.0.0.9", "", kStart, 0));  // without a name nobody can be told apart
   CHECK(clients.empty());
   CHECK(clients.asked("10.0.0.9", "ioredis", kStart, 0));
-  CHECK_FALSE(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause - 1, 0));
-  CHECK(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause, 0));
-  const Instant end = kStart + ClusterClients::kTellPause + ClusterClients::kRemembered;
+  CHECK_FALSE(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClientDetector::kTellPause - 1, 0));
+  CHECK(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClientDetector::kTellPause, 0));
+  const Instant end = kStart + ClusterClientDetector::kTellPause + ClusterClientDetector::kRemembered;
   CHECK(clients.knows("10.0.0.9", "ioredis", end - 1));
   CHECK_FALSE(clients.knows("10.0.0.9", "ioredis", end));
   CHECK_FALSE(clients.knows("10.0.0.8", "ioredis", kStart));
@@ -36,11 +36,11 @@ TEST_CASE("a library on a host is known for an hour after it asked for the slot 
 }
 
 TEST_CASE("of too many hosts the one that asked longest ago is forgotten") {
-  ClusterClients clients;
-  for (size_t i = 0; i <= ClusterClients::kMax; ++i) clients.asked(std::to_string(i), "lib", i + 1, 0);
+  ClusterClientDetector clients;
+  for (size_t i = 0; i <= ClusterClientDetector::kMax; ++i) clients.asked(std::to_string(i), "lib", i + 1, 0);
   CHECK_FALSE(clients.knows("0", "lib", 1));
   CHECK(clients.knows("1", "lib", 1));
-  CHECK(clients.knows(std::to_string(ClusterClients::kMax), "lib", 1));
+  CHECK(clients.knows(std::to_string(ClusterClientDetector::kMax), "lib", 1));
 }
 
 namespace {
@@ -145,7 +145,7 @@ TEST_CASE("CLUSTERSCAN goes through the slots of any cursor that Valkey's client
 TEST_CASE("a connection goes by the slot map if its library asked on another one, before the map changed") {
   test::SessionHarness h;
   h.sink.foreign_from = 0;
-  ClusterClients& clients = h.sink.shared.cluster_clients;
+  ClusterClientDetector& clients = h.sink.shared.cluster_clients;
   const auto get = [](Session& session) {
     session.on_input(request({"GET", "foo"}));
     return session.output().take();

@@ -51,7 +51,7 @@ struct Pipeline {
   HintedSink sink;
   ClientState client;
   KeyspaceChoices choices;
-  KeyPlaces places{client, sink, choices};
+  KeyLocator places{client, sink, choices};
   InputMemory memory;
   InputBuffer input{memory};
   PipelinePrefetcher lookahead{input, places, sink};

@@ -1,7 +1,7 @@
 // Nodes whose disks hang, are slow or stutter, and nodes whose range loop stands still.
 #include <catch2/catch.hpp>
 
-#include "server/cluster/shard/disk_watch.h"
+#include "server/cluster/shard/timed_log_writer.h"
 #include "test/support/node_cluster.h"
 
 using namespace cairn;
@@ -183,7 +183,7 @@ TEST_CASE("a range loop that spins loses its leaderships") {
 }
 
 TEST_CASE("long turns of the loop and large writes do not count against a disk") {
-  DiskGauge gauge;
+  DiskLatencyGauge gauge;
   Instant now = kSecond;
   const auto writes = [&](size_t bytes, int looks, Duration between_looks, bool held_the_loop) {
     for (int write = 0; write < 50; ++write) {

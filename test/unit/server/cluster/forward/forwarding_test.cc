@@ -435,7 +435,7 @@ TEST_CASE("refusals of a stream that has ended do not count for the next one") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
-  RefusedStreams refused;  // of node 2
+  RefusedForwardStreams refused;  // of node 2
   const auto target = [&] {
     const auto frame = ForwardFrame::decode(host.frames.back());
     return ReplyTarget{ReplyTarget::Kind::kPeer, {1}, frame->request, frame->session, frame->epoch};
@@ -455,7 +455,7 @@ TEST_CASE("refusals of a stream that has ended do not count for the next one") {
 }
 
 TEST_CASE("refusals of a node's former life do not count for the next one") {
-  RefusedStreams refused;
+  RefusedForwardStreams refused;
   const auto target = [](uint64_t life, uint64_t epoch) {
     return ReplyTarget{ReplyTarget::Kind::kPeer, {2}, (life << kRequestBits) + 9, 7, epoch};
   };

@@ -1,4 +1,4 @@
-#include "server/cluster/forward/long_replies.h"
+#include "server/cluster/forward/large_reply_sender.h"
 
 #include <catch2/catch.hpp>
 
@@ -8,9 +8,9 @@ using namespace cairn;
 using namespace cairn::server;
 
 TEST_CASE("long replies leave in turns, and no further ahead than the connection takes them") {
-  LongReplies replies;
+  LargeReplySender replies;
   constexpr size_t kPieces = 10;
-  const std::string bytes(kPieces * LongReplies::kPieceBytes, 'x');
+  const std::string bytes(kPieces * LargeReplySender::kPieceBytes, 'x');
   replies.add({2}, 7, 1, bytes);
   replies.add({2}, 8, 2, bytes.substr(1));
   CHECK(replies.bytes() == 2 * bytes.size() - 1);
@@ -29,7 +29,7 @@ TEST_CASE("long replies leave in turns, and no further ahead than the connection
   const auto next = [&] { replies.send_next([&](NodeId) { return queued; }, send); };
   next();
   CHECK(requests == std::vector<uint64_t>{1, 2, 1, 2});
-  queued = LongReplies::kAheadMax;
+  queued = LargeReplySender::kAheadMax;
   next();
   CHECK(requests.size() == 4);
   queued = 0;
@@ -37,7 +37,7 @@ TEST_CASE("long replies leave in turns, and no further ahead than the connection
   CHECK(replies.bytes() == bytes.size());
   while (!replies.empty()) next();
   CHECK(came[1] == bytes.size());
-  CHECK(came[2] == 2 * LongReplies::kPieceBytes);
+  CHECK(came[2] == 2 * LargeReplySender::kPieceBytes);
   CHECK(replies.bytes() == 0);
 
   replies.add({2}, 7, 3, bytes);

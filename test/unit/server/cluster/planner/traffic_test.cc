@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/cluster/planner/advice.h"
-#include "server/cluster/planner/traffic_watch.h"
+#include "server/cluster/planner/workload_history.h"
 #include "server/replica/commit/load_sample.h"
 #include "test/support/model_cluster.h"
 #include "test/support/node_cluster.h"
@@ -53,7 +53,7 @@ class SteadyLoad {
   void measure() {
     const uint64_t ranges = std::min<size_t>(cluster_.facts.ranges.size(), 16);
     const uint64_t commands = kind_.closed_loop ? kind_.commands * 32 / (16 + ranges) : kind_.commands;
-    TrafficWatch::Second second;
+    WorkloadHistory::Second second;
     for (sharding::RangeCondition& range : cluster_.facts.ranges) {
       const uint32_t width = range.last_slot - range.first_slot + 1;
       second.load += range.load = waver(commands * width / sharding::kSlots);
@@ -70,7 +70,7 @@ class SteadyLoad {
   const Kind kind_;
   test::ModelCluster cluster_;
   config::NodeSettings settings_;
-  TrafficWatch watch_;
+  WorkloadHistory watch_;
   SeededRandom random_{57};
   Instant now_ = 0;
   std::map<RangeId, Instant> decided_at_, hot_since_;
@@ -123,7 +123,7 @@ TEST_CASE("a steady load causes no order in ten minutes once the planner has set
 }
 
 TEST_CASE("the watch judges crossing commands by the last five seconds, and remembers them", "[traffic]") {
-  TrafficWatch watch;
+  WorkloadHistory watch;
   const config::NodeSettings settings;
   Instant now = 0;
   const auto after = [&](int seconds, uint64_t load, uint64_t crossing, bool recorded = false) {

@@ -1,4 +1,4 @@
-#include "server/cluster/ranges/log_purge.h"
+#include "server/cluster/ranges/log_truncation.h"
 
 #include <catch2/catch.hpp>
 
@@ -9,7 +9,7 @@ using namespace cairn;
 using namespace cairn::server;
 
 TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
-  constexpr size_t kRanges = 3 * LogPurge::kFlushesAtOnce;
+  constexpr size_t kRanges = 3 * LogTruncation::kFlushesAtOnce;
   test::NodeCluster c([](size_t /*node*/, NodeOptions& options) { options.ranges = kRanges; });
   Node& node = *c.nodes[0]->node;
   std::vector<RangeId> ranges;
@@ -20,10 +20,10 @@ TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
         ranges, [&](RangeId id) { return node.replicas().at(id)->tablet().flushed().index.value > 0; }));
   };
   REQUIRE(flushed() == 0);
-  LogPurge purge(node.shard(0).ranges());
+  LogTruncation purge(node.shard(0).ranges());
   const bool above_budget = GENERATE(false, true);
   if (!above_budget) purge.flush_in_turn(ranges);
-  for (size_t done = LogPurge::kFlushesAtOnce; done <= kRanges; done += LogPurge::kFlushesAtOnce) {
+  for (size_t done = LogTruncation::kFlushesAtOnce; done <= kRanges; done += LogTruncation::kFlushesAtOnce) {
     for (int tick = 0; tick < 2; ++tick) purge.tick(above_budget ? ranges : std::vector<RangeId>());
     CHECK(flushed() == done);
   }

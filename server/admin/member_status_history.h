@@ -1,0 +1,39 @@
+// What the API shows about members beyond the cluster's own records: since when a node is down, and how this node
+// fares.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "server/admin/admin_api.h"
+#include "server/cluster/wire/node_facts.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop, except for start().
+class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHistory> {
+ public:
+  static constexpr Duration kPeriod = 2 * kSecond;
+
+  explicit MemberStatusHistory(const AdminSources& sources) : s_(sources) {}
+  // From now on the watch looks every kPeriod. Call this before the loops run, or on the admin thread.
+  void start();
+
+  void look(const HostFacts& host);
+  const NodeFacts& own() const { return own_; }
+  // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
+  // has not been since this node started.
+  std::optional<uint64_t> down_since_ms(NodeId node) const;
+
+ private:
+  const AdminSources& s_;
+  NodeFacts own_;
+  Instant looked_at_ = 0;
+  uint64_t commands_ = 0;
+  std::map<NodeId, uint64_t> reached_ms_;  // When each node was last reachable.
+  std::map<NodeId, uint64_t> down_ms_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,92 @@
+#include "server/backup/backup_uploader.h"
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "storage/io/file_hash.h"
+#include "storage/io/real_file_system.h"
+#include "storage/tablet/tablet_image.h"
+
+namespace cairn::server::backup {
+namespace {
+Error unreadable(const Error& error) { return {ErrorCode::kUnavailable, error.message}; }
+}  // namespace
+
+BackupUploader::BackupUploader() : fs_(storage::make_real_file_system()) {}
+BackupUploader::~BackupUploader() = default;
+
+void BackupUploader::forget_deleted_files() {
+  std::erase_if(known_, [&](const auto& one) { return !fs_->exists(one.first.first).value_or(false); });
+  std::erase_if(counted_, [&](const auto& one) {
+    return one.second.paths.empty() || !fs_->exists(one.second.paths.front()).value_or(false);
+  });
+}
+
+Result<SavedCensus> BackupUploader::census_of(RangeId range, const std::string& descriptor,
+                                              const storage::TabletImage& image,
+                                              const std::function<Result<SavedCensus>()>& take) {
+  Counted fresh;
+  for (const storage::TabletImage::File& file : image.files()) fresh.paths.push_back(file.path);
+  fresh.shape = image.manifest(std::vector<uint64_t>(fresh.paths.size())) + descriptor;
+  const auto last = counted_.find(range);
+  if (last != counted_.end() && last->second.paths == fresh.paths && last->second.shape == fresh.shape)
+    return last->second.census;
+  CAIRN_TRY(fresh.census, take());
+  return (counted_[range] = std::move(fresh)).census;
+}
+
+Result<std::string> BackupUploader::read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const {
+  const auto opened = fs_->open(path, storage::OpenMode::kRead);
+  if (!opened) return unreadable(opened.error());
+  std::string bytes = unfilled_string(file.chunk_bytes(chunk));
+  const Result<size_t> read = (*opened)->read_at(chunk * kChunkBytes, bytes);
+  if (!read) return unreadable(read.error());
+  if (*read != bytes.size()) return Error{ErrorCode::kUnavailable, path + " is too short"};
+  return bytes;
+}
+
+Result<BackupUploader::Known> BackupUploader::learn(const Store& store, const storage::TabletImage& image,
+                                                    size_t number, const std::string& path, SavedFile file) const {
+  if (const Result<void> sound = image.check(number); !sound) return unreadable(sound.error());
+  Known known{std::move(file)};
+  storage::FileHash hash;
+  for (size_t chunk = 0; chunk * kChunkBytes < known.file.bytes; ++chunk) {
+    CAIRN_TRY_VOID(store.go_on()());
+    CAIRN_TRY(const std::string bytes, read_chunk(path, known.file, chunk));
+    hash.update(bytes);
+    known.file.chunks.push_back(store.chunk_name(bytes));
+    known.chunk_hashes.push_back(hash64(bytes));
+  }
+  known.hash = hash.digest();
+  return known;
+}
+
+Result<SavedRange> BackupUploader::go_through(const Store& store, RangeId range, const storage::TabletImage& image,
+                                              Listing& present, const std::set<std::string>& condemned,
+                                              const Lacking& lacking) {
+  SavedRange saved{range, {}, {}};
+  std::vector<uint64_t> hashes;
+  for (const storage::TabletImage::File& file : image.files()) {
+    const std::pair key(file.path, store.id());
+    if (!known_.contains(key)) {
+      CAIRN_TRY(Known learnt, learn(store, image, hashes.size(), file.path, {file.name, file.bytes}));
+      known_.emplace(key, std::move(learnt));
+    }
+    const Known& known = known_.at(key);
+    std::vector<std::string>& names = saved.files.emplace_back(known.file).chunks;
+    for (size_t chunk = 0; chunk < known.file.chunks.size(); ++chunk) {
+      const uint64_t bytes = store.stored_bytes(known.file.chunk_bytes(chunk));
+      names[chunk] = usable_name(names[chunk], condemned);
+      if (std::exchange(present[names[chunk]], bytes) == bytes) continue;
+      CAIRN_TRY_VOID(lacking(names[chunk], bytes, [&]() -> Result<std::string> {
+        Result<std::string> read = read_chunk(file.path, known.file, chunk);
+        if (!read || hash64(*read) == known.chunk_hashes[chunk]) return read;
+        return Error{ErrorCode::kUnavailable, file.path + " has changed on the disk"};
+      }));
+    }
+    hashes.push_back(known.hash);
+  }
+  saved.tablet = image.manifest(hashes);
+  return saved;
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,280 @@
+#include "server/backup/job/backup_service.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/cut/consistent_cut_coordinator.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/router/system_row_store.h"
+#include "server/observe/logging.h"
+#include "server/resp/messages.h"
+#include "server/runtime/background_pool.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server::backup {
+namespace {
+
+constexpr Duration kJobLook = 50 * kMillisecond, kScheduleLook = 500 * kMillisecond;
+constexpr Duration kBackupTaskLease = 500 * kMillisecond;  // beyond that of SystemRowStore
+constexpr Duration kLostAfter = 3 * kSecond;               // longer than both together
+constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
+
+CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
+  const BackupJob& job = backup_task.job;
+  using Kind = BackupOrder::Kind;
+  Result<CatalogEdit> edit = job.order.kind == Kind::kCreate   ? create_step(backup_task, uploader)
+                             : job.order.kind == Kind::kVerify ? verify_step(backup_task)
+                             : job.order.kind == Kind::kDelete ? delete_step(backup_task)
+                                                               : restore_step(backup_task);
+  if (edit) return std::move(*edit);
+  Error error = job.is_shared() ? with_context(edit.error(), fmt::format("node {}", self.value)) : edit.error();
+  if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
+    return [self, error, news = backup_task.news.edit()](BackupCatalog& catalog) {
+      news(catalog);
+      if (catalog.job) catalog.job->drop(self, error.message);
+    };
+  }
+  if (job.order.kind == Kind::kRestore)
+    error.message += job.stage < BackupJob::Stage::kAdmit && !job.restored.admitted ? ". Nothing was written"
+                                                                                    : ". The restore is incomplete";
+  return end_of_job(backup_task, error);
+}
+
+}  // namespace
+
+BackupCatalog NodeParts::catalog() const { return BackupCatalog::of(admin.directory()); }
+
+BackupService::BackupService(NodeParts node) : node_(std::move(node)) {
+  node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
+    others();
+    follow();
+  };
+}
+
+BackupService::~BackupService() { stop(); }
+
+void BackupService::stop() {
+  stopped_ = true;
+  if (backup_task_) backup_task_->called_off = true;
+  threads_.reset();
+}
+
+// The first thread gets less of the processors, and runs the BackupTasks. Listings need not wait for them.
+BackgroundPool& BackupService::threads() {
+  if (!threads_) threads_ = std::make_unique<BackgroundPool>(2, 0);
+  return *threads_;
+}
+
+void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
+  if (node_.admin.level() < kTransferLevel) {
+    return done(Error{ErrorCode::kUnsupported, fmt::format("backups need level {}, which a cluster gets when all its "
+                                                           "nodes have run this version for cluster.upgrade_delay",
+                                                           kTransferLevel)});
+  }
+  const auto edited = std::make_shared<Result<void>>();
+  const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
+    BackupCatalog catalog = BackupCatalog::decode(present);
+    CAIRN_TRY_VOID(*edited = edit(catalog));
+    return catalog.encode();
+  };
+  node_.shared.change(ClusterWideValues::Name::kBackups, next,
+                      [edited, done = std::move(done)](std::string_view reply) {
+                        if (reply.starts_with('+') || !*edited) return done(*edited);
+                        done(Error{ErrorCode::kUnavailable, std::string(first_line_of(reply))});
+                      });
+}
+
+void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
+  const auto store = find_store(node_.settings, order.store);
+  if (!store) return done(store.error());
+  order.store = store->name;
+  const auto serial = std::make_shared<uint64_t>();
+  const auto edit = [this, order, serial](BackupCatalog& catalog) {
+    *serial = catalog.last_serial + 1;
+    return catalog.begin(order, node_.clock.wall_ms());
+  };
+  change(edit, [serial, done = std::move(done)](Result<void> begun) { begun ? done(*serial) : done(begun.error()); });
+}
+
+void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
+                                 std::function<void(Result<void>)> done) {
+  const auto edit = [this, store, schedule](BackupCatalog& catalog) {
+    catalog.set_schedule(store, schedule, node_.clock.wall_ms());
+    return Result<void>();
+  };
+  change(edit, std::move(done));
+}
+
+void BackupService::list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done) {
+  const auto named = find_store(node_.settings, store);
+  if (!named) return done(named.error());
+  const auto go_on = [this, deadline = node_.clock.now() + kListLimit]() -> Result<void> {
+    if (!stopped_ && node_.clock.now() < deadline) return {};
+    return Error{ErrorCode::kUnavailable, "the store does not answer in time"};
+  };
+  using Listed = Result<std::vector<Summary>>;
+  const Listed if_empty = catalog_.has_backups_in(named->name, named->place) ? Listed(vanished_store(named->name))
+                                                                             : Listed(std::vector<Summary>());
+  threads().submit(JobPriority::kHigh,
+                   [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
+                     const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
+                     if (opened) {
+                       done(list_backups(*opened));
+                     } else {
+                       opened.error().code == ErrorCode::kNotFound ? done(if_empty) : done(opened.error());
+                     }
+                     return false;
+                   });
+}
+
+void BackupService::save(bool waits, ReplyDone done) {
+  begin({}, [this, waits, done = std::move(done)](const Result<uint64_t>& serial) {
+    if (serial && waits) {
+      savers_.emplace(*serial, done);
+      return look();
+    }
+    if (serial) return done("+Background saving started\r\n");
+    const bool saves = serial.error().code == ErrorCode::kInUse && catalog_.job &&
+                       catalog_.job->order.kind == BackupOrder::Kind::kCreate;
+    done(error_reply("ERR " + (saves ? "Background save already in progress" : serial.error().message)));
+  });
+}
+
+void BackupService::follow() {
+  const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(ClusterWideValues::Name::kBackups));
+  if (row.bytes.empty() || row.hash == catalog_hash_) return;
+  // What a killed process has left.
+  if (std::exchange(catalog_hash_, row.hash) == 0) {
+    threads().submit(JobPriority::kLow, [dir = scratch_dir(node_.admin.data_dir())] {
+      (void)storage::remove_tree(*storage::make_real_file_system(), dir);
+      return false;
+    });
+  }
+  const uint64_t ran = catalog_.job ? catalog_.job->serial : 0;
+  catalog_ = BackupCatalog::decode(row.bytes);
+  if (const BackupCatalog::Ended* ended = catalog_.find_ended(ran))
+    log_line(ended->good ? LogLevel::kInfo : LogLevel::kWarn, fmt::format("job backup-{}: {}", ran, ended->text));
+  node_.loop.post([this] { look(); });
+}
+
+void BackupService::look() {
+  node_.loop.cancel(std::exchange(timer_, 0));
+  while (!savers_.empty() && savers_.begin()->first <= catalog_.last_serial &&
+         !(catalog_.job && catalog_.job->serial == savers_.begin()->first)) {
+    const auto saver = savers_.extract(savers_.begin());
+    const BackupCatalog::Ended* ended = catalog_.find_ended(saver.key());
+    std::string reply;
+    RespWriter out(reply, 2);
+    ended != nullptr && ended->good ? out.ok()
+                                    : out.error("ERR " + (ended != nullptr ? ended->text : "its end is not known"));
+    saver.mapped()(reply);
+  }
+  go_on();
+  if (node_.leads()) lead();
+  const bool scheduled =
+      std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_ms() != 0; });
+  if (timer_ == 0 && (catalog_.job || backup_task_ || scheduled))
+    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook, [this] { look(); });
+}
+
+void BackupService::lead() {
+  const Instant now = node_.clock.now();
+  const uint64_t cut = catalog_.job && catalog_.job->stage != BackupJob::Stage::kFinish ? catalog_.job->cut : 0;
+  if (const uint64_t before = std::exchange(kept_cut_, cut); before != cut && before != 0) node_.cuts.release(before);
+  if (cut != 0 && now >= kept_at_ + kKeepEvery) {
+    kept_at_ = now;
+    node_.cuts.keep(cut);
+  }
+  if (writing_) return;
+  if (!catalog_.job) {
+    silent_since_.clear();
+    if (catalog_.due(node_.clock.wall_ms()) == nullptr) return;
+    writing_ = true;
+    const auto edit = [this](BackupCatalog& catalog) {
+      const std::string* store = catalog.due(node_.clock.wall_ms());
+      return store != nullptr ? catalog.begin({.store = *store}, node_.clock.wall_ms()) : Result<void>();
+    };
+    return change(edit, [this](const Result<void>&) { writing_ = false; });
+  }
+  std::map<NodeId, Instant> silent;
+  const std::vector<PeerView> peers = node_.admin.peers();
+  for (const BackupJob::Share& share : catalog_.job->shares) {
+    const auto answers = [&](const PeerView& peer) { return peer.record.id == share.node && peer.reachable; };
+    if (share.done || share.ranges.empty() || std::ranges::any_of(peers, answers)) continue;
+    silent[share.node] = silent_since_.try_emplace(share.node, now).first->second;
+    if (!catalog_.job->is_shared() || now < silent[share.node] + kLostAfter) continue;
+    return write(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->drop(node, fmt::format("node {} does not answer", node.value));
+    });
+  }
+  silent_since_ = std::move(silent);
+}
+
+// A step begins only when all nodes know how the last one has ended, or have lost their leases.
+void BackupService::go_on() {
+  if (backup_task_ == nullptr) {
+    if (writing_ || !catalog_.job || node_.shared.currency() != ClusterWideValues::Currency::kCurrent) return;
+    if (!catalog_.job->is_shared()) return node_.leads() ? start(0) : void();
+    const auto& shares = catalog_.job->shares;
+    const auto mine = std::ranges::find_if(shares, [&](const BackupJob::Share& share) {
+      return share.node == node_.admin.identity().node && !share.done && !share.ranges.empty();
+    });
+    return mine != shares.end() ? start(static_cast<size_t>(mine - shares.begin())) : void();
+  }
+  BackupTask& backup_task = *backup_task_;
+  const Instant now = node_.clock.now();
+  if (!catalog_.waits_for(backup_task.job, backup_task.share) || !(backup_task.job.is_shared() || node_.leads()))
+    backup_task.called_off = true;
+  if (!backup_task.called_off && node_.shared.currency() == ClusterWideValues::Currency::kCurrent)
+    backup_task.lease_end = now + kBackupTaskLease;
+  if (writing_) return;
+  if (outcome_ && backup_task.called_off) {
+    backup_task_.reset();
+    outcome_ = nullptr;
+    go_on();
+  } else if (outcome_) {
+    write(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
+  } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
+    told_at_ = now;
+    write(backup_task.job, backup_task.share,
+          [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
+           news = backup_task.news.edit()](BackupCatalog& catalog) {
+            news(catalog);
+            if (catalog.job) catalog.job->tell(share, moved, bytes);
+          });
+  }
+}
+
+void BackupService::start(size_t share) {
+  if (!catalog_.job) return;
+  const auto store = find_store(node_.settings, catalog_.job->order.store);
+  backup_task_ = std::make_unique<BackupTask>(
+      node_, *catalog_.job, share, node_.settings, node_.admin.identity().cluster, node_.admin.data_dir(),
+      node_.admin.level(), store && catalog_.has_backups_in(store->name, store->place));
+  told_at_ = node_.clock.now();
+  backup_task_->lease_end = told_at_ + kBackupTaskLease;
+  if (catalog_.job->stage == BackupJob::Stage::kCopy) backup_task_->bytes = catalog_.job->shares.at(share).bytes;
+  threads().submit(JobPriority::kLow, [this, backup_task = backup_task_.get(), self = node_.admin.identity().node] {
+    node_.loop.post([this, outcome = run_step(*backup_task, uploader_, self)] {
+      outcome_ = outcome;
+      look();
+    });
+    return false;
+  });
+}
+
+void BackupService::write(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit,
+                          std::function<void()> written) {
+  writing_ = true;
+  const auto checked = [at, share, edit = std::move(edit)](BackupCatalog& catalog) {
+    if (catalog.waits_for(at, share)) edit(catalog);
+    return Result<void>();
+  };
+  change(checked, [this, written = std::move(written)](const Result<void>& done) {
+    writing_ = false;
+    if (!done) return;
+    written();
+    node_.loop.post([this] { look(); });
+  });
+}
+
+}  // namespace cairn::server::backup

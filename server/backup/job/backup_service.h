@@ -1,0 +1,67 @@
+// Does this node's part of the job in the backup catalog, and begins the jobs that schedules ask for
+// (docs/internals/decisions/backups.md).
+#pragma once
+
+#include "server/backup/backup_uploader.h"
+#include "server/backup/catalog.h"
+#include "server/backup/job/backup_task.h"
+#include "server/call/peers.h"
+
+namespace cairn::server {
+class BackgroundPool;
+}
+
+namespace cairn::server::backup {
+
+// Watches the BackupCatalog in group 0. When the job there has a step for this node, it runs the step as a BackupTask
+// on a worker thread, and writes the outcome back. On the leader of group 0 it also keeps the job's cut alive, and
+// takes shares away from nodes that have gone silent.
+// Invariants: a node runs at most one task at a time. An outcome changes the catalog only if the job still waits for
+// that step.
+// Thread safety: on the range loop.
+class BackupService final : public SaveCommands {
+ public:
+  explicit BackupService(NodeParts node);
+  ~BackupService() override;
+  void stop();  // Calls the task off, and waits for the worker threads. Requires: the loop has ended.
+
+  // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, kUnsupported if the
+  // cluster's level is too low, and otherwise kUnavailable.
+  void begin(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
+  void set_schedule(const std::string& store, const BackupSchedule& schedule, std::function<void(Result<void>)> done);
+  // Lists the backups of a store. `done` may run on any thread.
+  void list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done);
+
+  // SaveCommands
+  bool has_store() const override { return !node_.settings.stores.empty(); }
+  void save(bool waits, ReplyDone done) override;
+  uint64_t last_save_ms() const override { return catalog_.good_ms(); }
+
+ private:
+  BackgroundPool& threads();
+  void change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
+  void follow();
+  void look();
+  void lead();
+  void go_on();
+  void start(size_t share);
+  void write(
+      const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written = [] {});
+
+  const NodeParts node_;
+  BackupCatalog catalog_;
+  uint64_t catalog_hash_ = 0;
+  TimerId timer_ = 0;
+  bool writing_ = false;
+  std::unique_ptr<BackupTask> backup_task_;  // Null while this node has no step to do.
+  CatalogEdit outcome_;                      // The result of `backup_task_`. It is null while the task still runs.
+  Instant told_at_ = 0, kept_at_ = 0;
+  uint64_t kept_cut_ = 0;
+  std::map<NodeId, Instant> silent_since_;
+  std::multimap<uint64_t, ReplyDone> savers_;  // The SAVE commands that wait, by the serial number of their job.
+  BackupUploader uploader_;
+  std::atomic<bool> stopped_ = false;
+  std::unique_ptr<BackgroundPool> threads_;  // The worker threads are made when they are first needed.
+};
+
+}  // namespace cairn::server::backup

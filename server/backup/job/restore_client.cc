@@ -1,0 +1,91 @@
+#include "server/backup/job/restore_client.h"
+
+#include "server/client/resp_connection.h"
+#include "server/cluster/clients/local_session.h"
+#include "server/commands/import.h"
+
+namespace cairn::server::backup {
+namespace {
+constexpr size_t kOwnBatchBytes = size_t{512} << 10;
+// So long the ranges may refuse every request. A try counts with at most kTryCounted, for the node may have stood
+// still.
+constexpr Duration kOwnPatience = 600 * kSecond, kTryCounted = 10 * kSecond;
+constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
+}  // namespace
+
+RestoreClient::RestoreClient(BackupTask& backup_task)
+    : backup_task_(backup_task), job_(std::make_shared<BackupJob>(backup_task.job)) {
+  backup_task.session = std::make_shared<LocalSession>(backup_task.node.router);
+}
+
+Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
+  // SELECT goes alone: nothing may follow one that fails.
+  if (std::exchange(database_, database) != database) {
+    CAIRN_TRY(const std::string reply, call(database, {"SELECT", std::to_string(database)}));
+    CAIRN_TRY_VOID(transfer::leaves_of(reply));
+  }
+  if (next_.bytes >= kOwnBatchBytes) {
+    CAIRN_TRY_VOID(finish());
+    start(std::exchange(next_, {}));
+  }
+  next_.bytes += request.bytes.size();
+  next_.requests.push_back(std::move(request));
+  return {};
+}
+
+Result<void> RestoreClient::wait() {
+  CAIRN_TRY_VOID(finish());
+  start(std::exchange(next_, {}));
+  return finish();
+}
+
+void RestoreClient::start(Batch batch) {
+  running_ = std::move(batch);
+  if (running_.requests.empty()) return;
+  LocalSession::RestoreBatch input{.commands = {}, .writes = writes_};
+  for (const transfer::Request& request : running_.requests) input.commands += request.bytes;
+  const auto promise = std::make_shared<std::promise<Result<std::string>>>();
+  replies_ = promise->get_future();
+  backup_task_.node.loop.post([&node = backup_task_.node, weak = std::weak_ptr(backup_task_.session), job = job_,
+                               share = backup_task_.share, input = std::move(input), promise]() mutable {
+    const auto session = weak.lock();
+    if (!session) return;
+    // One state of the catalog gives both the right to write and the fence. If that state is old, so is the fence.
+    const BackupCatalog catalog = node.catalog();
+    if (!catalog.job || !catalog.waits_for(*job, share))
+      return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
+    if (const RestoreFence fence = catalog.job->fence(); !fence.databases.empty())
+      input.import = import_number(fence.import);
+    session->run_for_restore(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
+  });
+}
+
+Result<void> RestoreClient::finish() {
+  Duration waited = 0;
+  for (uint64_t pause_ms = kFirstRepeatPauseMs; !running_.requests.empty();
+       pause_ms = std::min(2 * pause_ms, kRepeatPauseMsMax)) {
+    const Instant began = backup_task_.node.clock.now();
+    CAIRN_TRY_VOID(backup_task_.await(replies_));
+    CAIRN_TRY(const std::string all, replies_.get());
+    std::string_view replies = all, trouble;
+    Batch again;
+    for (transfer::Request& request : running_.requests) {
+      std::string_view reply;
+      take_verdict(replies, request.commands, reply);
+      if (request.must_repeat(reply)) {
+        again.requests.push_back(std::move(request));
+        trouble = reply;
+      } else {
+        waited = 0;
+        if (request.done) CAIRN_TRY_VOID(request.done(reply, request.repeated));
+      }
+    }
+    if (waited > kOwnPatience) return transfer::leaves_of(trouble).error();
+    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
+    waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
+    start(std::move(again));
+  }
+  return {};
+}
+
+}  // namespace cairn::server::backup

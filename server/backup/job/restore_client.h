@@ -1,0 +1,39 @@
+// The worker of a restore as a client of its own cluster.
+#pragma once
+
+#include "server/backup/job/backup_task.h"
+#include "server/commands/consistency.h"
+#include "server/transfer/target.h"
+
+namespace cairn::server::backup {
+
+// Sends the requests of a restore in batches through a LocalSession. One batch runs while the next is made, and a
+// request that meets a passing error is repeated.
+// Invariant: every write carries the fence of the job, so the ranges refuse it once this worker has lost its share.
+// Thread safety: on the thread of the BackupTask.
+class RestoreClient final : public transfer::Target {
+ public:
+  explicit RestoreClient(BackupTask& backup_task);  // A task may have only one RestoreClient.
+
+  void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.
+  Result<void> send(uint64_t database, transfer::Request request) override;
+  Result<void> wait() override;
+
+ private:
+  struct Batch {
+    std::vector<transfer::Request> requests;
+    size_t bytes = 0;
+  };
+  void start(Batch batch);
+  Result<void> finish();
+
+  const BackupTask& backup_task_;
+  // A copy of the job for callbacks on the loop, which may outlive the BackupTask.
+  const std::shared_ptr<const BackupJob> job_;
+  Consistency writes_ = Consistency::kDefault;
+  uint64_t database_ = 0;
+  Batch next_, running_;
+  std::future<Result<std::string>> replies_;  // The replies to the batch `running_`.
+};
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,50 @@
+// The time by which a node lets keys expire and stamps its writes: its own clock, unless that steps alone or most
+// others contradict it (docs/operating/running.md#clocks). Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+// Keeps each wall clock as its distance from this node's monotonic clock, which never steps. So a step of the node's
+// own wall clock shows at once, and the time can go on without that clock.
+class ClusterWallClock {
+ public:
+  static constexpr int64_t kToleranceMs = 2000;  // Two clocks agree if they differ by no more than this.
+
+  uint64_t time_ms(uint64_t wall_ms, Instant now) const {
+    const bool follows = alone_ || !kept_ || agree(distance(wall_ms, now), *kept_);
+    return follows ? wall_ms : static_cast<uint64_t>(*kept_ + static_cast<int64_t>(now / kMillisecond));
+  }
+  // Most of the clocks that are heard show this time, or the cluster has no other node.
+  bool confirmed() const { return confirmed_; }
+
+  void heard(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now);
+  // `members` is the number of nodes in the cluster. Returns a line for the log if the node has left its own clock, or
+  // has returned to it.
+  std::optional<std::string> tick(size_t members, uint64_t wall_ms, Instant now);
+
+ private:
+  struct Report {
+    int64_t distance = 0;
+    Instant at = 0;
+  };
+  static int64_t distance(uint64_t wall_ms, Instant now) { return static_cast<int64_t>(wall_ms - now / kMillisecond); }
+  static bool agree(int64_t a, int64_t b) { return a <= b + kToleranceMs && b <= a + kToleranceMs; }
+  void compare_clocks(int64_t own, Instant now);
+
+  std::map<NodeId, Report> reports_;
+  std::optional<int64_t> kept_;  // The distance from the monotonic clock of the time that this node goes by.
+  Instant contradicted_since_ = kNever;
+  bool alone_ = false;
+  bool confirmed_ = false, ever_confirmed_ = false;
+  bool told_ = false;  // The log has been told that the node does not follow its own clock.
+};
+
+}  // namespace cairn::server

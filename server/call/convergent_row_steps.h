@@ -1,0 +1,28 @@
+// Work of the node's own on the rows of a convergent range. A step runs like a command on one key: it waits for rows
+// and for memory, its effects go into the log, and its end is told when what it has seen and written is durable.
+#pragma once
+
+#include <cstdint>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+class Replica;
+
+// Thread safety: on the range loop.
+class ConvergentRowSteps {
+ public:
+  virtual ~ConvergentRowSteps() = default;
+  // Runs a step. Returns false, and has changed nothing, if rows must first be read from disk.
+  virtual bool run(uint64_t step, RowView& rows) = 0;
+  // No effect is pending. Those of earlier steps that the tablet lacks now are lost.
+  virtual void begins(Replica& replica) = 0;
+};
+
+// The commands that carry a step. Their arguments are the key that orders the steps, and the step's id as u64. They are
+// never sent to another node.
+extern const CommandSpec kReadingStepCommand;
+extern const CommandSpec kWritingStepCommand;
+
+}  // namespace cairn::server

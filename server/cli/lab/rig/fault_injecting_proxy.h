@@ -1,0 +1,44 @@
+// Stands at the peer address of one node, and passes on what other nodes send there: at once, late, or not at all.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/result.h"
+#include "server/cli/lab/rules/link_fault_rules.h"
+
+namespace boost::asio {
+class io_context;
+}
+
+namespace cairn::server {
+
+// Thread safety: on the thread that runs `context`.
+//
+// A cut link is silent. After a second its connections end, as a node ends those whose packets get no answer.
+// Limits: 48 connections, and a DelayQueue for each direction of each.
+class FaultInjectingProxy {
+ public:
+  using LinkFrom = std::function<LabLink(uint64_t dialler)>;
+  FaultInjectingProxy(boost::asio::io_context& context, const Clock& clock, LinkFrom link_from);
+  ~FaultInjectingProxy();
+  FaultInjectingProxy(const FaultInjectingProxy&) = delete;
+  FaultInjectingProxy& operator=(const FaultInjectingProxy&) = delete;
+
+  // Fails with kInUse if the address is taken.
+  Result<void> open(const std::string& address, const std::string& node_address);
+  // What was on its way is lost. The address refuses connections, as that of a dead node does.
+  void close();
+  void drop_from(uint64_t dialler);  // Call this when a node has died. What it had on its way is lost.
+  void links_changed();
+
+  struct Listener;
+
+ private:
+  std::shared_ptr<Listener> listener_;
+};
+
+}  // namespace cairn::server

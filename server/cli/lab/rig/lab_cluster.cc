@@ -1,0 +1,217 @@
+#include "server/cli/lab/rig/lab_cluster.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <csignal>
+
+#include "base/random.h"
+#include "server/cluster/state/identity.h"
+#include "server/daemon/daemon.h"
+#include "server/runtime/background_pool.h"
+#include "server/runtime/event_loop.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kWatchEvery = 50 * kMillisecond;
+constexpr Duration kStopLimit = 6 * kSecond;
+
+std::atomic<bool> g_interrupted = false;
+void on_interrupt(int /*signal*/) { g_interrupted = true; }
+
+// 0: not yet.
+uint64_t joined_as(const DemoNode& node) {
+  const auto disk = storage::make_real_file_system();
+  SeededRandom unused(0);  // for a directory without an identity
+  bool fresh = false;
+  const auto identity = load_identity(*disk, node.data_dir, unused, &fresh);
+  return identity ? identity->node.value : 0;
+}
+
+}  // namespace
+
+int rig_exit_code(const Error& error) {
+  if (error.code == ErrorCode::kInUse) return kExitInUse;
+  return error.code == ErrorCode::kInvalidArgument ? kExitConfiguration : kExitRunTime;
+}
+
+struct LabCluster::Runtime {
+  explicit Runtime(size_t threads) : callers(threads, 0) {}
+  RealClock clock;
+  EventLoop loop{clock};
+  BackgroundPool callers;
+};
+
+LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
+    : files_(files),
+      ended_(std::move(ended)),
+      runtime_(std::make_unique<Runtime>(files.options().lab ? 2 * files.nodes().size() + 1 : 2)) {
+  struct sigaction action {};
+  action.sa_handler = on_interrupt;
+  ::sigaction(SIGINT, &action, nullptr);
+  ::sigaction(SIGTERM, &action, nullptr);
+  for (const DemoNode& place : files.nodes()) {
+    const size_t i = nodes_.size();
+    nodes_.push_back({.place = place, .number = i + 1});
+    if (!files.options().lab) continue;
+    nodes_[i].relay = std::make_unique<FaultInjectingProxy>(
+        context(), runtime_->clock, [this, i](uint64_t dialler) { return links_.between(dialler, nodes_[i].number); });
+  }
+  watch();
+}
+
+LabCluster::~LabCluster() {
+  for (RigNode& node : nodes_) node.process.kill();
+  for (RigNode& node : nodes_) node.process.wait_for_end();
+}
+
+Instant LabCluster::now() const { return runtime_->clock.now(); }
+EventLoop& LabCluster::loop() { return runtime_->loop; }
+Executor& LabCluster::executor() { return runtime_->loop; }
+boost::asio::io_context& LabCluster::context() { return runtime_->loop.context(); }
+bool LabCluster::interrupted() { return g_interrupted; }
+
+void LabCluster::watch() {
+  for (RigNode& node : nodes_) {
+    if (!node.process.look()) continue;
+    disconnect(node);
+    if (ended_) ended_(node);
+  }
+  executor().run_after(kWatchEvery, [this] { watch(); });
+}
+
+void LabCluster::turn() {
+  constexpr int kHandlersAtOnce = 64;
+  context().run_one();
+  for (int i = 1; i < kHandlersAtOnce && context().poll_one() != 0; ++i) {
+  }
+}
+
+bool LabCluster::run_until(const std::function<bool()>& condition, Duration limit) {
+  const Instant end = limit == kNever ? kNever : now() + limit;
+  const TimerId alarm = limit == kNever ? 0 : executor().run_after(limit, [] {});
+  bool met = false;
+  while (!interrupted() && !(met = condition()) && now() < end) turn();
+  executor().cancel(alarm);
+  return met;
+}
+
+bool LabCluster::run_for(Duration time) {
+  run_until([] { return false; }, time);
+  return !interrupted();
+}
+
+// The files say nothing of the relays, so one directory serves a lab and a plain demo.
+Result<void> LabCluster::spawn(RigNode& node) {
+  std::vector<std::string> arguments = {"start", "--config", node.place.file};
+  if (&node == nodes_.data()) {
+    arguments.insert(arguments.end(), {"--bootstrap", "--initial-nodes", std::to_string(nodes_.size())});
+  } else {
+    arguments.insert(arguments.end(), {"--join", nodes_[0].place.peer});
+  }
+  if (!node.relay) return node.process.start(arguments, SIGTERM);
+  arguments.insert(arguments.end(),
+                   {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
+  CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
+  return node.process.start(arguments, SIGKILL);  // which ends a paused one too
+}
+
+Result<void> LabCluster::start(const Tell& started) {
+  for (RigNode& node : nodes_) {
+    CAIRN_TRY_VOID(spawn(node));
+    uint64_t number = 0;
+    while ((number = joined_as(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
+    }
+    if (number != 0) node.number = number;
+    links_.add_node(node.number, node.place.site);
+    if (started) started(node);
+    if (number == 0 || interrupted()) break;
+  }
+  return {};
+}
+
+void LabCluster::stop() {
+  ended_ = {};
+  (void)change_links({.kind = LinkChange::Kind::kHeal});  // the nodes take leave of each other
+  for (RigNode& node : nodes_) node.process.terminate();
+  const Instant end = now() + kStopLimit;
+  while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); })) turn();
+}
+
+const RigNode* LabCluster::first_dead() const {
+  const auto dead = std::ranges::find_if(nodes_, [](const RigNode& node) {
+    return node.process.pid() != 0 && node.process.state() == NodeProcess::State::kDead;
+  });
+  return dead == nodes_.end() ? nullptr : &*dead;
+}
+
+void LabCluster::disconnect(RigNode& node) {
+  if (!node.relay) return;
+  node.relay->close();
+  for (RigNode& other : nodes_) other.relay->drop_from(node.number);
+}
+
+Result<std::string> LabCluster::switch_node(NodeSwitch what, uint64_t number) {
+  using State = NodeProcess::State;
+  const auto node = std::ranges::find(nodes_, number, &RigNode::number);
+  if (node == nodes_.end()) {
+    std::vector<uint64_t> known;
+    for (const RigNode& one : nodes_) known.push_back(one.number);
+    return Error{ErrorCode::kNotFound,
+                 fmt::format("there is no node {}; the nodes are {}", number, fmt::join(known, ", "))};
+  }
+  const State state = node->process.state();
+  const auto done = [&](std::string_view verb) {
+    return fmt::format("{} node {} (pid {})", verb, number, node->process.pid());
+  };
+  if (what == NodeSwitch::kKill && state != State::kDead) {
+    node->process.kill();
+    disconnect(*node);
+    return done("killed");
+  }
+  if (what == NodeSwitch::kPause && state == State::kRunning) {
+    node->process.pause();
+    return done("paused");
+  }
+  if (what == NodeSwitch::kResume && state == State::kPaused) {
+    node->process.resume();
+    return done("resumed");
+  }
+  if (what == NodeSwitch::kStart && state == State::kDead) {
+    CAIRN_TRY_VOID(spawn(*node));
+    return done("started");
+  }
+  const char* why = state == State::kRunning  ? "is running already"
+                    : state == State::kPaused ? "is paused: resume it first"
+                                              : "is dead: start it first";
+  return Error{ErrorCode::kUnavailable, fmt::format("node {} {}", number, why)};
+}
+
+Result<std::string> LabCluster::change_links(const LinkChange& change) {
+  Result<std::string> effect = links_.apply(change);
+  for (RigNode& node : nodes_) {
+    if (node.relay) node.relay->links_changed();
+  }
+  return effect;
+}
+
+void LabCluster::ask(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done) {
+  call.address = node.place.admin;
+  call.token = files_.token();
+  runtime_->callers.submit(JobPriority::kHigh, [&loop = executor(), call, done = std::move(done)]() mutable {
+    loop.post([answer = http_call(call), done = std::move(done)]() mutable { done(std::move(answer)); });
+    return false;
+  });
+}
+
+HttpAnswer LabCluster::ask(const RigNode& node, HttpCall call) {
+  const auto answer = std::make_shared<std::optional<HttpAnswer>>();
+  ask(node, std::move(call), [answer](HttpAnswer got) { *answer = std::move(got); });
+  run_until([&] { return answer->has_value(); });
+  return answer->value_or(HttpAnswer{.failure = HttpAnswer::Failure::kSilent, .head = {}, .body = {}});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,81 @@
+// A cluster of child processes on loopback, with the switches that disturb it. The demo and the benchmarks use it.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/executor.h"
+#include "server/cli/lab/rig/demo_cluster_directory.h"
+#include "server/cli/lab/rig/fault_injecting_proxy.h"
+#include "server/cli/lab/rig/node_process.h"
+#include "server/cli/parts/http_client.h"
+
+namespace cairn::server {
+
+class EventLoop;
+
+struct RigNode {
+  DemoNode place;
+  uint64_t number = 0;  // The node's id in its cluster.
+  NodeProcess process = {};
+  std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the rig is a lab.
+};
+
+enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
+
+int rig_exit_code(const Error& error);
+
+// Thread safety: none. Its loop, and so the relays, run only inside run_until().
+class LabCluster {
+ public:
+  using Tell = std::function<void(const RigNode&)>;
+  // `files` are prepared, and outlive it. From now on SIGINT and SIGTERM only set interrupted().
+  explicit LabCluster(const DemoClusterDirectory& files, Tell ended = {});
+  ~LabCluster();  // Kills the nodes that are left.
+  LabCluster(const LabCluster&) = delete;
+  LabCluster& operator=(const LabCluster&) = delete;
+
+  // Starts the nodes one after the other, so that the first becomes node 1 of the cluster, and so on. It stops early at
+  // a signal, or if a node ends.
+  Result<void> start(const Tell& started = {});
+  void stop();  // asks all nodes to end, and waits some seconds for that
+
+  // Both return false if a signal has come, and run_until() also if its limit has passed.
+  bool run_until(const std::function<bool()>& condition, Duration limit = kNever);
+  bool run_for(Duration time);
+  static bool interrupted();
+
+  // Both return a line on what they have done. They fail with kNotFound if there is no such node, and with kUnavailable
+  // if its present state does not allow the change.
+  Result<std::string> switch_node(NodeSwitch what, uint64_t number);
+  Result<std::string> change_links(const LinkChange& change);
+
+  // Calls the admin API of a node on another thread, because the answer may need the relays.
+  void ask(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done);
+  HttpAnswer ask(const RigNode& node, HttpCall call);
+
+  const std::vector<RigNode>& nodes() const { return nodes_; }
+  const RigNode* first_dead() const;  // Returns the first node that was started and has died, or null.
+  const LinkFaultRules& links() const { return links_; }
+  Instant now() const;
+  EventLoop& loop();
+  Executor& executor();
+  boost::asio::io_context& context();
+
+ private:
+  struct Runtime;
+  Result<void> spawn(RigNode& node);
+  void disconnect(RigNode& node);
+  void watch();
+  void turn();
+
+  const DemoClusterDirectory& files_;
+  Tell ended_;
+  std::unique_ptr<Runtime> runtime_;
+  LinkFaultRules links_;
+  std::vector<RigNode> nodes_;
+};
+
+}  // namespace cairn::server

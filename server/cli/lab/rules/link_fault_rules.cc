@@ -1,0 +1,106 @@
+#include "server/cli/lab/rules/link_fault_rules.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+namespace cairn::server {
+namespace {
+
+Error wrong_link(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+
+std::string link_effect(const LinkChange& change, size_t count, std::string_view where) {
+  const std::string links = fmt::format("{} {}{}", count, count == 1 ? "link" : "links", where);
+  if (change.kind == LinkChange::Kind::kHeal) return "healed " + links;
+  if (change.kind != LinkChange::Kind::kDelay) return "cut " + links;
+  return change.delay_ms == 0 ? "took the delay from " + links
+                              : fmt::format("delayed {} by {} ms each way", links, change.delay_ms);
+}
+
+}  // namespace
+
+LabLink LinkFaultRules::between(uint64_t one, uint64_t other) const {
+  const auto found = links_.find(std::minmax(one, other));
+  return found == links_.end() ? LabLink{} : found->second;
+}
+
+std::string LinkFaultRules::choices(bool site_only) const {
+  std::vector<uint64_t> nodes;
+  std::set<std::string> sites;
+  for (const auto& [node, site] : sites_) {
+    nodes.push_back(node);
+    if (!site.empty()) sites.insert(site);
+  }
+  const std::string of_sites = sites.empty() ? "the lab has no sites: start it with --sites"
+                                             : fmt::format("the sites are {}", fmt::join(sites, ", "));
+  return site_only ? of_sites : fmt::format("the nodes are {}; {}", fmt::join(nodes, ", "), of_sites);
+}
+
+Result<LinkFaultRules::Side> LinkFaultRules::side(std::string_view word, bool site_only) const {
+  Side found{.nodes = {}, .name = fmt::format("site {}", word)};
+  for (const auto& [node, site] : sites_) {
+    if (!site_only && word == std::to_string(node)) return Side{{node}, fmt::format("node {}", node)};
+    if (word == site) found.nodes.push_back(node);
+  }
+  if (!found.nodes.empty()) return found;
+  constexpr size_t kQuotedMax = 64;
+  return wrong_link(fmt::format("there is no {} '{}'; {}", site_only ? "site" : "node or site",
+                                word.substr(0, kQuotedMax), choices(site_only)));
+}
+
+LinkFaultRules::Side LinkFaultRules::others(const Side& side) const {
+  Side rest{.nodes = {}, .name = "the others"};
+  for (const auto& [node, site] : sites_) {
+    if (std::ranges::count(side.nodes, node) == 0) rest.nodes.push_back(node);
+  }
+  return rest;
+}
+
+std::vector<LinkFaultRules::Pair> LinkFaultRules::all_pairs(bool across_sites) const {
+  std::vector<Pair> pairs;
+  for (const auto& [one, site] : sites_) {
+    for (auto other = sites_.upper_bound(one); other != sites_.end(); ++other) {
+      if (!across_sites || site.empty() || site != other->second) pairs.emplace_back(one, other->first);
+    }
+  }
+  return pairs;
+}
+
+void LinkFaultRules::change_links(const std::vector<Pair>& pairs, const LinkChange& change) {
+  for (const Pair& pair : pairs) {
+    switch (change.kind) {
+      case LinkChange::Kind::kCut:
+      case LinkChange::Kind::kPart: links_[pair].cut = true; break;
+      case LinkChange::Kind::kDelay: links_[pair].delay_ms = change.delay_ms; break;
+      case LinkChange::Kind::kHeal: links_.erase(pair); break;
+    }
+  }
+}
+
+Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
+  const bool parts = change.kind == LinkChange::Kind::kPart, delays = change.kind == LinkChange::Kind::kDelay;
+  if (change.delay_ms > kLinkDelayMsMax) return wrong_link(fmt::format("a delay is at most {} ms", kLinkDelayMsMax));
+  if (change.a.empty()) {
+    if (parts || change.kind == LinkChange::Kind::kCut || !change.b.empty())
+      return wrong_link("the first side is missing; " + choices(parts));
+    const std::vector<Pair> pairs = all_pairs(delays);
+    if (delays && pairs.empty()) return wrong_link("all nodes are in one site: name the nodes");
+    change_links(pairs, change);
+    return link_effect(change, pairs.size(), delays ? " between sites" : "");
+  }
+  CAIRN_TRY(const Side a, side(change.a, parts));
+  CAIRN_TRY(const Side b, change.b.empty() ? Result<Side>(others(a)) : side(change.b, parts));
+  std::set<Pair> pairs;
+  for (const uint64_t one : a.nodes) {
+    for (const uint64_t other : b.nodes) {
+      if (one != other) pairs.insert(std::minmax(one, other));
+    }
+  }
+  const std::string where = fmt::format(" between {} and {}", a.name, b.name);
+  if (pairs.empty()) return wrong_link("there is no link" + where);
+  change_links({pairs.begin(), pairs.end()}, change);
+  return link_effect(change, pairs.size(), where);
+}
+
+}  // namespace cairn::server

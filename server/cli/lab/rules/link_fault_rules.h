@@ -1,0 +1,57 @@
+// Which links between the nodes of a lab are cut, and which are slow. Pure.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server {
+
+// A handshake needs three trips, and a node gives it 5 s.
+inline constexpr uint32_t kLinkDelayMsMax = 1000;
+
+struct LabLink {
+  bool cut = false;
+  uint32_t delay_ms = 0;  // in each direction
+};
+
+// A side is the number of a node or the name of a site. Without `b` the change concerns the links from `a` to all
+// other nodes. Without both, kDelay concerns the links between sites, and kHeal all links.
+struct LinkChange {
+  enum class Kind : uint8_t { kCut, kPart, kDelay, kHeal };  // kPart is kCut for sites; kHeal ends delays too
+  Kind kind = Kind::kHeal;
+  std::string a = {}, b = {};
+  uint32_t delay_ms = 0;
+};
+
+class LinkFaultRules {
+ public:
+  // An empty `site` means that the node is in none.
+  void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }
+  // A node that the lab has not started reaches all others at once.
+  LabLink between(uint64_t one, uint64_t other) const;
+  // Returns a line on what it has done. After an error nothing has changed.
+  Result<std::string> apply(const LinkChange& change);
+
+ private:
+  using Pair = std::pair<uint64_t, uint64_t>;  // The lower node comes first.
+  struct Side {
+    std::vector<uint64_t> nodes;
+    std::string name;  // What messages call this side.
+  };
+  Result<Side> side(std::string_view word, bool site_only) const;
+  Side others(const Side& side) const;
+  std::string choices(bool site_only) const;
+  std::vector<Pair> all_pairs(bool across_sites) const;
+  void change_links(const std::vector<Pair>& pairs, const LinkChange& change);
+
+  std::map<uint64_t, std::string> sites_;  // The site of each node.
+  std::map<Pair, LabLink> links_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,66 @@
+// Searches, stores and plots time series across ranges, for TS.MRANGE and related commands, Prometheus and the console.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "server/call/command_call.h"
+#include "server/cluster/state/shard_part.h"
+
+namespace cairn::server {
+
+class SearchCommandRunner;
+class RangeRouter;
+class Ranges;
+class SessionHub;
+
+namespace series {
+struct SampleBatch;
+struct Plot;
+struct Refusals;
+struct Search;
+}  // namespace series
+
+// Each function follows the prefix rules of its keyspace, as a connection that has selected the keyspace does. Every
+// `done` runs once. An error that a retry may overcome is kUnavailable.
+class TimeSeriesCommandRunner : ShardPart {
+ public:
+  template <class T>
+  using Done = std::function<void(Result<T>)>;
+  using Pages = std::vector<std::string>;  // see series::SamplePages
+
+  TimeSeriesCommandRunner(const ShardPart& part, Ranges& ranges, RangeRouter& range_router,
+                          SearchCommandRunner& indexes, SessionHub& hub)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
+
+  // The call is one of kSearchCommands. Its reply is delivered in a later turn.
+  void execute(const CommandCall& call);
+
+  // Finds the keyspace with this name, for search(), store() and plot(). kNotFound: it certainly does not exist.
+  // kUnsupported: it is convergent.
+  void open(const std::string& name, Done<KeyspaceId> done);
+  // kInvalidArgument: the pages would take more than `bytes_max`.
+  void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
+  // Requires: the batches have different keys, and are sorted by slot. After an error any of them may be stored.
+  void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
+             Done<series::Refusals> done);
+  // `done` gets no plot if the key is not a time series.
+  void plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,
+            Done<std::optional<series::Plot>> done);
+
+ private:
+  class Searching;
+  class Storing;
+  Result<KeyspaceId> judge(const std::string& name, bool current) const;
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SearchCommandRunner& indexes_;
+  SessionHub& hub_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// What nodes ask each other about the cuts that they hold (docs/internals/formats/cuts.md).
+#pragma once
+
+#include "server/cluster/cut/cut.h"
+#include "server/cluster/cut/cut_images.h"
+#include "server/cluster/wire/pending_requests.h"
+
+namespace cairn::server {
+
+struct CutRequest {
+  enum class Kind : uint8_t {
+    kKeep,     // Renews the lease of the cut. It has no answer.
+    kRelease,  // Drops the images of the cut. It has no answer.
+    kCopy,     // Makes an image of a convergent range.
+    kPage,     // The body is an ExportPageRequest, and the answer is a KeyPage.
+    kRows,     // The body says where to go on, and the answer is the result of read_versioned_rows().
+  };
+  Kind kind = Kind::kKeep;
+  Cut cut;  // Has only the one part that the request is about, and no part for kKeep and kRelease.
+  std::string body = {};
+};
+
+// Sends requests about cuts to other nodes, and serves their requests from the CutImages of this node. Thread safety:
+// on the range loop.
+class ConsistentCutRpc : ShardPart {
+ public:
+  using Done = std::function<void(Result<std::string>)>;
+  ConsistentCutRpc(const ShardPart& part, CutImages& cut_images) : ShardPart(part), cut_images_(cut_images) {}
+
+  // `node` may be this node. `done` runs once, in a later turn. Requires: the request has a kind with an answer.
+  void ask(NodeId node, const CutRequest& request, Done done);
+  void tell_all(CutRequest::Kind kind, uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
+
+  void on_frame(NodeId from, std::string_view frame);
+  void peer_lost(NodeId peer) { pending_.peer_lost(peer); }
+  void tick() { pending_.tick(loop_.now()); }
+
+ private:
+  void send(NodeId node, uint64_t number, const CutRequest& request);
+  void serve(const CutRequest& request, Done done);
+  void report_silence(NodeId node, Done done);
+
+  CutImages& cut_images_;
+  PendingRequests<Done> pending_{std::bind_front(&ConsistentCutRpc::report_silence, this), loop_.random()};
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,33 @@
+// Sends cuts as RDB files to the connections that ask with SYNC (docs/internals/decisions/cut.md#exports).
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "server/call/exporter.h"
+#include "server/cluster/state/shard_part.h"
+
+namespace cairn::server {
+
+class ConsistentCutCoordinator;
+class SessionHub;
+
+// Invariant: the SYNC of an export is answered once, and its cut is released then. Thread safety: on the range loop.
+class RdbExports final : ShardPart, public Exporter {
+ public:
+  RdbExports(const ShardPart& part, ConsistentCutCoordinator& cuts, SessionHub& hub);
+
+  void begin(uint64_t session, ReplyDone done) override;
+  void output_sent(uint64_t session) override;
+  void tick();
+  void stop();
+
+ private:
+  class Export;
+
+  ConsistentCutCoordinator& cuts_;
+  SessionHub& hub_;
+  std::map<uint64_t, std::shared_ptr<Export>> running_;  // The map's key is the session.
+};
+
+}  // namespace cairn::server

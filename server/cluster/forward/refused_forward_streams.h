@@ -1,0 +1,41 @@
+// Remembers which forwarded commands this node has refused, so that later commands of their connection cannot overtake
+// them.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "server/call/command_call.h"
+
+namespace cairn::server {
+
+// The number of a request has so many low bits for a counter. The bits above are the incarnation of its node.
+inline constexpr int kRequestBits = 40;
+
+// A stream is the commands of one connection of another node for one range. After one refusal, the stream is refused
+// until its sender begins a higher epoch, in which it sends everything again in order. A node that restarts begins its
+// sessions and epochs anew, so refusals of its former life do not count for it.
+class RefusedForwardStreams {
+ public:
+  // True: an earlier command of this stream and epoch was refused. Requires: the target's kind is kPeer.
+  bool refused(const ReplyTarget& target, RangeId range);
+  void refuse(const ReplyTarget& target, RangeId range);
+  void forget(NodeId node);
+
+ private:
+  static constexpr size_t kMax = 100'000;
+  struct Key {
+    NodeId node;
+    uint64_t session;
+    RangeId range;
+    friend auto operator<=>(const Key&, const Key&) = default;
+  };
+  struct Refusal {
+    uint64_t life = 0;
+    uint64_t epoch = 0;
+    friend auto operator<=>(const Refusal&, const Refusal&) = default;
+  };
+  std::map<Key, Refusal> refusals_;
+};
+
+}  // namespace cairn::server

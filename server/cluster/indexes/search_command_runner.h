@@ -1,0 +1,50 @@
+// Runs the FT.* commands (secondary indexes) of this node's connections (docs/using/search.md).
+#pragma once
+
+#include <set>
+
+#include "server/cluster/indexes/index_status.h"
+#include "server/cluster/state/index_record.h"
+#include "server/cluster/wire/requests.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+
+// Every `done` runs once, in a later turn. Thread safety: on the range loop.
+class SearchCommandRunner : ShardPart {
+ public:
+  SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
+                      SystemRowStore& shared_rows)
+      : ShardPart(part), asker_{loop_, ranges, range_router}, shared_rows_(shared_rows) {}
+
+  void execute(const CommandCall& call) { execute(call, false); }
+  // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
+  bool has_named(KeyspaceId keyspace) const;
+  void drop_named(KeyspaceId keyspace, ReplyDone done);
+  // Asks group 0 for an index of series labels, because a search has filtered by them.
+  void want_labels(KeyspaceId keyspace);
+
+ private:
+  using Index = IndexRecord::Index;
+
+  void execute(const CommandCall& call, bool is_current);
+  const IndexRecord& record_of(KeyPlace place) const;
+  void create(const CommandCall& call);
+  void drop(const CommandCall& call, const Index& index);
+  void list(const CommandCall& call);
+  void inform(const CommandCall& call, const Index& index);
+  void explain(const CommandCall& call, const Index& index);
+  void query(const CommandCall& call, const Index& index);
+  // Sends a request to group 0. `done` gets a reply for the client.
+  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
+  ReplyDone delivery(const CommandCall& call);
+  void answer(const CommandCall& call, std::string reply);
+  void refuse(const CommandCall& call, std::string_view error);
+
+  const IndexAsker asker_;
+  SystemRowStore& shared_rows_;
+  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,269 @@
+#include "server/cluster/planner/quorum_loss_planner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "consensus/quorum_rule.h"
+#include "server/cluster/planner/range_change_orders.h"
+#include "sharding/range_orders.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+using sharding::RangeDescriptor;
+using Held = std::map<NodeId, std::vector<SurvivingReplica>>;
+using HeldAs = SurvivingReplica::State;
+
+constexpr Duration kElectionsAwaited = 30 * kSecond;
+// Lost entries may have given out so many ids of ranges and of replicas, and so many serials.
+constexpr uint64_t kIdsSkipped = 1000;
+
+std::vector<NodeId> without(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
+  std::erase_if(nodes, [&](NodeId node) { return lost.contains(node); });
+  return nodes;
+}
+
+bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lost, uint32_t accept_quorum = 0) {
+  return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
+}
+
+// It was admitted, but group 0 has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
+bool is_newcomer(NodeId node, const PlannerFacts& facts) {
+  return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
+         std::ranges::none_of(facts.directory->ranges(),
+                              [&](const auto& range) { return range.second.replica_on(node).value != 0; });
+}
+
+// Its replicas cannot be brought in line by the orders that the row has, or will get.
+bool contradicts(const RangeDescriptor& shape, const RangeDescriptor* row) {
+  if (row == nullptr || row->generation != shape.generation || row->serial < shape.serial) return true;
+  return std::ranges::any_of(shape.members,
+                             [&](const auto& member) { return row->replica_on(member.first) != member.second; });
+}
+
+class Rebuild {
+ public:
+  Rebuild(const PlannerFacts& facts, const Held& held)
+      : facts_(facts), directory_(*facts.directory), held_(held), edits_(facts, true) {}
+
+  DirectoryChange run() {
+    ClusterRecord& cluster = edits_.change.cluster.emplace(*directory_.cluster());
+    look_at_replicas(cluster);
+    const sharding::RangeMap map(backed_, newer_);
+    for (const auto& [id, row] : directory_.ranges()) {
+      if (!map.has(id)) edits_.change.ranges[id] = std::nullopt;
+    }
+    for (const auto& [keyspace, record] : directory_.keyspaces()) tile(keyspace, map, cluster);
+    thaw_orphans();
+    for (const auto& [node, replicas] : held_) {
+      for (const SurvivingReplica& replica : replicas) {
+        if (!map.has(replica.shape.id)) cluster.dropped.insert(replica.shape.id);
+      }
+    }
+    give_up_nodes(cluster);
+    return std::move(edits_.change);
+  }
+
+ private:
+  void look_at_replicas(ClusterRecord& cluster) {
+    cluster.last_range = edits_.new_id();
+    for (const auto& [node, replicas] : held_) {
+      for (const auto& [state, shape] : replicas) {
+        cluster.last_range = std::max({cluster.last_range, shape.id, shape.order.other});
+        cluster.last_keyspace = std::max(cluster.last_keyspace, serial_of(shape.keyspace_id));
+        if (state == HeldAs::kUseless || !directory_.keyspaces().contains(shape.keyspace_id)) continue;
+        const RangeDescriptor* row = directory_.find_range(shape.id);
+        if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
+        if (state == HeldAs::kLeads && contradicts(shape, row)) newer_.push_back(&shape);
+      }
+    }
+    cluster.last_range.value += kIdsSkipped;
+  }
+
+  void tile(KeyspaceId keyspace, const sharding::RangeMap& map, ClusterRecord& cluster) {
+    const KeyspaceRecord& record = directory_.keyspace(keyspace);
+    const std::string name = is_default(keyspace) ? "default" : record.name;
+    RangeDescriptor gap = is_ordered(keyspace)
+                              ? sharding::make_ordered_range({}, name, keyspace, {})
+                              : sharding::make_slot_range({}, name, keyspace, 0, sharding::kSlots - 1, {});
+    gap.whole = is_default(keyspace) ? directory_.whole() : record.sharding == Sharding::kWhole;
+    gap.number = record.number;
+    if (!consensus::is_convergent(keyspace)) gap.accept_quorum = record.replication.write_quorum;
+    for (const sharding::RangeMap::Span& span : map.spans(keyspace)) {
+      const auto newer = std::ranges::find_if(newer_, [&](const RangeDescriptor* shape) {
+        return shape->id == span.range && shape->generation == span.generation;
+      });
+      const RangeDescriptor& range = newer != newer_.end() ? **newer : backed_.at(span.range);
+      if (newer != newer_.end()) follow(range);
+      RangeDescriptor before = gap;
+      before.end_key = range.start_key;
+      gap.start_key = range.end_key;
+      if (!is_ordered(keyspace)) {
+        before.last_slot = range.first_slot - 1;
+        gap.first_slot = range.last_slot + 1;
+      }
+      fill(std::move(before), cluster);
+    }
+    fill(std::move(gap), cluster);
+  }
+
+  // The row becomes what the leader of the range knows.
+  void follow(RangeDescriptor shape) {
+    for (const RangeDescriptor* known : {directory_.find_range(shape.id), &std::as_const(shape)}) {
+      if (known == nullptr) continue;
+      shape.serial = std::max(shape.serial, known->serial);
+      shape.last_replica = std::max(shape.last_replica, known->last_replica);
+    }
+    shape.serial += kIdsSkipped;
+    shape.last_replica.value += kIdsSkipped;
+    shape.order.fences = false;
+    const std::vector<NodeId> nodes = without(sharding::nodes_of(shape.members), *facts_.given_up);
+    shape.preferred = nodes.front();
+    edits_.move(shape, nodes, "its row was not what its surviving copies say");
+  }
+
+  void fill(RangeDescriptor gap, ClusterRecord& cluster) {
+    if (gap.start_key >= gap.end_key) return;
+    gap.id = cluster.last_range = cluster.last_range.next();
+    for (const auto& [node, replicas] : held_) {
+      if (gap.members.size() < directory_.replication_factor(gap.keyspace_id))
+        gap.members.emplace_back(node, ReplicaId{gap.members.size() + 1});
+    }
+    gap.preferred = gap.members.front().first;
+    gap.decision = {facts_.wall_ms, true,
+                    fmt::format("range {} begins empty with the {} of {}: no copy has survived", gap.id.value,
+                                sharding::bounds_text(gap), gap.keyspace)};
+    edits_.change.events.push_back(gap.decision.text);
+    edits_.put(std::move(gap));
+  }
+
+  // Nobody would end the freeze of a range whose neighbour has another row now.
+  void thaw_orphans() {
+    for (const auto& [id, row] : backed_) {
+      if (row.order.kind == sharding::RangeOrder::Kind::kFreeze && !edits_.change.ranges.contains(id))
+        edits_.move(row, sharding::nodes_of(row.members), "nodes were given up");
+    }
+  }
+
+  void give_up_nodes(ClusterRecord& cluster) {
+    for (const NodeId id : *facts_.given_up) {
+      const auto known = directory_.all_nodes().find(id);
+      if (!cluster.given_up.insert(id).second) continue;
+      NodeRecord record = known != directory_.all_nodes().end() ? known->second : NodeRecord{id, {}, {}};
+      record.membership = std::max(record.membership, Membership::kLost);
+      edits_.change.nodes.push_back(std::move(record));
+      edits_.change.events.push_back(fmt::format("node {} is given up: writes that only it had are lost", id.value));
+    }
+  }
+
+  const PlannerFacts& facts_;
+  const Directory& directory_;
+  const Held& held_;
+  RangeChangeOrders edits_;
+  std::map<RangeId, RangeDescriptor> backed_;  // rows of which a copy has survived
+  std::vector<const RangeDescriptor*> newer_;  // what leaders know that their rows contradict
+};
+}  // namespace
+
+std::string encode_survivors(const std::vector<SurvivingReplica>& replicas) {
+  std::string out, shape;
+  for (const SurvivingReplica& replica : replicas) {
+    put_u8(out, static_cast<uint8_t>(replica.state));
+    shape.clear();
+    sharding::encode(shape, replica.shape);
+    put_bytes(out, shape);
+  }
+  return out;
+}
+
+std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes) {
+  std::vector<SurvivingReplica> replicas;
+  for (Decoder in(bytes); !in.at_end();) {
+    const auto state = static_cast<HeldAs>(in.u8());
+    auto shape = sharding::decode_range_descriptor(in.bytes());
+    if (!shape || state > HeldAs::kLeads) return std::nullopt;
+    replicas.push_back({state, std::move(*shape)});
+  }
+  return replicas;
+}
+
+Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
+  const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
+  const Directory& directory = *facts.directory;
+  if (directory.level() < kOrdersLevel || facts.group0 == nullptr)
+    return refusal(fmt::format("the cluster is below level {}, or this node has not read its rows", kOrdersLevel));
+  for (const NodeId id : lost) {
+    if (!directory.all_nodes().contains(id)) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
+    if (facts.reaches(id)) return refusal(fmt::format("node {} answers", id.value));
+    for (const auto& [other, node] : facts.nodes) {
+      if (node.reachable && std::ranges::count(node.hears, id) > 0)
+        return refusal(fmt::format("node {} still hears node {}", other.value, id.value));
+    }
+  }
+  Losses found;
+  for (const auto& [id, record] : directory.nodes()) {
+    if (lost.contains(id) || id == facts.self || is_newcomer(id, facts)) continue;
+    if (!facts.reaches(id))
+      return refusal(fmt::format(
+          "node {} does not answer either: start it, or name it too. If its peer address is no longer {}, start it "
+          "with --join and that of this node",
+          id.value, record.addresses.peer));
+    found.others.push_back(record.addresses.admin);
+  }
+  std::vector<NodeId> voters;
+  for (const consensus::Member& voter : facts.group0->configuration.voters) voters.push_back(voter.node);
+  if (without(voters, lost).empty()) return refusal("no voter of the system range has survived; restore a backup");
+  if (!keeps_quorums(voters, lost)) found.ranges.push_back({kSystemRange, without(voters, lost), "system", {}});
+  for (const auto& [id, row] : directory.ranges()) {
+    voters = sharding::nodes_of(row.members);
+    if (!keeps_quorums(voters, lost, row.accept_quorum))
+      found.ranges.push_back({id, without(voters, lost), row.keyspace, sharding::bounds_text(row)});
+  }
+  return found;
+}
+
+bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory) {
+  return directory.cluster() && !std::ranges::includes(directory.cluster()->given_up, given_up);
+}
+
+// Every range with a surviving voter has a leader, and none is about to split.
+bool QuorumLossPlanner::settled() const {
+  std::set<RangeId> followed, led;
+  for (const auto& [node, replicas] : held_) {
+    for (const auto& [state, shape] : replicas) {
+      if (state == HeldAs::kFollows) followed.insert(shape.id);
+      if (state == HeldAs::kLeads && shape.order.kind != sharding::RangeOrder::Kind::kSplit) led.insert(shape.id);
+      if (state == HeldAs::kLeads) followed.insert(shape.id);
+    }
+  }
+  return std::ranges::includes(led, followed);
+}
+
+DirectoryChange QuorumLossPlanner::next(const PlannerFacts& facts) {
+  std::erase_if(held_, [&](const auto& entry) { return facts.given_up->contains(entry.first); });
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    if (!facts.given_up->contains(id) && !held_.contains(id) && !is_newcomer(id, facts)) return {};
+  }
+  all_told_at_ = std::min(all_told_at_, facts.now);
+  if (!settled() && facts.now < all_told_at_ + kElectionsAwaited) return {};
+  all_told_at_ = kNever;
+  const Held held = std::exchange(held_, {});
+  return Rebuild(facts, held).run();
+}
+
+void shed_given_up(const Directory& directory, RangeChangeOrders& edits) {
+  const std::set<NodeId>& lost = directory.cluster()->given_up;
+  if (std::ranges::none_of(lost, [&](NodeId id) { return directory.nodes().contains(id); })) return;
+  for (const auto& [id, row] : directory.ranges()) {
+    const bool moves = row.order.kind == sharding::RangeOrder::Kind::kMove;
+    if (directory.with_orders().contains(id) && !moves) continue;
+    if (keeps_quorums(sharding::nodes_of(moves ? row.order.members : row.members), lost, row.accept_quorum)) continue;
+    std::vector<NodeId> nodes = sharding::nodes_of(row.members);
+    std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));
+    if (nodes = without(nodes, lost); !nodes.empty()) edits.move(row, nodes, "the others were given up");
+  }
+}
+
+}  // namespace cairn::server

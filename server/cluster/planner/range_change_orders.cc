@@ -1,0 +1,94 @@
+#include "server/cluster/planner/range_change_orders.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cluster/planner/jobs.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+
+using sharding::nodes_of;
+using sharding::RangeDescriptor;
+
+std::string nodes_text(const std::vector<NodeId>& nodes) {
+  std::string text;
+  for (const NodeId node : nodes) text += fmt::format("{}{}", text.empty() ? "" : ", ", node.value);
+  return text;
+}
+
+sharding::Decision RangeChangeOrders::decide(std::string what, const std::string& why) {
+  change.events.push_back(why.empty() ? std::move(what) : what + ": " + why);
+  return {facts_.wall_ms, by_operator_, change.events.back()};
+}
+
+// A merge makes a higher id than those of the rows that it removes.
+RangeId RangeChangeOrders::new_id() {
+  const Directory& directory = *facts_.directory;
+  last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
+  for (const RangeId range : directory.with_orders())
+    last_id_ = std::max(last_id_, directory.find_range(range)->order.other);
+  return last_id_ = last_id_.next();
+}
+
+void RangeChangeOrders::move(const RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why) {
+  RangeDescriptor next = sharding::order_move(row, nodes);
+  const std::string before = nodes_text(nodes_of(row.members)), after = nodes_text(nodes_of(next.order.members));
+  const Directory& directory = *facts_.directory;
+  const bool replaces = directory.with_orders().contains(row.id);
+  next.decision =
+      decide(before == after ? fmt::format("range {} stays on nodes {}", row.id.value, before)
+                             : fmt::format("range {} moves from nodes {} to {}", row.id.value, before, after),
+             replaces ? why + taken_back_mark(job_id(row.id, directory.find_range(row.id)->serial)) : why);
+  put(std::move(next));
+}
+
+void RangeChangeOrders::split(const RangeDescriptor& row, uint32_t slot, const std::string& key,
+                              const std::string& why) {
+  RangeDescriptor next = sharding::order_split(row, slot, new_id(), key);
+  next.decision = decide(fmt::format("range {} gives {} to the new range {}", row.id.value,
+                                     sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
+                         why);
+  put(std::move(next));
+}
+
+void RangeChangeOrders::fence(const RangeDescriptor& row, const std::vector<std::string>& prefixes) {
+  RangeDescriptor next = sharding::order_fences(row, prefixes);
+  const KnownIndexes& indexes = facts_.directory->indexes(row.keyspace_id);
+  next.index_version = indexes.record.version;
+  next.indexes = indexes.catalog_bytes;
+  const std::string_view what = row.fenced != prefixes ? "the prefix rules" : "its indexes";
+  // What an operator has made of the range must stay protected from the planner.
+  const bool pinned =
+      row.decision.by_operator && facts_.wall_ms < row.decision.time_ms + facts_.settings->settle_time / kMillisecond;
+  next.decision = {facts_.wall_ms, pinned, fmt::format("the ranges of {} follow {}", row.keyspace, what)};
+  put(std::move(next));
+}
+
+void RangeChangeOrders::merge(const RangeDescriptor& left, const RangeDescriptor& right, const std::string& why) {
+  const std::vector<NodeId> nodes = nodes_of(left.members);
+  RangeDescriptor decided = right;
+  decided.decision =
+      decide(fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
+  if (nodes_of(right.members) == nodes) return freeze(left, decided);
+  decided = sharding::order_move(std::move(decided), nodes);
+  decided.order.other = left.id;
+  put(std::move(decided));
+}
+
+void RangeChangeOrders::freeze(const RangeDescriptor& left, const RangeDescriptor& right) {
+  RangeDescriptor frozen = sharding::order_freeze(left, right.id);
+  frozen.decision = right.decision;
+  put(std::move(frozen));
+  put(sharding::order_freeze(right, left.id));
+}
+
+void RangeChangeOrders::prefer(const RangeDescriptor& row, NodeId node, const std::string& why) {
+  RangeDescriptor next = row;
+  next.preferred = node;
+  next.decision = decide(fmt::format("node {} leads range {}", node.value, row.id.value), why);
+  put(std::move(next));
+}
+
+}  // namespace cairn::server

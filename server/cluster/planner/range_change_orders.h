@@ -1,0 +1,40 @@
+// Writes orders into the rows of ranges, each with its reason. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "server/cluster/planner/planner_facts.h"
+
+namespace cairn::server {
+
+class RangeChangeOrders {
+ public:
+  RangeChangeOrders(const PlannerFacts& facts, bool by_operator) : facts_(facts), by_operator_(by_operator) {}
+
+  // In all functions `why` may be empty. Requires: the ranges have no order yet; only move() may replace one.
+  void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
+  void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
+  void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
+  // Orders a merge. If the right range is on other nodes, it first moves to those of the left one.
+  void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
+  void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
+
+  // Orders both ranges to freeze for their merge. They keep the decision that `right` has.
+  void freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
+  void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
+  RangeId new_id();  // Returns a range id that was never used before.
+
+  DirectoryChange change;
+
+ private:
+  sharding::Decision decide(std::string what, const std::string& why);
+
+  const PlannerFacts& facts_;
+  const bool by_operator_;
+  RangeId last_id_;
+};
+
+std::string nodes_text(const std::vector<NodeId>& nodes);  // Lists the ids, as in "1, 2, 4".
+
+}  // namespace cairn::server

@@ -1,0 +1,65 @@
+#include "server/cluster/planner/workload_history.h"
+
+#include <algorithm>
+#include <ranges>
+
+namespace cairn::server {
+namespace {
+// Crossing commands are judged over the last five seconds. One costs about seven ordinary ones, and a split at most
+// doubles the capacity. The gap between the two shares keeps a split and a merge from following each other.
+constexpr size_t kCrossingSeconds = 5;
+constexpr uint64_t kCostlyPercent = 5;   // From this share on a split for load does not pay.
+constexpr uint64_t kMostlyPercent = 20;  // Above this share a second speaks for a merge.
+constexpr uint64_t kMostlyPerSecondMin = 5;
+constexpr ptrdiff_t kMostlySecondsMin = 3;
+
+// Writes are steady if nearly each of the last thirty seconds had so many that they can share log entries.
+constexpr size_t kHistorySeconds = 30;
+constexpr ptrdiff_t kSteadySecondsMin = 25;
+constexpr uint64_t kSteadyWritesMin = 1000;
+}  // namespace
+
+void WorkloadHistory::sample(const std::map<KeyspaceId, Second>& seconds, Instant now) {
+  std::erase_if(histories_, [&](const auto& entry) { return !seconds.contains(entry.first); });
+  for (const auto& [keyspace, second] : seconds)
+    add(histories_.try_emplace(keyspace, History{.began = now}).first->second, second, now);
+}
+
+void WorkloadHistory::add(History& history, const Second& second, Instant now) {
+  history.seconds.push_front({second.load, second.mix.writes, second.mix.crossing});
+  if (history.seconds.size() > kHistorySeconds) history.seconds.pop_back();
+  uint64_t load = 0, crossing = 0;
+  for (const Counts& counts : history.seconds | std::views::take(kCrossingSeconds)) {
+    load += counts.load;
+    crossing += counts.crossing;
+  }
+  if (crossing > kCrossingSeconds || second.mix.too_large) history.crossed_at = now;
+  if (crossing > kCrossingSeconds && 100 * crossing >= kCostlyPercent * load) history.costly_at = now;
+  if (second.mix.too_large) history.too_large_at = now;
+  if (second.mix.crossing > 0 || second.mix.too_large) history.prefix = second.mix.prefix;
+}
+
+WorkloadHistory::Verdict WorkloadHistory::judge(KeyspaceId keyspace, bool recorded,
+                                                const config::NodeSettings& settings, Instant now) const {
+  const auto found = histories_.find(keyspace);
+  if (found == histories_.end()) return {.traffic = {.crosses = recorded}};
+  const History& history = found->second;
+  const auto within = [now](std::optional<Instant> at, Duration time) {
+    return at && now < *at + std::max<Duration>(time, kCrossingSeconds * kSecond);
+  };
+  const auto mostly_crosses = [](const Counts& second) {
+    return second.crossing >= kMostlyPerSecondMin && 100 * second.crossing > kMostlyPercent * second.load;
+  };
+  const auto writes = [](const Counts& second) { return second.writes >= kSteadyWritesMin; };
+  const auto newest = history.seconds | std::views::take(kCrossingSeconds);
+  return {.traffic = {.crosses = within(history.crossed_at, settings.settle_time) ||
+                                 (recorded && within(history.began, settings.settle_time)),
+                      .split_is_costly = within(history.costly_at, settings.split_load_time),
+                      .mostly_crosses = std::ranges::count_if(newest, mostly_crosses) >= kMostlySecondsMin,
+                      .steady_writes = std::ranges::count_if(history.seconds, writes) >= kSteadySecondsMin,
+                      .peak_load = std::ranges::max(history.seconds, {}, &Counts::load).load},
+          .too_large = within(history.too_large_at, settings.settle_time),
+          .prefix = history.prefix};
+}
+
+}  // namespace cairn::server

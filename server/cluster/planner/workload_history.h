@@ -1,0 +1,52 @@
+// Remembers what the commands of each keyspace have been like, and judges that for the planner and for `cairnd status`
+// (docs/operating/placement.md). Every node keeps one, so a new leader of group 0 need not begin to count. Pure.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "base/key_place.h"
+#include "config/settings/node.h"
+#include "server/cluster/wire/range_facts.h"
+#include "sharding/planner.h"
+
+namespace cairn::server {
+
+class WorkloadHistory {
+ public:
+  // The sums over the ranges of one keyspace.
+  struct Second {
+    uint64_t load = 0;
+    CommandMix mix = {};
+  };
+  struct Verdict {
+    sharding::Traffic traffic = {};
+    bool too_large = false;   // Within the settle time a crossing command has exceeded the limits of a transaction.
+    std::string prefix = {};  // The key prefix of the last commands that used several slots.
+  };
+
+  // Records one second of traffic. Keyspaces that `seconds` lacks are forgotten.
+  void sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
+
+  // `recorded` says that group 0 lists the keyspace as crossing. That holds until this node has watched it for the
+  // settle time, so that a restart of all nodes does not split a large range.
+  Verdict judge(KeyspaceId keyspace, bool recorded, const config::NodeSettings& settings, Instant now) const;
+
+ private:
+  struct Counts {
+    uint64_t load = 0, writes = 0, crossing = 0;
+  };
+  struct History {
+    Instant began = 0;
+    std::deque<Counts> seconds = {};  // The newest one is first.
+    std::optional<Instant> crossed_at = {}, costly_at = {}, too_large_at = {};
+    std::string prefix = {};
+  };
+  static void add(History& history, const Second& second, Instant now);
+
+  std::map<KeyspaceId, History> histories_;
+};
+
+}  // namespace cairn::server

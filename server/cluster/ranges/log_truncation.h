@@ -1,0 +1,34 @@
+// Has tablets flushed so that old segments of the shared log can go. Thousands of ranges may have entries in one
+// segment: a few are flushed at a time, so that neither the loop nor the flushes of busy ranges wait for all of them.
+#pragma once
+
+#include <set>
+#include <vector>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+class Ranges;
+
+// Thread safety: on the range loop.
+class LogTruncation {
+ public:
+  static constexpr size_t kFlushesAtOnce = 32;
+
+  explicit LogTruncation(Ranges& ranges) : ranges_(ranges) {}
+
+  // Queues one flush for each range. The logs of these ranges keep the entries that followers lack.
+  void flush_in_turn(const std::vector<RangeId>& ranges) { waiting_.insert(ranges.begin(), ranges.end()); }
+  // `pinning` names the ranges that hold the shared log above its budget. They are flushed first, and their logs keep
+  // nothing for followers.
+  void tick(const std::vector<RangeId>& pinning);
+
+ private:
+  Ranges& ranges_;
+  std::set<RangeId> waiting_;
+  // The flushes under way, each with the index that it has to reach.
+  std::vector<std::pair<RangeId, LogIndex>> flushing_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,127 @@
+// Carries notices between the nodes: who subscribes to what, published messages, and changed keys for client-side
+// caches (docs/internals/decisions/messages.md).
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <unordered_map>
+
+#include "server/call/peers.h"
+#include "server/cluster/router/key_counts.h"
+#include "server/cluster/router/range_router.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+
+// Each node sends each other one a numbered stream of frames. The receiver notices a gap or silence. It then asks for
+// all listeners again, and has its clients drop their caches. Thread safety: on the range loop.
+class ClusterPubSub final : ShardPart, public Peers {
+ public:
+  ClusterPubSub(const ShardPart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router,
+                SystemRowStore& shared_rows, SessionHub& hub)
+      : ShardPart(part),
+        ranges_(ranges),
+        relay_(relay),
+        range_router_(range_router),
+        shared_rows_(shared_rows),
+        hub_(hub) {}
+
+  // Peers
+  NodeId self() const override;
+  uint32_t level() const override;
+  const SubscriberCounts& audience() const override { return *audience_; }
+  void listen(Topic topic, std::string_view name, uint64_t listeners) override;
+  void tell(NodeId node, const Notice& notice) override;
+  void before_reply(NodeId node) override;
+  void when_heard(Task done) override;
+  void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
+  void count_keys(std::function<void(KeyCounts)> done) override;
+  KeyCounts count_keys_here() const override;
+  void stamp(Notice& message, uint64_t session) override;
+  void kill_scripts(ReplyDone done) override;
+
+  const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
+  // `done` runs when every member has applied the system range up to `index`, or after `limit`.
+  void when_applied(LogIndex index, Duration limit, Task done);
+
+  // Sends the notices of a range's local leader to their listeners. `client_node` is where the command came from, or 0
+  // for this node. It calls no replica.
+  void send(RangeId range, NodeId client_node, Notices notices);
+  bool congested() const;  // Whether some node takes messages more slowly than they come.
+
+  void on_frame(const PeerIdentity& from, std::string_view frame);
+  void met(NodeId node);  // The node is reachable again or has restarted.
+  void tick(Instant now);
+  // Sends the waiting messages to the home ranges of their channels. Call it at the end of a turn; replicas may get
+  // work.
+  void send_homewards();
+  void end_turn();  // Sends the pending notices. Call it after send_homewards().
+
+ private:
+  struct Peer {
+    uint64_t sent = 0;  // The number of the last frame that was sent to the peer.
+    Instant sent_at = 0;
+    std::string pending;           // The encoded notices for the next frame.
+    bool precede_replies = false;  // Some pending notices must leave before the next reply to the peer.
+
+    Incarnation life;
+    uint64_t received = 0;
+    Instant heard_at = 0;
+    bool silent = false;
+    std::vector<std::string> changed;  // The keys of a write whose last notice has not come yet.
+  };
+  // A kConfirm may carry a question, whose kind is its `slot`. Older builds confirm it without an answer.
+  enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
+  using Answered = std::move_only_function<void(PeerAnswers)>;
+  struct Confirmation {
+    std::set<NodeId> missing;
+    Answered done;
+    std::map<NodeId, std::string> answers = {};
+  };
+  // Messages for one home slot in another range. One command is under way at a time, whichever range has the slot by
+  // then: a message that was overtaken would count as repeated.
+  struct Homeward {
+    std::string pending;
+    bool under_way = false;
+  };
+
+  // cluster_pub_sub.cc
+  void flush(NodeId node, Peer& peer);
+  uint64_t queued_for(NodeId node) const;
+  void tell_listeners(NodeId node);
+  void take(NodeId from, Notice notice);
+  void take_listeners(NodeId from, const Notice& notice);
+  std::set<NodeId> nodes_within_reach() const;
+  void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
+  std::string answer_to(const Notice& request);
+  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
+
+  // cluster_pub_sub_delivery.cc
+  void send_message(RangeId range, Notice message);
+  void send_change(NodeId client_node, Notices notices);
+  void tell_before_reply(NodeId node, const Notice& notice);
+  void take_change(NodeId from, Notice notice);
+  void deliver(Notice notice);
+  bool is_repeated(const Notice& message);
+
+  Ranges& ranges_;
+  Relay& relay_;
+  RangeRouter& range_router_;
+  SystemRowStore& shared_rows_;
+  SessionHub& hub_;
+  KeyCounter key_counter_{loop_, node_, ranges_};
+  const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();
+  std::map<NodeId, Peer> peers_;
+  std::map<uint64_t, Confirmation> confirmations_;
+  uint64_t last_number_ = 0;  // The last number that was given to a confirmation or a message.
+  std::map<uint16_t, Homeward> homeward_;
+  size_t homeward_bytes_ = 0;
+  // The number of each sender's last message, by which repeated messages are dropped.
+  std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;
+  Instant seen_since_ = 0;
+  std::vector<NodeId> receivers_;  // This buffer is kept only to save allocations.
+};
+
+}  // namespace cairn::server

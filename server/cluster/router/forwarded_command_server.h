@@ -1,0 +1,51 @@
+// Commands that other nodes have forwarded, and the answers to them.
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "server/cluster/forward/forwarding.h"
+#include "server/cluster/forward/large_reply_sender.h"
+#include "server/cluster/forward/refused_forward_streams.h"
+
+namespace cairn::server {
+
+class RangeRouter;
+class Ranges;
+class Replica;
+
+class ForwardedCommandServer : ShardPart {
+ public:
+  ForwardedCommandServer(const ShardPart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
+      : ShardPart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
+
+  void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
+  void connection_lost(NodeId peer, Channel channel);
+  void answer(const ReplyTarget& target, std::string_view reply);
+  void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
+  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  // Refuses the commands that follow this one in its stream, and sends no answer itself.
+  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
+  bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
+
+ private:
+  void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
+  void send_reply(NodeId to, std::string frame);
+  void send_long_replies();
+
+  RangeRouter& range_router_;
+  Ranges& ranges_;
+  Relay& relay_;
+  RefusedForwardStreams refused_;
+  // The frames that wait because too many replies are queued already.
+  std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
+  LargeReplySender long_replies_;
+  // The commit index that tell_log() has last sent to each node for each range.
+  std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
+  std::vector<std::string_view> spare_argv_;
+  bool deferred_armed_ = false, long_replies_armed_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,97 @@
+#include "server/commands/index/key_index_entries.h"
+
+#include <algorithm>
+
+namespace cairn::server::indexing {
+namespace {
+constexpr char kRecordFormat = 'I';  // no type of a meta row
+
+bool is_among(const search::Definition& index, KeyIndexEntries::Indexes which) {
+  using enum KeyIndexEntries::Indexes;
+  if (which == kGlobalAtOnce) return index.scope == search::Scope::kGlobal;
+  return which == kGlobal ? index.scope != search::Scope::kLocal : which == kAll || !index.of_labels();
+}
+
+// Only an exact term finds its range, and nobody asks for an exact point.
+bool is_published(const search::Definition& index, std::string_view term) {
+  const auto field = static_cast<uint8_t>(term.front());
+  return field < index.fields.size() && index.fields[field].type != search::FieldType::kGeo;
+}
+
+// A record that begins with the empty term does not promise that its postings are there.
+bool is_unwritten(const Terms& record) { return !record.empty() && record.front().empty(); }
+}  // namespace
+
+void write_record(RowView& rows, std::string_view row_key, const Terms& terms) {
+  if (terms.empty()) return rows.remove(row_key);
+  std::string row(1, kRecordFormat);
+  for (const std::string& term : terms) put_bytes(row, term);
+  rows.put(row_key, row);
+}
+
+KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which)
+    : rows_(rows), document_(document) {
+  for (const search::Definition& index : rows.catalog->indexes) {
+    if (is_among(index, which) && index.covers(document.key()))
+      entries_.push_back({&index, document.terms(index).terms});
+  }
+}
+
+TermChange KeyIndexEntries::change(Part record, uint32_t index, const Terms& wanted) {
+  const RowResult row = rows_.get(record_key(document_.key_prefix(), record, index));
+  missing_ = missing_ || row.state == RowState::kNeedsRows;
+  TermChange change;
+  if (!complete()) return change;
+  for (Decoder in(row.value.substr(row.value.empty() ? 0 : 1)); !in.at_end();) change.before.emplace_back(in.bytes());
+  std::ranges::set_difference(wanted, change.before, std::back_inserter(change.added));
+  std::ranges::set_difference(change.before, wanted, std::back_inserter(change.removed));
+  return change;
+}
+
+bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, uint32_t built) {
+  const std::string_view position = position_of(document_.key_prefix());
+  bool all = true;
+  for (const auto& [index, terms] : entries_) {
+    TermChange next = change(Part::kRecord, index->id, terms);
+    const bool anew = index->id > built && !terms.empty();
+    if (!complete() || (next.empty() && !anew)) continue;
+    const std::string record = record_key(document_.key_prefix(), Part::kRecord, index->id);
+    if (!rows_.written().since(start).within(kPostingsAtOnce)) {
+      all = false;
+      if (!anew || is_unwritten(next.before)) continue;
+      next.before.emplace(next.before.begin());
+      write_record(rows_, record, next.before);
+      continue;
+    }
+    const Terms& added = anew || is_unwritten(next.before) ? terms : next.added;
+    missing_ = !rows_.work.spend(WorkBudget::kRow * (added.size() + next.removed.size()));
+    if (missing_) break;
+    for (const std::string& term : next.removed) rows_.remove(segment.postings(index->id, term).append(position));
+    for (const std::string& term : added) rows_.put(segment.postings(index->id, term).append(position), {});
+    if (!next.empty()) write_record(rows_, record, terms);
+  }
+  return all;
+}
+
+TermChange KeyIndexEntries::global_change(const Entry& entry) {
+  if (entry.index->scope == search::Scope::kLocal) return {};
+  Terms wanted;
+  std::ranges::copy_if(entry.terms, std::back_inserter(wanted),
+                       [&](const std::string& term) { return is_published(*entry.index, term); });
+  return change(Part::kPublished, entry.index->id, wanted);
+}
+
+KeyIndexEntries::Unpublished KeyIndexEntries::unpublished() {
+  Unpublished left;
+  for (const Entry& entry : entries_) {
+    const TermChange next = global_change(entry);
+    left.terms += next.added.size() + next.removed.size();
+    if (next.added.empty()) continue;
+    const bool at_once = entry.index->scope == search::Scope::kGlobal;
+    left.at_once = left.at_once || at_once;
+    if (at_once || next.before.empty()) left.newest = entry.index->id;
+  }
+  return left;
+}
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,57 @@
+// Compares what the indexes of a keyspace hold of one key with what they should hold. Everything that writes index rows
+// uses this comparison, so all of it can be repeated.
+#pragma once
+
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/stored_document.h"
+
+namespace cairn::server::indexing {
+
+using Terms = std::vector<std::string>;  // The terms are sorted.
+
+struct TermChange {
+  Terms before = {}, added = {}, removed = {};
+  bool empty() const { return added.empty() && removed.empty(); }
+};
+void write_record(RowView& rows, std::string_view row_key, const Terms& terms);
+
+// After any call, complete() tells whether the result is valid or rows were missing.
+class KeyIndexEntries {
+ public:
+  struct Entry {
+    const search::Definition* index = nullptr;
+    Terms terms;
+  };
+  struct Unpublished {
+    size_t terms = 0;      // The number of terms to add or to remove.
+    bool at_once = false;  // An index that is not ASYNC lacks a term.
+    // The highest id of an index that lacks a term, and is not ASYNC or has never had any term of the key.
+    uint32_t newest = 0;
+  };
+  enum class Indexes : uint8_t { kAll, kOfHashes, kGlobal, kGlobalAtOnce };
+
+  KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which);
+
+  bool complete() const { return !missing_ && document_.state() != StoredDocument::State::kNeedsRows; }
+  const std::vector<Entry>& entries() const { return entries_; }
+
+  // Brings the postings in the segment in line with the document. Those of indexes above `built` are written even if
+  // the record names them. False: the evaluation has written enough, and some are left.
+  bool refresh(const Segment& segment, RowView::Effects start, uint32_t built = UINT32_MAX);
+  TermChange global_change(const Entry& entry);
+  Unpublished unpublished();
+
+ private:
+  TermChange change(Part record, uint32_t index, const Terms& wanted);
+
+  RowView& rows_;
+  StoredDocument& document_;
+  std::vector<Entry> entries_;
+  bool missing_ = false;
+};
+
+// An evaluation that has written so much leaves further postings to the next one.
+inline constexpr RowView::Effects kPostingsAtOnce{8U << 20, 50'000};
+
+}  // namespace cairn::server::indexing

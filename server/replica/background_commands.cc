@@ -1,0 +1,269 @@
+#include "server/replica/background_commands.h"
+
+#include <fmt/format.h>
+
+#include <ranges>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/plant.h"
+#include "server/commands/databases.h"
+#include "server/commands/keys.h"
+#include "server/commands/leaving.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/replica/command_runner.h"
+#include "server/replica/evaluation/detached_command.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "storage/tablet/pinned_rows.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pinned
+constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
+constexpr Duration kNamedAfter = 5 * kSecond;
+constexpr uint64_t kWarningLevel = 3;
+constexpr size_t kKeyPlaces = 1u << 16;
+
+// Keys share the places of a table. So a key may seem written although it was not: its script then runs once more, and
+// holds the key meanwhile.
+size_t place_of(std::string_view key_prefix) { return hash64(sharding::in_first_database(key_prefix)) % kKeyPlaces; }
+
+bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
+
+std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& partners) {
+  const bool unnamed_keys =
+      is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
+  std::vector<std::string> prefixes;
+  const auto add = [&](std::string_view key) {
+    if (prefixes.size() <= kPinnedKeysMax)
+      sharding::append_key_prefix(prefixes.emplace_back(), call.place.keyspace, sharding::key_slot(key), key);
+  };
+  for_each_key(*call.spec, call.argv, add);
+  const bool walks = prefixes.empty();
+  std::ranges::for_each(partners, add);
+  return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
+}
+}  // namespace
+
+bool BackgroundCommands::takes(const CommandCall& call) const {
+  const CommandSpec& spec = *call.spec;
+  if (call.argv.size() <= replica_.options.arguments_here_max) return false;
+  if (!key_positions(spec).any() || is_internal(spec.name)) return false;
+  return std::ranges::none_of(call.argv,
+                              [&](std::string_view a) { return a.size() > replica_.options.whole_bytes_max; });
+}
+
+void BackgroundCommands::detach(WaitingCommand& waiting) {
+  waiting.waits_for = WaitsFor::kRows;
+  if (runs_scripts(waiting)) {
+    written_.resize(kKeyPlaces);
+    Script& script = scripts_.try_emplace(waiting.id, Script{.began = replica_.loop.now()}).first->second;
+    script.run_began = replica_.loop.now();
+    script.moment = ++moment_;
+  }
+  // What was written to its keys before is read from the tablet.
+  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
+}
+
+void BackgroundCommands::start(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
+  if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
+  runner_.begin_turn();
+  std::vector<std::string_view> argv;
+  const uint64_t versions = runner_.evaluator().version_counter(), seed = replica_.loop.random() | 1;
+  const DetachedCommand::Facts facts{batches_.turn_ms(),
+                                     versions,
+                                     seed,
+                                     replica_.audience,
+                                     replica_.shape,
+                                     replica_.host.level(),
+                                     replica_.retention,
+                                     runner_.evaluator().indexes()};
+  const CommandCall call = waiting.command.call(argv);
+  // Only the evaluation knows where the keys of several databases lie.
+  const bool anywhere =
+      has_databases(replica_.shape) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||
+                                        !runner_.evaluator().certainly_lacks(kDatabasesRow));
+  waiting.detached = std::make_shared<DetachedCommand>(
+      waiting.command, facts, replica_.options,
+      replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call, waiting.partners)));
+  replica_.metrics.evaluations.add_owned();
+  if (waiting.only_reads && replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
+    return read_freely(waiting);
+  step(waiting);
+}
+
+// The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
+void BackgroundCommands::read_freely(WaitingCommand& waiting) {
+  ++replica_.free_reads;
+  const auto command = std::move(waiting.detached);
+  auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(), command,
+               target = waiting.command.target()] {
+    if (!alive.expired()) {
+      CAIRN_ASSERT(replica.free_reads > 0);
+      --replica.free_reads;
+      replica.tablet.report(command->pinned());
+    }
+    if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
+    host.metrics().lookups.add(command->lookups());
+    host.deliver(target, command->reply());
+    host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
+  };
+  replica_.loop.run_long_command([command] { command->step(); }, std::move(done));
+  runner_.finish(waiting);
+}
+
+void BackgroundCommands::step(WaitingCommand& waiting) {
+  const auto run = runs_scripts(waiting) ? &Loop::run_long_script : &Loop::run_long_command;
+  (replica_.loop.*run)([command = waiting.detached] { command->step(); },
+                       runner_.with_waiting(waiting.id, this, &BackgroundCommands::stepped));
+}
+
+void BackgroundCommands::stepped(WaitingCommand& waiting) {
+  DetachedCommand& command = *waiting.detached;
+  if (const auto& error = command.pinned().error()) {
+    replica_.tablet.report(command.pinned());
+    return runner_.fetch_failed(waiting, *error);
+  }
+  waiting.databases |= command.database_use().entered;
+  waiting.maps_databases = command.database_use().mapped;
+  if (!(runs_scripts(waiting) ? validate_script(waiting) : holds_partners(waiting))) return;
+  const bool blocks =
+      is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
+  if (command.leader_wanted() || blocks) {
+    waiting.state.on_loop = true;
+    return runner_.start_again(waiting);
+  }
+  command.piece().empty() ? ready_.push_back(waiting.id) : runner_.staged_rows().add_piece(waiting);
+  replica_.touch();
+}
+
+void BackgroundCommands::discard(WaitingCommand& waiting) {
+  if (!waiting.detached) return;
+  waiting.maps_databases = false;
+  runner_.staged_rows().abandon(waiting);
+  waiting.detached->cancel();
+  // It may have millions of rows to free.
+  replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
+}
+
+void BackgroundCommands::end(WaitingCommand& waiting) {
+  discard(waiting);
+  if (scripts_.erase(waiting.id) != 0 && scripts_.empty()) written_ = std::vector<uint64_t>();
+}
+
+void BackgroundCommands::note_effects(std::string_view operations) {
+  CAIRN_ASSERT(written_.size() == kKeyPlaces);
+  storage::BatchReader reader(operations);
+  for (storage::Op op; reader.next(op);) written_[place_of(sharding::key_prefix_of(op.key))] = moment_;
+}
+
+void BackgroundCommands::propose_ready() {
+  for (; !ready_.empty(); ready_.pop_front()) {
+    WaitingCommand* waiting = queues_.find(ready_.front());
+    if (waiting != nullptr && !propose(*waiting)) return;
+  }
+}
+
+// False: the log has no room yet, or a cut holds the range.
+bool BackgroundCommands::propose(WaitingCommand& waiting) {
+  DetachedCommand& command = *waiting.detached;
+  if (runner_.is_void(waiting)) {
+    runner_.start_again(waiting);
+    return true;
+  }
+  std::vector<std::string_view> argv;
+  const CommandCall call = waiting.command.call(argv);
+  if (command.effects().empty()) {
+    runner_.begin_turn();
+    std::string bytes = std::move(command.reply());
+    RespWriter reply(bytes, call.proto);
+    const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
+    if (leaves) runner_.send_back(call, bytes, &waiting);
+    if (runner_.ended()) return true;
+    if (call.place.needs_all_keys) runner_.count_if_crossing(call, command.has_crossed_slots(), {});
+    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
+    at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
+    return true;
+  }
+  if (runner_.participant().is_cut()) return false;
+  batches_.propose_open();  // what was evaluated before comes first
+  if (runner_.ended()) return true;
+  const size_t size = command.effects().bytes().size();
+  if (batches_.has_open() || batches_.awaits_commits(size + 4 * BlockingReceipts::kReplyMax)) return false;
+
+  runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
+  const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
+  runner_.evaluator().reserve_versions(command.last_version());
+  runner_.evaluator().note_detached(operations, command.database_use());
+  runner_.note_effects(call, operations, command.take_notices());
+  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().batch_number());
+  runner_.staged_rows().close(waiting, command.effects());
+  replica_.metrics.lookups.add(command.lookups());
+  if (call.place.needs_all_keys) {
+    // Bulk rows exist only where one entry was too small, and that is also the limit of a transaction.
+    const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
+    runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
+  }
+  replica_.host.wrote(replica_.self, size);
+  const uint64_t batch = runner_.evaluator().batch_number();
+  if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
+    replica_.receipts.add(attempt->ticket, command.reply(), batch);
+  ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
+  batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
+  batches_.propose(call, command.effects().take(), std::move(reply), waiting.proposed);
+  return true;
+}
+
+// False: a key that it did not hold was written meanwhile, so it runs again.
+bool BackgroundCommands::validate_script(WaitingCommand& waiting) {
+  const KeyNames keys = waiting.detached->take_used_keys();
+  std::string prefix;
+  const bool stale = std::ranges::any_of(keys, [&](const std::string& key) {
+    prefix.clear();
+    sharding::append_key_prefix(prefix, replica_.shape.keyspace_id, sharding::key_slot(key), key);
+    return !queues_.holds(waiting, key) && written_[place_of(prefix)] >= scripts_.at(waiting.id).moment;
+  });
+  if (!runner_.claim_keys(waiting, keys)) return false;
+  if (!stale || CAIRN_PLANTED("long-script-unchecked")) return true;
+  runner_.start_again_later(waiting);
+  return false;
+}
+
+// False: a rule has led it to a key that it did not hold and had not pinned, so it runs again with that key.
+bool BackgroundCommands::holds_partners(WaitingCommand& waiting) {
+  const KeyNames keys = waiting.detached->take_used_keys();
+  if (std::ranges::includes(waiting.partners, keys)) return true;
+  waiting.partners.insert(keys.begin(), keys.end());
+  if (runner_.claim_keys(waiting, keys)) runner_.start_again_later(waiting);
+  return false;
+}
+
+// Those whose effects are in the log end by themselves.
+size_t BackgroundCommands::end_scripts(Instant begun_by, std::string_view reply) {
+  std::vector<uint64_t> ids;
+  for (const auto& [id, script] : scripts_) {
+    if (script.began <= begun_by && !queues_.find(id)->proposed) ids.push_back(id);
+  }
+  // The last ones first: none of them shall begin again because one in front of it is gone.
+  for (const uint64_t id : std::views::reverse(ids)) {
+    if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, reply);
+  }
+  return ids.size();
+}
+
+void BackgroundCommands::watch_scripts() {
+  const Instant now = replica_.loop.now();
+  for (auto& [id, script] : scripts_) {
+    if (const auto& detached = queues_.find(id)->detached) detached->time_passed(now - script.run_began);
+    if (now < script.began + kNamedAfter || std::exchange(script.named, true)) continue;
+    const std::string text = fmt::format("has run for 5 s in range {}; SCRIPT KILL ends it", replica_.range.value);
+    replica_.host.send_notices(replica_.range, {},
+                               {{.kind = Notice::Kind::kLogLine, .data = text, .number = kWarningLevel}});
+  }
+  if (now < kScriptTimeMax) return;
+  end_scripts(now - kScriptTimeMax, kScriptTimedOut);
+}
+
+}  // namespace cairn::server

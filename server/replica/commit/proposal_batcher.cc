@@ -1,0 +1,294 @@
+#include "server/replica/commit/proposal_batcher.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/internal_commands.h"
+#include "server/call/peers.h"
+#include "server/call/transaction_steps.h"
+#include "server/commands/databases.h"
+#include "sharding/token_keys.h"
+
+namespace cairn::server {
+namespace {
+
+// The reply of a blocking command goes to its node, so only the ticket names the connection.
+uint64_t writer_of(const CommandCall& call) {
+  if (is_transaction_step(*call.spec)) return writer_of_step(call.argv);
+  const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
+  return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
+}
+
+}  // namespace
+namespace {
+// A convergent range removes only rows that are dead already.
+void add_changed_keys(std::string_view operations, bool convergent, uint64_t writer, Notices& notices) {
+  storage::BatchReader reader(operations);
+  std::string_view last;
+  std::string meta_key;
+  for (storage::Op op; reader.next(op);) {
+    if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
+      notices.push_back({.kind = Notice::Kind::kAllChanged});
+    const std::string_view prefix = sharding::changed_key_of(op.key);
+    if (convergent && op.kind == storage::OpKind::kDelete) continue;
+    if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
+    Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});
+    sharding::user_key_of_meta_row(meta_key.assign(prefix) += static_cast<char>(sharding::RowKind::kMeta),
+                                   changed.name);
+  }
+}
+}  // namespace
+
+void ProposalBatcher::begin_turn() {
+  replica_.touch();
+  if (turn_ms_ != 0 && !turn_over_) return;
+  turn_ms_ = std::max(turn_ms_, replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
+  turn_over_ = false;
+}
+
+void ProposalBatcher::end_turn() {
+  if (round_ != 0 && !life_.over()) replica_.log.step(consensus::Read{std::exchange(round_, 0)});
+  turn_over_ = has_open();
+  if (!turn_over_) turn_ms_ = 0;
+}
+
+// The reply waits for the commit of the open batch.
+void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
+  CAIRN_ASSERT_MSG(has_open(), "the reply would wait for a batch that nobody proposes");
+  const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
+  if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
+    replica_.write_receipts.add(call.target.node, call.target.id, text);
+  gate_.add_write(call, text, order);
+  reply.rollback(reply_start);
+  if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
+}
+
+// Decides what the reply of a command without effects waits for.
+bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
+                                  uint64_t seen_batch, Notices notices) {
+  if (call.target.wants_receipt)
+    seen_batch =
+        std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
+  // The value was taken above; now the clock is asked. In this order the check is the linearization point.
+  replica_.served_at = replica_.loop.now();
+  const bool leased = replica_.core().may_serve(replica_.served_at);
+  if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
+  uint64_t round = leased ? 0 : round_;
+  if (!notices.empty()) send_counts(call, notices);
+  if (!notices.empty()) {  // they leave exactly if the reply does
+    const HeldNotices& held = add_notices({seen_batch, round, call.target.node, std::move(notices)});
+    seen_batch = held.batch;
+    round = held.round > gate_.done_round() ? held.round : 0;
+    release_notices();
+  }
+  // A read that waits may have to run again. Then no later one of its connection must have shown an older state.
+  const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
+  const auto earlier = parked_reads_.empty() ? parked_reads_.end() : parked_reads_.find(connection);
+  if (earlier != parked_reads_.end()) seen_batch = std::max(seen_batch, earlier->second);
+  const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
+  if (waits && connection.second != 0)
+    (earlier != parked_reads_.end() ? earlier->second : parked_reads_[connection]) = seen_batch;
+  if (round == 0 && !waits) {
+    replica_.metrics.reads_by_lease.add_owned();
+    return true;
+  }
+  if (CAIRN_PLANTED("uncommitted-read")) return true;
+  const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
+  if (round == 0) {
+    gate_.add_read(call, text, order, seen_batch, evaluator_.batch_number());
+  } else {  // It may outlast the batch.
+    ReplyGate::Reply parked(call, text, order, round);
+    parked.batch = evaluator_.batch_number();
+    gate_.add(std::move(parked), waits ? seen_batch : 0);
+  }
+  reply.rollback(reply_start);
+  return false;
+}
+
+// A write that has changed nothing gets a receipt too, so that it is not repeated behind a later one. If it has sent
+// messages, they wait for the entry with that receipt; the result is its batch, or else 0.
+uint64_t ProposalBatcher::note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
+  const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
+  if (std::ranges::none_of(notices, is_message)) {
+    // The origin of a read asks for a receipt only where it expects a short reply, and then counts on it.
+    const size_t reply_max = (call.spec->flags & kWrite) != 0 ? WriteReceipts::kIdleReplyMax : WriteReceipts::kReplyMax;
+    replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open(), reply_max);
+    return 0;
+  }
+  replica_.write_receipts.add(call.target.node, call.target.id, reply);
+  force_entry();
+  return evaluator_.batch_number();
+}
+
+void ProposalBatcher::force_entry() {
+  if (!has_open()) evaluator_.write([](RowView& rows) { rows.remove(kProbeRow); });
+}
+
+bool ProposalBatcher::repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply) {
+  const size_t start = reply.size();
+  reply.bulk(first_reply);
+  const Durability mode = gate_.rule().mode_for(call.target.consistency, true);
+  if (mode != Durability::kAll && mode != Durability::kSemiSync) return true;
+  repeat(call, {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
+  reply.rollback(start);
+  return false;
+}
+
+// The reply tells of a write, so it waits for the same durability as the first one.
+void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
+  ReplyGate::Reply reply(call, receipt.reply, next_order(), 0);
+  reply.writes = true;
+  if (receipt.batch > done_) return gate_.add(std::move(reply), receipt.batch);
+  gate_.add_committed(std::move(reply), receipt.batch != 0 ? replica_.core().commit_index() : receipt.index);
+}
+
+void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
+  if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
+  if (!notices.empty()) send_counts(call, notices);
+  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
+    add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
+  if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
+}
+
+// The counts of a script tell of no data. In the outbox they would make replies and messages wait for writes.
+void ProposalBatcher::send_counts(const CommandCall& call, Notices& notices) {
+  const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
+  if (std::ranges::all_of(notices, are_counts))
+    replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
+}
+
+const ProposalBatcher::HeldNotices& ProposalBatcher::add_notices(HeldNotices held) {
+  if (!outbox_.empty()) {
+    held.batch = std::max(held.batch, outbox_.back().batch);
+    held.round = std::max(held.round, outbox_.back().round);
+  }
+  return outbox_.emplace_back(std::move(held));
+}
+
+void ProposalBatcher::release_notices() {
+  while (!outbox_.empty() && outbox_.front().batch <= done_ && outbox_.front().round <= gate_.done_round()) {
+    replica_.host.send_notices(replica_.range, outbox_.front().node, std::move(outbox_.front().notices));
+    outbox_.pop_front();
+  }
+}
+
+bool ProposalBatcher::awaits_commits(size_t bytes) const {
+  return replica_.core().may_propose() ? !replica_.core().has_room(bytes) : !pending_.empty();
+}
+
+// A batch that has to wait goes with what is evaluated next. Meanwhile writes wait.
+void ProposalBatcher::propose_open(Task when_applied) {
+  if (when_applied) after(evaluator_.batch_number(), std::move(when_applied));
+  if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
+  if (!append(evaluator_.take_batch())) refused_();
+  replica_.log.carry_out();
+}
+
+void ProposalBatcher::propose_time() {
+  if (newest() != 0 || life_.over() || !replica_.core().may_propose()) return;
+  evaluator_.open_batch();
+  if (!append(evaluator_.take_batch())) refused_();
+  replica_.log.carry_out();
+}
+
+void ProposalBatcher::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
+  CAIRN_ASSERT(!in_log && !has_open());
+  if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
+  in_log = append(std::move(payload));
+  in_log ? gate_.add_long(call, std::move(reply)) : refused_();
+  replica_.log.carry_out();
+}
+
+bool ProposalBatcher::append(std::string payload) {
+  const uint64_t stamp = replica_.host.level() >= kCrossingsLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
+  // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
+  const bool answerable =
+      (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||
+      replica_.write_receipts.open_bytes() > 0;
+  const Term term = replica_.core().term();
+  std::string receipts = answerable ? replica_.write_receipts.take_open(term) : std::string();
+  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_open(), stamp, receipts);
+  const size_t bytes = payload.size();
+  const Instant now = replica_.loop.now();
+  replica_.clock.led(turn_ms_, now);
+  const auto index =
+      replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
+  if (!index) return false;
+  replica_.write_receipts.proposed(*index, std::move(receipts));
+  closed_round_ = replica_.last_round;
+  pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});
+  pending_bytes_ += bytes;
+  gate_.proposed(pending_.back().number, *index, now, answerable ? term : Term());
+  replica_.metrics.entries_proposed.add_owned();
+  return true;
+}
+
+// The replies need not wait until the entry is applied, for its effects are in the overlay.
+void ProposalBatcher::committed(LogIndex index) {
+  if (!is_first(pending_, index)) return;
+  unapplied_.push_back(pending_.front());
+  commit_oldest();
+}
+
+void ProposalBatcher::commit_oldest() {
+  const Proposed batch = pending_.front();
+  pending_.pop_front();
+  CAIRN_ASSERT(batch.number == done_ + 1);
+  done_ = batch.number;
+  if (!parked_reads_.empty()) {
+    boost::unordered::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
+    if (parked_reads_.empty()) parked_reads_.rehash(0);
+  }
+  gate_.confirm_round(batch.round);
+  release_notices();
+  const Instant now = replica_.loop.now();
+  replica_.metrics.commit_duration.record_owned(now - batch.at);
+  CAIRN_ASSERT(pending_bytes_ >= batch.bytes);
+  pending_bytes_ -= batch.bytes;
+  gate_.committed(now);
+}
+
+void ProposalBatcher::applied(LogIndex index, size_t end) {
+  const bool waited = is_first(unapplied_, index);
+  if (!waited && !is_first(pending_, index)) return;
+  const uint64_t batch = (waited ? unapplied_ : pending_).front().number;
+  CAIRN_ASSERT(batch > applied_);
+  evaluator_.applied({batch, end});
+  if (end != SIZE_MAX) return;
+  waited ? unapplied_.pop_front() : commit_oldest();
+  applied_ = batch;
+  if (!life_.over()) gate_.applied(batch);
+  while (!life_.over() && !after_.empty() && after_.begin()->first <= applied_)
+    after_.extract(after_.begin()).mapped()();
+}
+
+void ProposalBatcher::round_done(uint64_t round) {
+  if (life_.over()) return;
+  gate_.confirm_round(round);
+  release_notices();
+  gate_.release_rounds();
+}
+
+uint64_t ProposalBatcher::newest() const {
+  if (has_open()) return evaluator_.batch_number();
+  if (!pending_.empty()) return pending_.back().number;
+  return unapplied_.empty() ? 0 : unapplied_.back().number;
+}
+
+void ProposalBatcher::after(uint64_t batch, Task task) {
+  if (batch <= applied_ && !life_.over()) return task();
+  after_.emplace(batch, std::move(task));
+}
+
+bool ProposalBatcher::stalled(Duration limit) {
+  const Instant now = replica_.loop.now();
+  if (pending_.empty() || done_ != watched_batch_) {
+    watched_batch_ = done_;
+    watched_since_ = now;
+    return false;
+  }
+  return now >= std::max(watched_since_, pending_.front().at) + limit;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,119 @@
+// Brings the effects of a leader's commands into the log. Effects gather in the open batch, which becomes one log entry
+// and is then proposed, committed and applied. Batches also says what each reply waits for in the ReplyGate, and holds
+// notices (messages and invalidations) back until what they tell is committed.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <map>
+
+#include "server/replica/commit/replica_state.h"
+#include "server/replica/commit/reply_gate.h"
+#include "server/replica/evaluation/evaluator.h"
+
+namespace cairn::server {
+
+// Invariant: batches are numbered from 1, and commit in that order without gaps.
+// Invariant: once `life` is over, it proposes no open batch, runs no task and reports no commit to the gate.
+// Thread safety: on the range loop.
+class ProposalBatcher {
+ public:
+  // `refused` runs if the log has not taken a batch. Later evaluations have seen the effects of that batch, so
+  // `refused` must end `life`.
+  ProposalBatcher(ReplicaState& replica, Evaluator& evaluator, ReplyGate& gate, const Lifetime& life, Task refused)
+      : replica_(replica), evaluator_(evaluator), gate_(gate), life_(life), refused_(std::move(refused)) {}
+
+  void begin_turn();
+  void end_turn();                               // Asks for the read round that the reads of this turn wait for.
+  uint64_t turn_ms() const { return turn_ms_; }  // The time by which the commands of this turn judge expiry.
+  // Sets the time of the range back to the wall clock.
+  void go_back() { replica_.clock.go_back(turn_ms_ = replica_.loop.wall_ms(), replica_.loop.now()); }
+  uint64_t next_order() { return next_order_++; }  // Numbers the commands in their order of arrival.
+
+  // Moves the reply of a write, which is `reply` from `reply_start` on, into the gate until the open batch commits.
+  void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
+  // Decides what the reply of a command without effects waits for. True: nothing, and it stays in `reply`. False: the
+  // bytes from `reply_start` on were moved into the gate.
+  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
+                   uint64_t seen_batch = 0, Notices notices = {});
+  // Answers a repeated blocking command with the reply in its receipt.
+  void repeat(const CommandCall& call, const Receipt& receipt);
+  // Answers a kOutcomeCommand about a write that is applied. True: the answer waits for nothing, and is in `reply`.
+  bool repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
+  // Queues the notices of a command whose operations are in the open batch, or become the next batch.
+  void announce(const CommandCall& call, std::string_view operations, Notices notices);
+
+  bool has_open() const { return !evaluator_.batch().empty(); }
+  size_t open_bytes() const {
+    return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes() + replica_.write_receipts.open_bytes();
+  }
+  void force_entry();  // Makes sure that the open batch becomes an entry, even if no command has effects in it.
+  // True: a batch of this size must wait. The log has no room, or it would refuse the batch, as during a transfer of
+  // leadership, and a refusal would leave the pending writes in doubt.
+  bool awaits_commits(size_t bytes) const;
+  void propose_open(Task when_applied = {});  // Proposes the open batch, unless it is empty or has to wait.
+  // Proposes an entry without effects that tells the replicas the time, unless another entry is on its way.
+  void propose_time();
+  // Proposes the effects of a long command as an entry of their own. `in_log` becomes true as soon as the log has taken
+  // them, before any reply leaves. Requires: the open batch is empty.
+  void propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);
+
+  void committed(LogIndex index);
+  // The tablet has the entry up to byte `end` of its payload. SIZE_MAX: it has the whole entry.
+  void applied(LogIndex index, size_t end);
+  void round_done(uint64_t round);
+
+  uint64_t done() const { return done_; }  // The newest committed batch.
+  uint64_t newest() const;                // The newest batch with effects, proposed or not. 0: all batches are applied.
+  void after(uint64_t batch, Task task);  // Runs the task once the batch is applied, which may be at once.
+  // The size of the batches that are proposed and not committed.
+  uint64_t pending_bytes() const { return pending_bytes_; }
+  bool stalled(Duration limit);  // True: batches are proposed, and none has committed for `limit`.
+
+ private:
+  struct Proposed {
+    uint64_t number = 0;
+    LogIndex index;
+    Instant at = 0;
+    size_t bytes = 0;
+    uint64_t round = 0;  // The newest read round before the proposal. The commit confirms that round too.
+  };
+  // The notices of one command. Notices leave in the order of their evaluations, when what they tell is committed.
+  struct HeldNotices {
+    uint64_t batch = 0, round = 0;  // The commit and the read round that the notices wait for, or 0.
+    NodeId node;                    // The node of the client that sent the command. 0: this node.
+    Notices notices;
+  };
+
+  bool is_first(const LazyQueue<Proposed>& batches, LogIndex index) const {
+    return !life_.over() && !batches.empty() && batches.front().index == index;
+  }
+  bool append(std::string payload);  // False: the payload is certainly not in the log.
+  void commit_oldest();
+  uint64_t note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices);
+  const HeldNotices& add_notices(HeldNotices held);  // The new notices also wait for all that earlier ones wait for.
+  void release_notices();
+  void send_counts(const CommandCall& call, Notices& notices);
+
+  ReplicaState& replica_;
+  Evaluator& evaluator_;
+  ReplyGate& gate_;
+  const Lifetime& life_;
+  Task refused_;
+  uint64_t turn_ms_ = 0;    // The evaluation time of this turn. 0: nothing was evaluated yet.
+  bool turn_over_ = false;  // turn_ms_ is the time of an earlier turn, whose effects are still in the open batch.
+  uint64_t next_order_ = 1;
+  // The batches that wait for their commit, and the committed ones that wait to be applied.
+  LazyQueue<Proposed> pending_, unapplied_;
+  size_t pending_bytes_ = 0;
+  uint64_t done_ = 0, applied_ = 0;
+  std::multimap<uint64_t, Task> after_;
+  uint64_t watched_batch_ = 0;  // The value of done_ when stalled() last saw progress.
+  Instant watched_since_ = 0;
+  uint64_t round_ = 0;         // The read round to ask for at the end of this turn, or 0.
+  uint64_t closed_round_ = 0;  // The newest read round that a proposal has followed. Later reads need a new round.
+  LazyQueue<HeldNotices> outbox_;
+  // For each connection (node, session) with a read in the gate, the batch that its latest read waits for.
+  boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> parked_reads_;
+};
+
+}  // namespace cairn::server

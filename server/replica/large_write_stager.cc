@@ -1,0 +1,149 @@
+#include "server/replica/large_write_stager.h"
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/replica/command_runner.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kOpenPrefixesRow = "\xff\xff\xff\xff\x02open";
+constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command may have to wait for
+constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
+}  // namespace
+
+void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
+  queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
+  waiting.waits_for = WaitsFor::kChunks;
+  chunking_.push_back(waiting.id);
+}
+
+void LargeWriteStager::serve() {
+  for (const uint64_t id : std::exchange(chunks_done_, {})) {
+    if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
+  }
+  while (!chunking_.empty() && replica_.host.has_memory() &&
+         chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
+    if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
+  }
+  if (!bulk_.empty() && runner_.leads()) sweep();
+  while (!bulk_.empty()) {
+    const bool possible = runner_.leads() && runner_.can_store();
+    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.host.admits_writes(replica_.self))) return;
+    if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
+  }
+}
+
+// Null: the first command has left the line. It is evaluated again, here or elsewhere, or refused.
+WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
+  WaitingCommand* waiting = queues_.find(line.front());
+  const bool valid = waiting != nullptr && runner_.leads() &&
+                     (!runner_.is_void(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
+  if (valid && runner_.can_store()) return waiting;
+  line.pop_front();
+  const bool refused = runner_.leads() && !runner_.can_store();
+  if (waiting != nullptr) refused ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
+  return nullptr;
+}
+
+// The next rows of one command's strings become an entry, with what the turn has gathered before.
+void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
+  storage::WriteBatch& batch = runner_.open_batch();
+  const uint64_t chunk_bytes = replica_.options.chunk_bytes;
+  uint64_t bytes = 0;
+  auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
+  while (text != waiting.state.chunked.end() && bytes < kChunksPerEntry * chunk_bytes) {
+    bytes += text->put_chunk(batch, chunk_bytes);
+    if (text->complete()) ++text;
+  }
+  chunks_pending_ += bytes;
+  replica_.metrics.chunk_bytes.add_owned(bytes);
+  const bool last = text == waiting.state.chunked.end();
+  if (last) chunking_.pop_front();
+  runner_.batches().propose_open([this, bytes, last, id = waiting.id] {
+    CAIRN_ASSERT(chunks_pending_ >= bytes);
+    chunks_pending_ -= bytes;
+    if (last) chunks_done_.push_back(id);
+    replica_.touch();
+  });
+}
+
+void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(loaded_, "the list of unfinished bulk rows would be overwritten unread");
+  bulk_.pop_front();
+  storage::WriteBatch& batch = runner_.open_batch();
+  const DetachedCommand& command = *waiting.detached;
+  runner_.evaluator().reserve_versions(command.last_version());
+  if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) write_list(batch);
+  batch.append(command.piece());
+  replica_.host.wrote(replica_.self, command.piece().bytes().size());
+  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));
+}
+
+void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
+  for (const LongString& text : waiting.state.chunked) {
+    if (text.proposed != 0 && !text.used && runner_.leads()) runner_.open_batch().remove_prefix(text.rows_prefix());
+  }
+  queues_.set_chunked_bytes(waiting, 0);
+  waiting.state.chunked.clear();
+  waiting.state.owners.clear();
+}
+
+void LargeWriteStager::close(const WaitingCommand& waiting, storage::WriteBatch& last) {
+  if (open_.erase(waiting.id) != 0) write_list(last);
+}
+
+void LargeWriteStager::abandon(const WaitingCommand& waiting) {
+  if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
+}
+
+void LargeWriteStager::sweep() {
+  if (load()) remove(std::exchange(abandoned_, {}));
+}
+
+Prefixes LargeWriteStager::listed() const {
+  Prefixes all = abandoned_;
+  for (const auto& [command, prefixes] : open_) all.insert(prefixes.begin(), prefixes.end());
+  return all;
+}
+
+void LargeWriteStager::remove(const Prefixes& unlisted) {
+  for (const std::string& prefix : unlisted) runner_.open_batch().remove_prefix(prefix);
+  if (!unlisted.empty()) write_list(runner_.open_batch());
+}
+
+void LargeWriteStager::write_list(storage::WriteBatch& batch) const {
+  std::string row;
+  for (const std::string& prefix : listed()) put_bytes(row, prefix);
+  row.empty() ? batch.remove(kOpenPrefixesRow) : batch.put(kOpenPrefixesRow, row);
+}
+
+void LargeWriteStager::read_list(std::string_view row) {
+  loaded_ = true;
+  for (Decoder in(row); in.ok() && !in.at_end();) {
+    if (const std::string_view prefix = in.bytes(); !prefix.empty()) abandoned_.emplace(prefix);
+  }
+}
+
+bool LargeWriteStager::load() {
+  if (loaded_ || loading_) return loaded_;
+  const bool may_exist = has_given_versions(replica_.tablet.applied().version_counter);
+  const storage::Lookup row = may_exist ? replica_.tablet.get(kOpenPrefixesRow) : storage::Lookup();
+  loading_ = row.state == storage::Lookup::State::kNeedsDisk;
+  if (!loading_) {
+    read_list(row.state == storage::Lookup::State::kFound ? row.value : "");
+    return true;
+  }
+  storage::FetchRequest request;
+  request.rows.emplace_back(kOpenPrefixesRow);
+  replica_.tablet.fetch(std::move(request), life_.guard([this](Result<storage::FetchResult> result) {
+    loading_ = false;
+    replica_.touch();
+    if (result) return read_list(result->rows[0].value_or(""));
+    for (const uint64_t id : std::exchange(bulk_, {})) {
+      if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
+    }
+  }));
+  return false;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,61 @@
+// Brings large writes into the log in pieces, between the entries of other commands. The pieces are rows under fresh
+// versions, which nobody sees until the last entry of their command names them. They are the chunks of long strings,
+// and the bulk rows of long commands.
+#pragma once
+
+#include "server/replica/commit/replica_state.h"
+#include "server/replica/evaluation/detached_command.h"
+#include "server/replica/waiting/command_queues.h"
+
+namespace cairn::server {
+
+class CommandRunner;
+
+// Invariant: one row lists the prefixes of all unfinished bulk rows, from the entry of their first piece on. So the
+// next leader can delete what a command has left behind.
+// Thread safety: on the range loop.
+class LargeWriteStager {
+ public:
+  LargeWriteStager(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, const Lifetime& life)
+      : replica_(replica), runner_(runner), queues_(queues), life_(life) {}
+
+  // Queues the long strings of the last evaluation. The command holds its keys and waits until they are applied.
+  void add_chunks(WaitingCommand& waiting);
+  // Queues a piece of bulk rows. The long command makes its next piece when this one is applied.
+  void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
+  void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
+  // Takes the prefixes of a long command off the list, in its `last` entry.
+  void close(const WaitingCommand& waiting, storage::WriteBatch& last);
+  void abandon(const WaitingCommand& waiting);  // Leaves the bulk rows of a command that was given up to sweep().
+  void serve();  // Proposes the next chunks and pieces, as far as memory and the log allow.
+
+  // Reads the list of unfinished bulk rows that earlier leaders have left. False: it has not come from disk yet.
+  bool load();
+  void sweep();  // Deletes the bulk rows of commands that were given up, here or by an earlier leader.
+  Prefixes listed() const;
+  void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list anew.
+  bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
+  bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
+  bool swept() const { return loaded_ && abandoned_.empty(); }
+
+ private:
+  WaitingCommand* first_of(LazyQueue<uint64_t>& line);
+  void propose_chunks(WaitingCommand& waiting);
+  void propose_piece(WaitingCommand& waiting);
+  void read_list(std::string_view row);
+  void write_list(storage::WriteBatch& batch) const;
+
+  ReplicaState& replica_;
+  CommandRunner& runner_;
+  CommandQueues& queues_;
+  const Lifetime& life_;
+  // The ids of the commands that have chunks, or a piece of bulk rows, to propose. They are served in this order.
+  LazyQueue<uint64_t> chunking_, bulk_;
+  std::vector<uint64_t> chunks_done_;  // The ids of the commands whose chunks are all applied.
+  uint64_t chunks_pending_ = 0;        // The bytes of chunks that are proposed and not applied.
+  std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
+  Prefixes abandoned_;                 // The prefixes of the bulk rows that sweep() will delete.
+  bool loading_ = false, loaded_ = false;
+};
+
+}  // namespace cairn::server

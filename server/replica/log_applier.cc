@@ -1,0 +1,240 @@
+#include "server/replica/log_applier.h"
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/cut_steps.h"
+#include "server/replica/leadership.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
+
+// The first operations of an entry that may be applied apart from the others; `count`: at most so many, then what there
+// were. Everything behind a CLEAR belongs together with it.
+std::string_view first_part(std::string_view operations, size_t& count) {
+  storage::BatchReader reader(operations);
+  storage::Op op;
+  size_t found = 0;
+  while (found < count && reader.next(op)) {
+    if (op.kind == storage::OpKind::kClear) return operations;
+    ++found;
+  }
+  count = found;
+  return reader.ok() ? operations.substr(0, operations.size() - reader.rest().size()) : operations;
+}
+}  // namespace
+
+LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
+    : replica_(replica), leadership_(leadership), blank_(!replica.shape.is_first() && !replica.convergent()) {
+  follow_state();
+  replica_.clock.followed(replica_.tablet.applied().time_ms, replica_.loop.now());
+}
+
+void LogApplier::committed(const std::vector<consensus::Entry>& entries) {
+  if (entries.empty()) return;
+  const Instant began = replica_.loop.now();
+  for (const consensus::Entry& entry : entries) {
+    const bool shape = entry.type == consensus::EntryType::kShape;
+    const bool unhindered = unapplied_.size() == deferred_ && !shape && !reshaping_ &&
+                            entry.payload.size() <= replica_.options.applied_whole_max;
+    if (unhindered && deferred_ == 0 && entry.payload.size() <= replica_.options.applied_at_once_max) {
+      size_t all = ~size_t{0};
+      (void)apply_part(entry, all);
+      continue;
+    }
+    if (leadership_) leadership_->batches().committed(entry.index);
+    if (unhindered) ++deferred_;
+    unapplied_.push_back(entry);
+  }
+  if (deferred_ == 0) replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
+  unapplied_.size() > deferred_ ? apply_later() : replica_.touch();
+}
+
+void LogApplier::apply_later() {
+  if (unapplied_.empty() || std::exchange(applying_later_, true)) return;
+  replica_.loop.run_later(replica_.life.guard([this] { apply_some(); }));
+}
+
+// All of them, or a turn could commit more than the next one applies.
+void LogApplier::apply_deferred() {
+  CAIRN_ASSERT(deferred_ <= unapplied_.size());
+  const Instant began = replica_.loop.now();
+  for (; deferred_ > 0; --deferred_, unapplied_.pop_front()) {
+    size_t all = ~size_t{0};
+    (void)apply_part(consensus::Entry(unapplied_.front()), all);
+  }
+  replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
+}
+
+void LogApplier::apply_some() {
+  applying_later_ = false;
+  if (changes_tablet()) return;  // it goes on afterwards
+  if (deferred_ > 0) apply_deferred();
+  size_t left = replica_.options.operations_at_once;
+  bool held = false;  // by a split
+  while (!unapplied_.empty() && left > 0 && !held) {
+    const consensus::Entry entry = unapplied_.front();
+    const bool done = apply_part(entry, left);
+    if (done) unapplied_.pop_front();
+    held = !done && entry.type == consensus::EntryType::kShape;
+  }
+  if (!held) apply_later();
+  replica_.touch();
+  if (replica_.log.report_applied()) replica_.log.carry_out();
+}
+
+// True: that was the last part of the entry. `operations_left` goes down.
+bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_left) {
+  storage::AppliedPosition position = replica_.tablet.applied();
+  if (entry.index <= position.index) return true;  // replayed: the tablet had made it durable
+  position.index = entry.index;
+  position.term = entry.term;
+  if (entry.type == consensus::EntryType::kShape) return apply_shape(entry, position);
+  const auto data = entry.type == consensus::EntryType::kData ? DataEntry::decode(entry.payload.view()) : DataEntry();
+  if (!data || entry.type > consensus::EntryType::kShape)
+    return skip({ErrorCode::kCorruption, "an entry is malformed"});
+  if (entry.type == consensus::EntryType::kData) {
+    position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
+    if (!leadership_ || entry.term != leadership_->term())
+      replica_.clock.followed(position.time_ms, replica_.loop.now());
+  }
+  position.version_counter = std::max(position.version_counter, data->version_counter);
+  const std::optional<uint64_t> cut = cut_marked_by(data->operations);  // It leaves no row, and so no further SSTable.
+  const std::string_view operations = cut ? "" : data->operations.substr(part_place_);
+  size_t count = operations_left;
+  const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
+  const std::string_view part = whole ? operations : first_part(operations, count);
+  const bool last = part.size() == operations.size();
+  if (const auto applied = replica_.tablet.apply_part(position, part, parts_applied_, last); !applied) {
+    parts_applied_ = part_place_ = 0;
+    return skip(applied.error());
+  }
+  OpenChunks& chunks = replica_.open_chunks;
+  if (part.size() >= replica_.options.chunk_bytes || !chunks.prefixes().empty()) chunks.applied(part);
+  replica_.intents.applied(part);
+  if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
+  operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);  // about
+  parts_applied_ = last ? 0 : parts_applied_ + count;
+  part_place_ = last ? 0 : part_place_ + part.size();
+  if (last) {
+    replica_.receipts.applied(entry.index, position.time_ms, data->receipts);
+    replica_.write_receipts.applied(entry.index, position.time_ms, data->write_receipts);
+    replica_.metrics.entries_applied.add_owned();
+    if (cut && sound()) replica_.host.marked(replica_.self, *cut);
+  }
+  if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
+  return last;
+}
+
+// False: the entry is not applied yet.
+bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position) {
+  const auto shape = ShapeEntry::decode(entry.payload.view());
+  if (leadership_) replica_.log.step(consensus::Read{0});  // its round tells the followers of the commit at once
+  if (!shape) return skip({ErrorCode::kCorruption, "a shape entry is malformed"});
+  if (shape->step == ShapeEntry::Step::kSplit) {
+    if (!sound() || replica_.loop.now() < reshape_at_) return false;  // a snapshot from behind the entry mends damage
+    reshape_at_ = replica_.loop.now() + kAfterFailedSplit;
+    begin_reshape();
+    replica_.host.split(replica_.self, shape->range, position);
+    return false;
+  }
+  const auto applied = replica_.tablet.apply_state(position, std::string(entry.payload.view().substr(1)));
+  if (!applied) return skip(applied.error());
+  follow_state();
+  shape_index_ = entry.index;
+  if (replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
+  replica_.host.status_changed(replica_.self);
+  return true;
+}
+
+// The result is true, for nothing is left to do with the entry.
+bool LogApplier::skip(const Error& error) {
+  skipped_ = true;
+  replica_.write_receipts.missed_up_to(replica_.core().commit_index());
+  replica_.host.replica_failed(replica_.self, error);
+  return true;
+}
+
+void LogApplier::follow_state() {
+  auto state = sharding::decode_range_descriptor(replica_.tablet.state());
+  if (!state) return;
+  replica_.shape = std::move(*state);
+  if (CAIRN_PLANTED("fence-ignored")) replica_.shape.fenced.clear();
+  blank_ = false;
+}
+
+bool LogApplier::may_follow() const {
+  return !changes_tablet() && !blank_ && parts_applied_ == 0 && !replica_.core().suspect() &&
+         !replica_.core().damaged();
+}
+
+const Intents* LogApplier::intents() {
+  Intents& intents = replica_.intents;
+  if (intents.known()) return &intents;
+  if (intents.loading() || changes_tablet()) return nullptr;
+  const uint64_t load = intents.begin_load();
+  const storage::RowPage page{.prefix = std::string(kTransactionRows), .start_after = {}};
+  PageRows rows;
+  const auto collect = [&](std::string_view key, std::string_view value) {
+    rows.emplace_back(key, value);
+    return true;
+  };
+  const bool has_none = replica_.range.value == 0 || replica_.shape.whole || replica_.convergent();
+  if (has_none || replica_.tablet.scan(page, collect)) {
+    intents.end_load(load, has_none ? PageRows() : rows);
+    return &intents;
+  }
+  replica_.tablet.fetch({{}, {page}, nullptr}, replica_.life.guard([this, load](Result<storage::FetchResult> result) {
+    if (!result) return replica_.intents.known() ? void() : replica_.intents.forget();
+    replica_.intents.end_load(load, result->prefixes.front());
+    if (leadership_) replica_.host.status_changed(replica_.self);
+  }));
+  return nullptr;
+}
+
+bool LogApplier::may_install(const storage::AppliedPosition& position) const {
+  if (changes_tablet() || replica_.core().role() == consensus::Role::kLeader) return false;
+  const LogIndex commit = replica_.core().commit_index();
+  return position.index > commit || (replica_.core().damaged() && position.index == commit);
+}
+
+void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, const std::string& configuration) {
+  installing_ = false;
+  apply_later();
+  if (!ok) return;
+  parts_applied_ = part_place_ = 0;
+  replica_.open_chunks.clear();
+  replica_.intents.forget();
+  skipped_ = false;
+  follow_state();
+  replica_.receipts.missed_up_to(position.index);
+  replica_.write_receipts.missed_up_to(position.index);
+  replica_.clock.followed(position.time_ms, replica_.loop.now());
+  replica_.log.snapshot_installed(
+      {.index = position.index, .term = position.term, .configuration = configuration, .time_ms = position.time_ms});
+}
+
+void LogApplier::end_reshape() {
+  reshaping_ = false;
+  const uint64_t generation = replica_.shape.generation;
+  follow_state();
+  if (replica_.shape.generation != generation) {
+    reshape_at_ = 0;
+    replica_.open_chunks.clear();
+    replica_.due_keys.clear();
+    if (leadership_) leadership_->give_up_pending();
+  }
+  apply_later();
+}
+
+bool LogApplier::shape_flushed() const { return replica_.tablet.flushed().index >= shape_index_; }
+
+// The flush that a split needs runs while its entry is being committed.
+void LogApplier::flush_for_split() {
+  const consensus::Entry* next = replica_.core().held_entry(replica_.tablet.applied().index.next());
+  if (next == nullptr || next->type != consensus::EntryType::kShape || changes_tablet()) return;
+  const auto shape = ShapeEntry::decode(next->payload.view());
+  if (shape && shape->step == ShapeEntry::Step::kSplit) replica_.tablet.flush();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,70 @@
+// Writes the committed entries of a replica into its tablet. A small entry is applied at once. A larger one is applied
+// when the replies and the log write of its turn have left. A very large one is applied in parts, a few thousand
+// operations a turn, so that other work goes on in between.
+#pragma once
+
+#include "server/replica/commit/replica_state.h"
+
+namespace cairn::server {
+
+class Leadership;
+
+// Invariant: entries are applied in the order of the log, and an entry that the tablet already has is skipped. So the
+// applied index only rises.
+// Thread safety: on the range loop.
+class LogApplier {
+ public:
+  // Both arguments outlive the applier. It tells the present leadership, if there is one, how far it has come.
+  LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership);
+
+  void committed(const std::vector<consensus::Entry>& entries);
+  void apply_later();  // Schedules the entries that wait, if there are any.
+  void end_turn() {
+    if (deferred_ > 0 && !changes_tablet()) apply_later();
+  }
+  bool idle() const { return unapplied_.empty(); }
+
+  // True: the replica has joined its range late, has no data, and waits for a snapshot.
+  bool blank() const { return blank_; }
+  // True: the tablet is readable, and has missed no entry.
+  bool sound() const { return !blank_ && !skipped_ && !replica_.core().damaged(); }
+  // True: the tablet holds a prefix of the committed log and no entry in part, so it may serve follower reads.
+  bool may_follow() const;
+  const Intents* intents();  // Null: the intents are not loaded yet. The call begins to load them.
+
+  // True: a snapshot at this position may replace the tablet. Between begin_install() and end_install() the replica
+  // drops the messages for its consensus core.
+  bool may_install(const storage::AppliedPosition& position) const;
+  void begin_install() { installing_ = true; }
+  void end_install(bool ok, const storage::AppliedPosition& position, const std::string& configuration);
+  bool installing() const { return installing_; }
+
+  // A split or a merge changes the tablet between begin_reshape() and end_reshape(). Nothing is applied meanwhile.
+  void begin_reshape() { reshaping_ = true; }
+  void end_reshape();
+  bool changes_tablet() const { return installing_ || reshaping_; }
+  bool shape_flushed() const;  // True: the newest shape entry that this object has applied is flushed to disk.
+  void flush_for_split();      // Flushes the tablet ahead of time if the next entry is a split.
+
+ private:
+  void apply_deferred();
+  void apply_some();
+  bool apply_part(const consensus::Entry& entry, size_t& operations_left);
+  bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);
+  bool skip(const Error& error);
+  void follow_state();
+
+  ReplicaState& replica_;
+  const std::unique_ptr<Leadership>& leadership_;
+  LazyQueue<consensus::Entry> unapplied_;  // The committed entries that wait, the oldest first.
+  size_t deferred_ = 0;       // So many entries at the front of unapplied_ wait only for the end of a turn.
+  size_t parts_applied_ = 0;  // How many operations of the first waiting entry are applied.
+  size_t part_place_ = 0;     // How many bytes of that entry's operations are applied.
+  bool applying_later_ = false;
+  bool blank_, installing_ = false, reshaping_ = false;
+  bool skipped_ = false;    // An entry could not be applied.
+  LogIndex shape_index_;    // The newest shape entry that this object has applied.
+  Instant reshape_at_ = 0;  // A split that has failed is not tried again before this time.
+};
+
+}  // namespace cairn::server

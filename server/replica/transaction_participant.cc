@@ -1,0 +1,589 @@
+#include "server/replica/transaction_participant.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/cut_steps.h"
+#include "server/call/internal_commands.h"
+#include "server/commands/databases.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/replica/command_runner.h"
+#include "server/resp/messages.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+// A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
+constexpr Duration kLockWaitMax = kSecond;
+constexpr Duration kResolveAgainAfter = kSecond;
+constexpr Duration kChangeWaitTime = 4 * kSecond;
+constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
+// A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
+constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
+
+constexpr std::string_view kUndecided =
+    "-CLUSTERDOWN a transaction across ranges is in the way, and another of its ranges has no leader; the command was "
+    "not applied\r\n";
+
+LockMode mode_of(const TransactionStep& step) {
+  return std::min(static_cast<LockMode>(Decoder(step.body).u8()), LockMode::kWholeRange);
+}
+
+bool is_lock_step(const CommandCall& call) {
+  return call.spec == &kLockStep && call.argv.size() >= TransactionStep::kWords;
+}
+
+bool only_reads(const CommandCall& call) {
+  if (is_lock_step(call)) return mode_of(TransactionStep::of(call.argv)) == LockMode::kShared;
+  return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
+}
+
+bool sorts_by_pattern(const CommandCall& call) {
+  if (!is_exec(*call.spec) || call.argv.size() < 2) return reads_by_pattern(*call.spec);
+  return std::ranges::any_of(call.argv.subspan(2), [](std::string_view command) {
+    const CommandSpec* queued = find_command(Decoder(command).bytes());
+    return queued != nullptr && reads_by_pattern(*queued);
+  });
+}
+
+// A step may lock the whole range if it is the first in line, and nobody else has begun anything there.
+bool is_range_free(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
+  const auto is_under_way = [](const auto& other) {
+    return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
+  };
+  const bool first = queues.all().empty() || &queues.all().begin()->second == step;
+  return first && locks.empty() && std::ranges::none_of(queues.all(), is_under_way);
+}
+
+Duration cut_time_of(const TransactionStep& step) {
+  return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
+}
+
+bool say(RespWriter& reply, std::string_view text) {
+  reply.raw(text);
+  return true;
+}
+
+}  // namespace
+
+void TransactionParticipant::begin() {
+  CAIRN_ASSERT(!begun_ && holds_nothing());
+  begun_ = true;
+  if (CAIRN_PLANTED("serve-before-intents")) return;
+  const Instant now = replica_.loop.now(), due = now + kLockRenewal;
+  for (const auto& [id, record] : replica_.intents.records()) {
+    if (record.keys.empty() || record.others.empty()) continue;
+    if (record.decides) {
+      decisions_[id] = {record.keys.front(), record.others, now, due};
+      continue;
+    }
+    Holder& holder = locks_.add({id, {}, LockMode::kExclusive, due});
+    for (const std::string& key : record.keys) locks_.take(holder, key);
+    keep_intent(holder, record.others.front());
+  }
+}
+
+void TransactionParticipant::end(ReplyGate::Leftovers& left) {
+  change_waiters_.expire(kNever);
+  for (KeyChangeWaiters::Woken& change_waiter : change_waiters_.take_woken())
+    left.again.push_back({runner_.batches().next_order(), std::move(change_waiter.command)});
+}
+
+// ---- commands that wait for transactions ----
+
+std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle(const CommandCall& call,
+                                                                                 const WaitingCommand* waiting) {
+  const CommandSpec& spec = *call.spec;
+  if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
+  if (is_cut() && spec.place != CommandPlace::kHome)
+    return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
+  if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
+    if (CAIRN_PLANTED("clear-drops-intent") || drain()) return std::nullopt;
+    Instant since = oldest_intent(UINT64_MAX);
+    for (const auto& [id, decision] : decisions_) since = std::min(since, decision.since);
+    return Obstacle{since};
+  }
+  if (spec.place == CommandPlace::kHome) return std::nullopt;
+  if (whole_is_wanted_before(waiting)) return Obstacle{};
+  if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
+    if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
+    if (waiting != nullptr) whole_waiter_ = waiting->id;
+    return Obstacle{oldest_intent(UINT64_MAX)};
+  }
+  return locked_key(call, waiting);
+}
+
+// A command that reads keys without naming them must see the transactions that were acknowledged before it came.
+std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_key(const CommandCall& call,
+                                                                                   const WaitingCommand* waiting) {
+  const CommandSpec& spec = *call.spec;
+  const bool reads = only_reads(call);
+  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());  // see RowView::use_key()
+  bool names_keys = false;
+  std::optional<Obstacle> found;
+  const auto look_at = [&](std::string_view key) {
+    names_keys = true;
+    const Holder* holder = locks_.in_the_way(key, shares);
+    if (holder != nullptr && (!found || holder->intent_since < found->since))
+      found = {holder->intent_since, std::string(key)};
+    if (!found && change_waiters_.is_reserved(key)) found = {kNever, std::string(key)};
+  };
+  if (is_lock_step(call)) (void)redeem_reservations(call);
+  for_each_key(spec, call.argv, look_at);
+  if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
+  if (!found && sorts_by_pattern(call)) return intent_in_slot(call.place.slot);
+  const bool walks = !names_keys && reads && !is_exec(spec);
+  if (found || !walks || CAIRN_PLANTED("scan-ignores-intent")) return found;
+  const Instant since = oldest_intent(waiting != nullptr ? waiting->order : UINT64_MAX);
+  return since == kNever ? std::nullopt : std::optional(Obstacle{since});
+}
+
+// The patterns of a SORT that runs here name keys of its own slot.
+std::optional<TransactionParticipant::Obstacle> TransactionParticipant::intent_in_slot(uint16_t slot) {
+  for (const auto& [id, holder] : locks_.holders()) {
+    const auto in_slot = [&](const std::string& key) { return sharding::key_slot(key) == slot; };
+    if (holder.intent_order != 0 && std::ranges::any_of(holder.keys, in_slot)) return Obstacle{holder.intent_since};
+  }
+  return std::nullopt;
+}
+
+Instant TransactionParticipant::oldest_intent(uint64_t before_order) {
+  Instant since = kNever;
+  for (const auto& [id, holder] : locks_.holders()) {
+    if (holder.intent_order < before_order) since = std::min(since, holder.intent_since);
+  }
+  return since;
+}
+
+bool TransactionParticipant::whole_is_wanted_before(const WaitingCommand* waiting) {
+  if (whole_waiter_ != 0 && queues_.find(whole_waiter_) == nullptr) {
+    whole_waiter_ = 0;
+    released_ = true;
+  }
+  return whole_waiter_ != 0 && (waiting == nullptr || whole_waiter_ < waiting->id);
+}
+
+void TransactionParticipant::hold(WaitingCommand& waiting) {
+  std::vector<std::string_view> argv;
+  const Obstacle found = obstacle(waiting.command.call(argv), &waiting).value_or(Obstacle{});
+  if (found.since != kNever && replica_.loop.now() >= found.since + replica_.host.wait_for_leader())
+    return runner_.answer(waiting, kUndecided);
+  if (!std::exchange(waiting.met_lock, true)) {
+    replica_.metrics.lock_waits.add_owned();
+    if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
+  }
+  waiting.data_epoch = 0;  // the holder may change what it has read
+  queues_.hold(waiting, WaitsFor::kLock);
+}
+
+// Each command that is tried asks for another end of the turn. So commands are tried only if one of them may run now.
+void TransactionParticipant::serve() {
+  const WaitingCommand* whole = whole_is_wanted_before(nullptr) ? queues_.find(whole_waiter_) : nullptr;
+  const bool whole_is_free =
+      whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
+  if (std::exchange(released_, false) || whole_is_free) {
+    for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
+      if (WaitingCommand* waiting = queues_.release(WaitsFor::kLock)) runner_.start_again(*waiting);
+    }
+  }
+  if (!change_waiters_.any_woken()) return;
+  for (const auto& [change_waiter, reserved] : change_waiters_.take_woken())
+    replica_.host.deliver(change_waiter.target(), reserved ? kKeyReserved : kStepDone);
+}
+
+void TransactionParticipant::tick() {
+  const Instant now = replica_.loop.now();
+  release_if([&](const Holder& holder) { return now >= holder.lease_end; });
+  change_waiters_.expire(now);
+  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
+  look_after_lock_steps(now);
+  released_ = released_ || queues_.held(WaitsFor::kLock) > 0;
+  if (released_ || change_waiters_.any_woken()) replica_.touch();
+}
+
+// A step whose origin is silent leaves its queue. So does one whose transaction has locks here already, because those
+// before it may wait for these locks. Such a step was sent twice, or two ranges of the transaction have merged.
+void TransactionParticipant::look_after_lock_steps(Instant now) {
+  std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
+  std::vector<std::pair<uint64_t, bool>> leaving;  // True: it only tries its keys.
+  std::vector<std::string_view> argv;
+  for (const auto& [id, waiting] : queues_.all()) {
+    if (waiting.command.spec() != &kLockStep) continue;
+    const CommandCall call = waiting.command.call(argv);
+    const std::string_view transaction = is_lock_step(call) ? TransactionStep::of(call.argv).id : "";
+    const bool has_locks = locks_.find(transaction) != nullptr;
+    if (has_locks || now >= last_wanted(transaction, waiting.arrived) + kLockWaitMax)
+      leaving.emplace_back(id, has_locks);
+  }
+  for (const auto& [id, tries] : leaving) {
+    WaitingCommand* waiting = queues_.find(id);
+    if (waiting != nullptr) tries&& runner_.leads() ? try_at_once(*waiting) : runner_.answer(*waiting, kKeysTaken);
+  }
+}
+
+void TransactionParticipant::try_at_once(WaitingCommand& waiting) {
+  const uint64_t id = waiting.id;
+  const OwnedCommand step = waiting.command;
+  std::vector<std::string_view> argv;
+  CommandCall call = step.call(argv);
+  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;  // They were released a moment ago.
+  call.spec = &kTryStep;
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  runner_.begin_turn();
+  const bool replied = lock(call, reply, nullptr);
+  if (WaitingCommand* left = queues_.find(id)) replied ? runner_.answer(*left, bytes) : runner_.finish(*left);
+}
+
+bool TransactionParticipant::drain() {
+  if (!begun_) runner_.begin_turn();
+  const Instant now = replica_.loop.now();
+  if (!holds_nothing() && now >= drains_until_ + drain_time_) {
+    drain_time_ = drain_time_ == 0 ? kFirstDrain : std::min(2 * drain_time_, kLongestDrain);
+    drains_until_ = now + drain_time_;
+    release_if([](const Holder& /*holder*/) { return true; });
+  }
+  if (holds_nothing()) drains_until_ = drain_time_ = 0;
+  return holds_nothing();
+}
+
+// ---- the steps ----
+
+bool TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  CAIRN_ASSERT_MSG(begun_, "a step runs before the intents of earlier leaders have their locks");
+  if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
+  const TransactionStep step = TransactionStep::of(call.argv);
+  switch (call.spec->step_kind) {
+    case StepKind::kLock: return lock(call, reply, waiting);
+    case StepKind::kRead: return read(call, reply, waiting);
+    case StepKind::kPrepare: return prepare(call, reply, waiting);
+    case StepKind::kResolve: return resolve(call, reply, waiting);
+    case StepKind::kForget: return forget(call, reply, waiting);
+    case StepKind::kRelease: return give_up_locks(call, reply);
+    case StepKind::kRenew: return say(reply, renew(step));
+    case StepKind::kListen: return listen(call, reply);
+    case StepKind::kDrain: return say(reply, drain_for_cut(step));
+    case StepKind::kMark: return say(reply, mark(step));
+    case StepKind::kUnmark: return unmark(call, reply);
+    case StepKind::kNone: break;
+  }
+  return say(reply, kLocksLost);
+}
+
+bool TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
+  released_ = true;
+  const size_t start = reply.size();
+  return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
+}
+
+// The origin releases its locks, or another node asks the anchor for its decision.
+bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
+  const CommandSpec* spec = call.spec;
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (spec == &kReleaseStep) note_script_time(step);
+  const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
+  const bool in_memory = holder != nullptr && holder->intent_order == 0;
+  const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
+  // The anchor decides only while it has its locks. So once they are gone, the absence of a decision is final.
+  if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
+  if (spec == &kAskAnchorStep)
+    return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
+  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
+  return confirm(call, reply, kStepDone, seen_batch);
+}
+
+bool TransactionParticipant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text,
+                                     uint64_t seen_batch) {
+  const size_t start = reply.size();
+  reply.raw(text);
+  return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
+}
+
+bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  for (const std::string_view key : step.keys) {
+    if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
+    const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
+    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, error_reply(kFenced));
+  }
+  Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
+  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);
+  const Instant now = replica_.loop.now();
+  const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
+  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) return say(reply, kKeysTaken);
+  if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
+  holder->lease_end =
+      std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
+  for (const std::string_view key : step.keys) locks_.take(*holder, key);
+
+  // From here on it stands in no line: those in front of it there may be waiting for its locks.
+  const std::string token = holder->token;
+  std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
+  words[0] = kRowsStep.name;
+  words[3] = token;
+  return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
+}
+
+// The origin of the transaction has last shown at this time that it is there.
+Instant TransactionParticipant::last_wanted(std::string_view id, Instant arrived) const {
+  const auto renewed = awaiting_.find(id);
+  return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
+}
+
+// A step that has waited in line is the first one there, and has found its keys free.
+bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
+  if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
+  const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
+  if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
+  return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
+    if (holder != nullptr && locks_.has(*holder, key)) return true;
+    const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
+    return is_next && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
+  });
+}
+
+// The attempt of a blocked client watches its keys.
+KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  KeyNames redeemed;
+  if (!change_waiters_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
+  const auto origin = Decoder(step.id).number<NodeIdTag>();
+  for (const std::string_view key : step.keys) {
+    if (!change_waiters_.redeem(key, origin)) continue;
+    if (!queues_.is_in_use(key)) redeemed.emplace(key);
+    released_ = true;
+    replica_.touch();
+  }
+  return redeemed;
+}
+
+// The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
+bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  Holder* holder = holder_of(TransactionStep::of(call.argv));
+  if (holder == nullptr) return say(reply, kLocksLost);
+  const size_t start = reply.size();
+  reply.raw(RowAnswer::head(holder->token, runner_.evaluator().version_counter()));
+  const Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome == Evaluation::Outcome::kReplied) {
+    holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
+    return true;
+  }
+  reply.rollback(start);
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  const auto request = PrepareRequest::decode(step.body);
+  Holder* holder = holder_of(step);
+  if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
+      holder->keys.empty() || misses_index(step))
+    return say(reply, kLocksLost);
+  runner_.evaluator().reserve_versions(request->last_version);
+  note_script_time(step);
+  const size_t start = reply.size();
+  Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
+  result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
+  std::vector<std::string> others;
+  for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
+  if (!request->decides) {
+    keep_intent(*holder, others.empty() ? "" : others.front());
+  } else {
+    const Instant now = replica_.loop.now();
+    if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
+    release(*holder);
+  }
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+// The next script here sees a later TIME than that of the transaction. A clock that is far ahead does not spread.
+void TransactionParticipant::note_script_time(const TransactionStep& step) {
+  const uint64_t time_us = step_word(step, StepWord::kScriptTime);
+  if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
+    replica_.script_us = time_us;
+}
+
+// The origin has older definitions than this range, and they may have made it publish too little or too much.
+bool TransactionParticipant::misses_index(const TransactionStep& step) {
+  const auto indexes = runner_.evaluator().indexes();
+  if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
+  if (indexes->has(search::Scope::kGlobal)) return true;
+  const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
+  storage::BatchReader reader(effects);
+  for (storage::Op op{}; reader.next(op);) {
+    if (sharding::is_index_row(op.key)) return true;
+  }
+  return false;
+}
+
+bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
+  if (holder == nullptr || holder->intent_order == 0) {
+    if (holder != nullptr) release(*holder);
+    return confirm(call, reply, kStepDone, runner_.batches().newest());
+  }
+  const size_t start = reply.size();
+  const Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome == Evaluation::Outcome::kReplied) release(*holder);
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+bool TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) {
+  const size_t start = reply.size();
+  (void)runner_.run_evaluator(call, reply, nullptr);
+  const bool changed = reply.size() > start;
+  released_ = released_ || change_waiters_.any_reserved();
+  replica_.touch();
+  if (changed) return true;
+  return !change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) && say(reply, kStepDone);
+}
+
+std::string_view TransactionParticipant::renew(const TransactionStep& step) {
+  Holder* holder = locks_.find(step.id);
+  if (holder == nullptr && step.token == kAwaitsLocks && !CAIRN_PLANTED("waiter-loses-its-place")) {
+    awaiting_.insert_or_assign(std::string(step.id), replica_.loop.now());
+    return kStepDone;
+  }
+  if (holder == nullptr) return kLocksLost;
+  holder->lease_end = replica_.loop.now() + kLockLease;
+  holder->runs_script = !step.body.empty();
+  return holder->killed ? kScriptKilled : kStepDone;
+}
+
+// ---- cuts ----
+
+std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& step) {
+  drains_until_ = std::max(drains_until_, replica_.loop.now() + cut_time_of(step));
+  release_if([](const Holder& holder) { return !holder.of_cut; });
+  return locks_.empty() ? kStepDone : kKeysTaken;
+}
+
+// It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
+std::string TransactionParticipant::mark(const TransactionStep& step) {
+  ProposalBatcher& batches = runner_.batches();
+  if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
+  batches.propose_open();
+  if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
+  const std::string token = next_token();
+  const Instant lease_end = replica_.loop.now() + cut_time_of(step);
+  Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
+  holder.of_cut = true;
+  holder.seen_batch = runner_.evaluator().batch_number();
+  MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
+  for (const consensus::Member& member : replica_.core().configuration().members()) {
+    if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
+  }
+  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(mark_row_of(step.id)); });
+  batches.propose_open();
+  if (runner_.leads() && !batches.has_open()) return answer.encode();
+  note_write();
+  return std::string(kKeysTaken);
+}
+
+// Writes go on at once. Only the answer waits until the mark is committed, and this leader is confirmed.
+bool TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (drain_time_ == 0) drains_until_ = 0;
+  const Holder* holder = locks_.find(step.id);
+  if (holder == nullptr) return say(reply, kLocksLost);
+  const bool held = holder->token == step.token;
+  const uint64_t mark_batch = holder->seen_batch;
+  release(*holder);
+  return held ? confirm(call, reply, kStepDone, mark_batch) : say(reply, kLocksLost);
+}
+
+void TransactionParticipant::note_write() {
+  CAIRN_ASSERT_MSG(!is_cut() || locks_.of_whole_range()->intent_order == 0, "the locks of an intent would lapse");
+  if (is_cut()) release(*locks_.of_whole_range());
+}
+
+// ---- holders ----
+
+std::string TransactionParticipant::next_token() {
+  std::string token;
+  for (const uint64_t part : {uint64_t{replica_.range.value}, term_.value, replica_.leaderships, ++tokens_})
+    put_varint(token, part);
+  return token;
+}
+
+LockTable::Holder* TransactionParticipant::holder_of(const TransactionStep& step) {
+  Holder* holder = locks_.find(step.id);
+  return holder != nullptr && holder->token == step.token ? holder : nullptr;
+}
+
+void TransactionParticipant::keep_intent(Holder& holder, std::string_view anchor) {
+  CAIRN_ASSERT(holder.intent_order == 0 && holder.mode != LockMode::kShared && !holder.keys.empty());
+  released_ = released_ || holder.mode == LockMode::kWholeRange;
+  locks_.keep_only_keys(holder);
+  holder.intent_order = runner_.batches().next_order();
+  holder.intent_since = replica_.loop.now();
+  holder.anchor = anchor;
+}
+
+void TransactionParticipant::release(const Holder& holder) {
+  locks_.remove(holder);
+  released_ = true;
+  replica_.touch();
+}
+
+template <class Test>
+void TransactionParticipant::release_if(Test test) {
+  for (auto next = locks_.holders().begin(); next != locks_.holders().end();) {
+    if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release(holder);
+  }
+}
+
+// A read passes shared locks, and deletes a key that has expired.
+void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
+  // An origin of an older build would never give back a reservation that it does not need.
+  if (!change_waiters_.empty())
+    change_waiters_.changed(operations,
+                            replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
+  if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
+  if (!locks_.has_shared()) return;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
+         holder = locks_.in_the_way(key, false))
+      release(*holder);
+  });
+}
+
+void TransactionParticipant::drop_origin(NodeId node) {
+  const auto is_its = [&](const std::string& id) { return Decoder(id).varint() == node.value; };
+  release_if([&](const Holder& holder) { return is_its(holder.id); });
+  for (auto& [id, holder] : locks_.holders()) holder.lease_end = is_its(id) ? 0 : holder.lease_end;
+  for (auto& [id, decision] : decisions_) decision.due = is_its(id) ? 0 : decision.due;
+}
+
+size_t TransactionParticipant::kill_scripts() {
+  size_t killed = 0;
+  for (auto& [id, holder] : locks_.holders()) {
+    holder.killed = holder.runs_script;
+    killed += holder.killed ? 1 : 0;
+  }
+  return killed;
+}
+
+std::vector<TransactionParticipant::Overdue> TransactionParticipant::take_overdue() {
+  std::vector<Overdue> overdue;
+  const Instant now = replica_.loop.now();
+  for (auto& [id, holder] : locks_.holders()) {
+    if (holder.intent_order == 0 || now < holder.lease_end) continue;
+    holder.lease_end = now + kResolveAgainAfter;
+    overdue.push_back({id, false, holder.keys.front(), {holder.anchor}});
+  }
+  for (auto& [id, decision] : decisions_) {
+    if (now < decision.due) continue;
+    decision.due = now + kResolveAgainAfter;
+    overdue.push_back({id, true, decision.key, decision.others});
+  }
+  return overdue;
+}
+
+}  // namespace cairn::server

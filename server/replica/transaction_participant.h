@@ -1,0 +1,145 @@
+// The part of a range's leader in two-phase commit (docs/internals/decisions/across-ranges.md). It answers the steps
+// that the origin of a transaction sends, keeps the LockTable, and says which ordinary commands must wait for a lock.
+// The origin is the node of the client. The anchor is the one range whose log entry decides the transaction. Every
+// other range keeps its writes as an intent until it learns that decision.
+//
+// Invariant: the locks of an intent never lapse. Only the resolution of the intent releases them, and a new leader
+// takes them over from the rows before it serves. Other locks end with their lease at the latest.
+// Invariant: an anchor commits only while it has its locks, and it drops them when it is asked for the outcome. So the
+// answer "aborted" is final.
+//
+// Example: node 1 runs MSET a 1 b 2. Key `a` lies in range 4, and key `b` in range 9, the anchor.
+// 1. Both leaders lock their key, and answer with its rows and a token.
+// 2. Range 4 gets the prepare step, and commits an intent that holds a = 1. GET a waits from the lock on.
+// 3. Range 9 gets the prepare step, and commits b = 2 and the decision in one entry. Then node 1 dies.
+// 4. Nobody renews the lease in range 4, so take_overdue() reports the intent. IntentResolver asks range 9, hears
+//    "committed", and resolves the intent. Range 4 writes a = 1 and unlocks, and the GET answers 1.
+// Had node 1 died before step 3, range 9 would have answered "aborted", and range 4 would have dropped the intent.
+#pragma once
+
+#include "server/replica/commit/reply_gate.h"
+#include "server/replica/waiting/command_queues.h"
+#include "server/replica/waiting/key_change_waiters.h"
+#include "server/replica/waiting/lock_table.h"
+
+namespace cairn::server {
+
+class CommandRunner;
+
+// Thread safety: on the range loop.
+class TransactionParticipant {
+ public:
+  // An intent or a commit decision whose origin has gone silent. IntentResolver finishes its transaction.
+  struct Overdue {
+    std::string id;
+    bool decided = false;             // True: this range is the anchor, and has the decision. False: it has an intent.
+    std::string key;                  // A key of the transaction in this range.
+    std::vector<std::string> others;  // For an intent, a key of the anchor. For a decision, one of each other range.
+  };
+
+  TransactionParticipant(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, Term term)
+      : replica_(replica), runner_(runner), queues_(queues), term_(term) {}
+
+  void begin();                          // Takes over the intents and decisions that earlier leaders have left.
+  void end(ReplyGate::Leftovers& left);  // Hands the listen steps of blocked clients on to the next leader.
+  bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
+  bool idle() const { return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken(); }
+
+  // True: the command has to wait for a transaction. `waiting` is null for a command that has not had to wait yet.
+  bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
+    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && !change_waiters_.any_reserved();
+    return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
+  }
+  // True: a transaction has locked the key, or it is reserved for a blocked client.
+  bool locks(std::string_view key) const {
+    return (!locks_.empty() && locks_.in_the_way(key, false) != nullptr) ||
+           (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
+  }
+  // True: a cut has locked the range, so writes wait.
+  bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
+  void note_write();  // Reports a write that could not wait. A cut that holds the range loses its lock.
+  // Makes the command wait for a lock. It gets an error instead if an intent or a decision has been in its way for
+  // cluster.wait_for_leader.
+  void hold(WaitingCommand& waiting);
+
+  // Runs one step of a transaction or of a cut. True: the reply was appended. False: it is delivered later.
+  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a cut.
+  void note_effects(const CommandCall& call, std::string_view operations);
+
+  void serve();  // Runs at the end of a turn, and tries the commands again whose locks may be free.
+  void tick();   // Ends the locks and waits whose time is over.
+  // Refuses new transactions for a while, and drops the locks that have no intent. True: no lock or decision is left. A
+  // split, a freeze or a flush calls this again and again until it is true.
+  bool drain();
+  // The node is lost: its locks without an intent end, and its intents and decisions become overdue.
+  void drop_origin(NodeId node);
+  size_t kill_scripts();  // Marks the transactions that run a long script as killed, and returns their number.
+  std::vector<Overdue> take_overdue();  // An item is returned again each second until it is finished.
+
+ private:
+  using Holder = LockTable::Holder;
+  // The record in the anchor that a transaction has committed. It stays until all other ranges have followed it.
+  struct Decision {
+    std::string key;
+    std::vector<std::string> others;
+    Instant since = 0, due = 0;
+  };
+  // What a command has to wait for.
+  struct Obstacle {
+    Instant since = kNever;  // When the intent or decision in the way began. kNever: something else is in the way.
+    std::optional<std::string> key = {};
+  };
+
+  std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
+  std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
+  std::optional<Obstacle> intent_in_slot(uint16_t slot);
+  Instant oldest_intent(uint64_t before_order);
+  bool whole_is_wanted_before(const WaitingCommand* waiting);
+
+  bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  void look_after_lock_steps(Instant now);
+  void try_at_once(WaitingCommand& waiting);
+  Instant last_wanted(std::string_view id, Instant arrived) const;
+  bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
+  KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
+  bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  void note_script_time(const TransactionStep& step);
+  bool misses_index(const TransactionStep& step);
+  bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool give_up_locks(const CommandCall& call, RespWriter& reply);
+  std::string_view drain_for_cut(const TransactionStep& step);
+  std::string mark(const TransactionStep& step);
+  bool unmark(const CommandCall& call, RespWriter& reply);
+  bool listen(const CommandCall& call, RespWriter& reply);
+  std::string_view renew(const TransactionStep& step);
+  bool confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
+
+  std::string next_token();
+  Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.
+  void keep_intent(Holder& holder, std::string_view anchor);
+  void release(const Holder& holder);
+  template <class Test>
+  void release_if(Test test);  // Releases the holders that pass the test, except those with an intent.
+
+  ReplicaState& replica_;
+  CommandRunner& runner_;
+  CommandQueues& queues_;
+  const Term term_;
+  LockTable locks_;
+  KeyChangeWaiters change_waiters_;
+  std::map<std::string, Decision, std::less<>> decisions_;  // The map's key is the id of the transaction.
+  // For each transaction that waits for its first locks here, when its origin last said that it still wants them.
+  std::map<std::string, Instant, std::less<>> awaiting_;
+  uint64_t tokens_ = 0;  // The number of tokens that were given out.
+  // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.
+  uint64_t whole_waiter_ = 0;
+  bool begun_ = false;
+  bool released_ = false;     // A lock may have ended, so serve() tries the held commands again.
+  Instant drains_until_ = 0;  // No new transaction gets a lock before this time.
+  Duration drain_time_ = 0;   // How long the latest try of drain() refuses transactions.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,148 @@
+#include "server/replica/waiting/blocked_client_queues.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "server/commands/databases.h"
+#include "server/commands/rows/row_class.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+namespace {
+// Keys of one name share their lines, whichever database they are in.
+std::string line_of(const Wait& wait, KeyPlace place) {
+  if (!wait.takes()) return {};
+  return std::string(1, static_cast<char>(place.database)).append(to_string(wait.type)).append(wait.group.value_or(""));
+}
+
+size_t memory_of(const Waiter& waiter) { return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter); }
+}  // namespace
+
+Waiter* BlockedClientQueues::find(const ClientId& client) {
+  const auto found = waiters_.find(client);
+  return found == waiters_.end() ? nullptr : &found->second;
+}
+
+bool BlockedClientQueues::admit(const BlockingTicket& ticket) {
+  for (const auto* attempts : {&attempts_, &earlier_attempts_}) {
+    const auto latest = attempts->find(ticket.client);
+    if (latest != attempts->end() && latest->second > ticket.attempt) return false;
+  }
+  attempts_[ticket.client] = ticket.attempt;
+  return true;
+}
+
+bool BlockedClientQueues::has_rival(KeyPlace place, const Wait& wait) const {
+  return !empty() && wait.takes() && std::ranges::any_of(wait.keys, [&](std::string_view key) {
+    const auto lines = lines_.find(meta_key_of(place.keyspace, key));
+    if (lines == lines_.end()) return false;
+    const auto line = lines->second.by_name.find(line_of(wait, place));
+    return line != lines->second.by_name.end() &&
+           waiters_.at(line->second.begin()->second).keys.find(key)->second.woken;
+  });
+}
+
+void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
+  const BlockingTicket& ticket = attempt.ticket;
+  CAIRN_ASSERT(!waiters_.contains(ticket.client));
+  Waiter& waiter =
+      waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
+  for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
+    const std::string name(attempt.wait.keys[index]);
+    const Waiter::Key& key = waiter.keys[name] = {meta_key_of(call.place.keyspace, name), index};
+    Lines& lines = lines_[key.meta_key];
+    lines.key = name;
+    Line& line = lines.by_name[waiter.line];
+    line.emplace(ticket.arrival_us, ticket.client);
+    if (look) wake(waiter.line.empty() ? ticket.client : line.begin()->second, name, true);
+  }
+  bytes_ += memory_of(waiter);
+}
+
+OwnedCommand BlockedClientQueues::remove(Waiter& waiter) {
+  const ClientId client = waiter.ticket.client;
+  for (const auto& [name, key] : waiter.keys) {
+    auto& lines = lines_.at(key.meta_key).by_name;
+    Line& line = lines.at(waiter.line);
+    line.erase({waiter.ticket.arrival_us, client});
+    if (line.empty()) {
+      lines.erase(waiter.line);
+    } else if (key.woken && !waiter.line.empty()) {
+      wake(line.begin()->second, name, true);
+    }
+    if (lines.empty()) lines_.erase(key.meta_key);
+  }
+  CAIRN_ASSERT(bytes_ >= memory_of(waiter));
+  bytes_ -= memory_of(waiter);
+  return std::move(waiters_.extract(client).mapped().command);
+}
+
+void BlockedClientQueues::changed(std::string_view operations) {
+  storage::BatchReader reader(operations);
+  for (storage::Op op; !empty() && reader.next(op);) {
+    if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow) {
+      for (const Lines& lines : lines_ | std::views::values) wake(lines);
+      continue;
+    }
+    const auto lines =
+        op.key.starts_with('\0') ? lines_.find(op.key) : lines_.find(sharding::in_first_database(op.key));
+    if (lines != lines_.end()) wake(lines->second);
+  }
+}
+
+void BlockedClientQueues::wake(const Lines& lines) {
+  for (const auto& [name, line] : lines.by_name) {
+    for (const auto& [arrival, client] : line) {
+      wake(client, lines.key, false);
+      if (!name.empty()) break;
+    }
+  }
+}
+
+void BlockedClientQueues::wake(const ClientId& client, const std::string& key, bool first) {
+  if (!std::exchange(waiters_.at(client).keys.at(key).woken, true))
+    woken_.emplace(first ? woken_.begin() : woken_.end(), client, key);
+}
+
+std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
+  while (!woken_.empty()) {
+    const auto [client, name] = std::move(woken_.front());
+    woken_.pop_front();
+    Waiter* waiter = find(client);
+    if (waiter != nullptr && waiter->keys.contains(name)) return {waiter, waiter->keys.at(name).index};
+  }
+  return {};
+}
+
+void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
+  std::string reply = verdict_text(Verdict::kAgain);
+  put_varint(reply, applied.value);
+  put_varint(reply, waiter.ticket.arrival_us);
+  dismissed_.emplace_back(remove(waiter).target(), std::move(reply));
+}
+
+// In the order of arrival, which is then the order in which they come back.
+void BlockedClientQueues::dismiss_all(LogIndex applied, std::optional<NodeId> of_node) {
+  Line leaving;
+  for (const auto& [client, waiter] : waiters_) {
+    if (client.node == of_node.value_or(client.node)) leaving.emplace(waiter.ticket.arrival_us, client);
+  }
+  for (const auto& [arrival, client] : leaving) dismiss(waiters_.at(client), applied);
+  if (empty()) woken_.clear();
+}
+
+void BlockedClientQueues::expire(Instant now, LogIndex applied) {
+  if (now < next_expiry_) return;
+  next_expiry_ = now + kSecond;
+  for (auto next = waiters_.begin(); next != waiters_.end();) {
+    if (Waiter& waiter = (next++)->second; now >= waiter.lease_end) dismiss(waiter, applied);
+  }
+  if (now < next_minute_) return;
+  next_minute_ = now + 60 * kSecond;
+  earlier_attempts_ = std::exchange(attempts_, {});
+}
+
+}  // namespace cairn::server

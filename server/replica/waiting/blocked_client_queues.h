@@ -1,0 +1,82 @@
+// The clients of all nodes that are blocked on keys of one range, and whose turn it is. Only the leader has them. Pure.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/lazy_queue.h"
+#include "server/call/command_call.h"
+#include "server/commands/blocking/attempt.h"
+
+namespace cairn::server {
+
+// The attempt of one blocked client.
+struct Waiter {
+  struct Key {
+    std::string meta_key;
+    size_t index = 0;    // The position of the key in Wait::keys.
+    bool woken = false;  // The leader is going to look at this key for the client.
+  };
+  BlockingTicket ticket;
+  OwnedCommand command;
+  // Clients with the same key and the same line compete for the same elements. It is empty for a command that takes
+  // nothing, such as XREAD.
+  std::string line;
+  std::map<std::string, Key, std::less<>> keys;
+  Instant lease_end = 0;
+};
+
+// A change of a key wakes the first client in each of its lines, and all clients that take nothing. A woken client that
+// leaves wakes the next one in its line.
+// Invariant: a client has at most one waiter.
+class BlockedClientQueues {
+ public:
+  bool empty() const { return waiters_.empty(); }
+  size_t size() const { return waiters_.size(); }
+  size_t bytes() const { return bytes_; }
+  bool has_work() const { return !woken_.empty() || !dismissed_.empty(); }
+  Waiter* find(const ClientId& client);
+
+  // Notes the number of the attempt. False: a later attempt of the same client has come already.
+  bool admit(const BlockingTicket& ticket);
+  // True: an earlier client is woken, and is about to take what this one asks for.
+  bool has_rival(KeyPlace place, const Wait& wait) const;
+  // Adds a waiter. `look` says that its keys may have elements already. Requires: the client has no waiter.
+  void add(const CommandCall& call, const Attempt& attempt, bool look, Instant now);
+  OwnedCommand remove(Waiter& waiter);
+
+  void changed(std::string_view operations);  // Wakes the clients whose keys the operations change.
+  // Returns the next woken waiter and the index of its key, or null. The key counts as woken until the leader has
+  // looked at it.
+  std::pair<Waiter*, size_t> next_woken();
+
+  // dismiss(), dismiss_all() and expire() remove waiters. take_dismissed() returns the replies that tell their nodes to
+  // try again.
+  void dismiss(Waiter& waiter, LogIndex applied);
+  void dismiss_all(LogIndex applied, std::optional<NodeId> of_node = {});
+  void expire(Instant now, LogIndex applied);
+  std::vector<std::pair<ReplyTarget, std::string>> take_dismissed() { return std::exchange(dismissed_, {}); }
+
+ private:
+  using Line = std::set<std::pair<uint64_t, ClientId>>;  // The clients of a line, by their time of arrival.
+  struct Lines {
+    std::string key;
+    std::map<std::string, Line> by_name;
+  };
+  void wake(const Lines& lines);
+  void wake(const ClientId& client, const std::string& key, bool first);
+
+  std::map<ClientId, Waiter> waiters_;
+  std::map<std::string, Lines, std::less<>> lines_;  // The map's key is the row key of a key's meta row.
+  LazyQueue<std::pair<ClientId, std::string>> woken_;
+  std::vector<std::pair<ReplyTarget, std::string>> dismissed_;
+  // The latest attempt of each client in this minute, and in the minute before.
+  std::map<ClientId, uint64_t> attempts_, earlier_attempts_;
+  Instant next_minute_ = 0, next_expiry_ = 0;
+  size_t bytes_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,56 @@
+#include "server/replica/waiting/blocking_receipts.h"
+
+#include "base/assert.h"
+
+namespace cairn::server {
+namespace {
+size_t memory_of_receipt(const Receipt& receipt) { return 2 * sizeof(Receipt) + receipt.reply.size(); }
+}  // namespace
+
+const Receipt* BlockingReceipts::find(const ClientId& client) const {
+  if (const auto pending = pending_.find(client); pending != pending_.end()) return &pending->second;
+  const auto found = by_client_.find(client);
+  return found == by_client_.end() ? nullptr : &*found->second;
+}
+
+void BlockingReceipts::add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch) {
+  CAIRN_ASSERT_MSG(batch != 0, "batch 0 marks a receipt as applied");
+  Receipt& receipt = pending_[ticket.client];
+  receipt = {ticket.client, ticket.command,
+             reply.size() <= kReplyMax ? std::string(reply) : verdict_text(Verdict::kUnknown), batch};
+  ticket.client.encode(open_);
+  put_varint(open_, ticket.command);
+  put_bytes(open_, receipt.reply);
+}
+
+void BlockingReceipts::forget_pending() {
+  open_.clear();
+  pending_.clear();
+}
+
+void BlockingReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+  for (Decoder in(receipts); !in.at_end();) {
+    Receipt receipt{ClientId::decode(in), in.varint(), std::string(in.bytes()), 0, index, time_ms};
+    if (!in.ok()) return missed_up_to(index);
+    const ClientId client = receipt.client;
+    if (const auto pending = pending_.find(client);
+        pending != pending_.end() && pending->second.command == receipt.command)
+      pending_.erase(pending);
+    if (const auto earlier = by_client_.find(client); earlier != by_client_.end()) forget(earlier->second);
+    bytes_ += memory_of_receipt(receipt);
+    by_client_[client] = applied_.insert(applied_.end(), std::move(receipt));
+  }
+  while (!applied_.empty() && (bytes_ > kBytesMax || applied_.front().time_ms + kKeptMs < time_ms)) {
+    missed_up_to(applied_.front().index);
+    forget(applied_.begin());
+  }
+}
+
+void BlockingReceipts::forget(std::list<Receipt>::iterator receipt) {
+  CAIRN_ASSERT(bytes_ >= memory_of_receipt(*receipt));
+  bytes_ -= memory_of_receipt(*receipt);
+  by_client_.erase(receipt->client);
+  applied_.erase(receipt);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,332 @@
+#include "server/session/client_tracking.h"
+
+#include <algorithm>
+
+#include "server/commands/acl/user.h"
+#include "server/commands/transaction.h"
+#include "server/session/session.h"
+
+namespace cairn::server {
+namespace {
+
+// A notice names a writer only to its own node.
+bool is_writer(uint64_t session, uint64_t writer) { return writer != 0 && own_part_of(session) == own_part_of(writer); }
+NodeId node_of_session(uint64_t session) { return NodeId{session >> kSessionBits}; }
+
+// RESP2 has no pushes: there it is a message of a channel.
+std::string invalidation(int proto, Argv keys) {
+  std::string text;
+  RespWriter push(text, proto);
+  push.push(proto == 3 ? 2 : 3);
+  if (proto == 2) push.bulk("message");
+  push.bulk(proto == 3 ? "invalidate" : ClientTracking::kChannel);
+  keys.empty() ? push.null() : push.array(keys.size());
+  for (const std::string_view key : keys) push.bulk(key);
+  return text;
+}
+
+std::vector<std::string_view> sorted_keys(const ClientTracking::Change& change) {
+  std::vector<std::string_view> keys(change.keys.begin(), change.keys.end());
+  std::ranges::sort(keys);
+  return keys;
+}
+
+Argv with_prefix(Argv sorted, std::string_view prefix) {
+  const auto first = std::ranges::lower_bound(sorted, prefix);
+  return {first, std::partition_point(first, sorted.end(), [&](auto key) { return key.starts_with(prefix); })};
+}
+
+// A broadcast names only keys that the user may read. A change does not say its database, so a key that he may read in
+// some databases stands for all keys. None: it is nothing to him.
+std::optional<Argv> readable(const Session& session, Argv keys, std::vector<std::string_view>& kept) {
+  const Login& login = session.client().login;
+  if (keys.empty() || !login.restricted) return keys.empty() ? std::nullopt : std::optional(keys);
+  kept.clear();
+  for (const std::string_view key : keys) {
+    if (login.user->may_read(key, true)) {
+      kept.push_back(key);
+    } else if (login.user->may_read(key, false)) {
+      return Argv();
+    }
+  }
+  return kept.empty() ? std::nullopt : std::optional(Argv(kept));
+}
+
+// As a notice names him.
+std::string user_of(const Session* session) {
+  return session == nullptr || session->client().login.user->name == acl::kDefaultName
+             ? ""
+             : session->client().login.user->name;
+}
+
+size_t hash_of_key(std::string_view key) { return std::hash<std::string_view>()(key); }
+
+void note_reading(ClientTracking::Mode& mode, const Session& session, uint64_t sequence, std::string_view key) {
+  auto& order = mode.reading_order;
+  for (; !order.empty() && !session.owes_reply(order.front().second); order.pop_front()) {
+    const auto last = mode.reading.find(order.front().first);
+    if (last != mode.reading.end() && !session.owes_reply(last->second)) mode.reading.erase(last);
+  }
+  mode.reading[order.emplace_back(hash_of_key(key), sequence).first] = sequence;
+}
+
+uint64_t last_read_of(const ClientTracking::Mode& mode, Argv keys) {
+  uint64_t sequence = 0;
+  for (const std::string_view key : keys) {
+    if (const auto read = mode.reading.find(hash_of_key(key)); read != mode.reading.end())
+      sequence = std::max(sequence, read->second);
+  }
+  return sequence;
+}
+
+}  // namespace
+
+ClientTracking::Mode* ClientTracking::find(uint64_t session) {
+  const auto found = modes_.find(session);
+  return found == modes_.end() ? nullptr : &found->second;
+}
+
+bool ClientTracking::is_remote(uint64_t session) const {
+  const NodeId node = node_of_session(session);
+  return node.value != 0 && node != hub_.peers->self();
+}
+
+// A connection that is tracked already keeps its prefixes.
+void ClientTracking::start(uint64_t session, Mode mode) {
+  for (const std::string& prefix : mode.prefixes) prefixes_[prefix].insert(session);
+  if (Mode* earlier = find(session)) {
+    mode.prefixes.merge(earlier->prefixes);
+    mode.confirmed = earlier->confirmed;
+    mode.reading = std::move(earlier->reading);
+    mode.reading_order = std::move(earlier->reading_order);
+  }
+  if (is_remote(mode.redirect)) {
+    hub_.peers->tell(node_of_session(mode.redirect), {.kind = Notice::Kind::kRedirect,
+                                                      .name = user_of(hub_.find(session)),
+                                                      .sender = session,
+                                                      .number = mode.redirect});
+  }
+  modes_[session] = std::move(mode);
+  hub_.peers->listen(Topic::kChanges, {}, modes_.size());
+}
+
+void ClientTracking::stop(uint64_t session) {
+  const auto mode = modes_.extract(session);
+  if (!mode) return;
+  for (const std::string& prefix : mode.mapped().prefixes) {
+    prefixes_[prefix].erase(session);
+    if (prefixes_[prefix].empty()) prefixes_.erase(prefix);
+  }
+  if (modes_.empty()) all_changed();
+  hub_.peers->listen(Topic::kChanges, {}, modes_.size());
+}
+
+// Nobody tracks what the target has cached any more.
+void ClientTracking::closed(uint64_t session) {
+  targets_.erase(session);
+  if (const Mode* mode = find(session); mode != nullptr && mode->redirect != 0) {
+    hub_.listeners.post({.kind = Notice::Kind::kRedirectedAll, .sender = session, .number = mode->redirect});
+  }
+  stop(session);
+}
+
+void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view key) {
+  Mode& mode = modes_.at(session);
+  mode.told_all = 0;
+  if (mode.broadcast) {
+    if (const Session* reader = hub_.find(session)) note_reading(mode, *reader, sequence, key);
+    return;
+  }
+  const auto [entry, is_new] = readers_.try_emplace(std::string(key));
+  if (is_new) key_bytes_ += key.size();
+  reads_ += entry->second.insert_or_assign(session, sequence).second ? 1 : 0;
+  if (reads_ <= kReadsMax && key_bytes_ <= kKeyBytesMax) return;
+  // Two for each new one. The neighbours in a hash table are as good as any.
+  auto victim = entry;
+  for (int i = 0; i < 2; ++i) {
+    if (++victim == readers_.end()) victim = readers_.begin();
+    hub_.listeners.post({.kind = Notice::Kind::kChanged, .name = victim->first});
+  }
+}
+
+void ClientTracking::take(const Notice& notice) {
+  const auto answer_broken = [&] {
+    if (!is_remote(notice.sender)) return redirect_broken(notice.sender, notice.number);
+    hub_.peers->tell(node_of_session(notice.sender),
+                     {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
+  };
+  switch (notice.kind) {
+    case Notice::Kind::kChanged: return tell_readers(notice.name, {});  // The key makes room.
+    case Notice::Kind::kAllChanged:
+      for (const uint64_t target : targets_) redirected(target, {});
+      return all_changed();
+    case Notice::Kind::kRightsChanged:
+      if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr) invalidate(*session, {}, true);
+      return;
+    case Notice::Kind::kRedirectBroken: return redirect_broken(notice.sender, notice.number);
+    case Notice::Kind::kRedirect:
+      if (const Session* target = hub_.find(notice.number); target == nullptr || user_of(target) != notice.name)
+        return answer_broken();
+      targets_.insert(notice.number);
+      return;
+    default:
+      if (is_remote(notice.number)) return hub_.peers->tell(node_of_session(notice.number), notice);
+      std::vector<std::string_view> keys;
+      if (notice.kind == Notice::Kind::kRedirectedKey) keys = {notice.name};
+      if (notice.kind == Notice::Kind::kRedirectedKeys && !read_words(notice.data, keys)) return;
+      if (!redirected(notice.number, keys)) answer_broken();
+  }
+}
+
+// With NOLOOP a connection may cache what it has written.
+bool ClientTracking::is_spared(uint64_t session, const Change& change) const {
+  return is_writer(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
+}
+
+void ClientTracking::changed(const Change& change) {
+  for (const std::string& key : change.keys) tell_readers(key, change);
+  if (prefixes_.empty()) return;
+  const std::vector<std::string_view> all = sorted_keys(change);
+  std::vector<std::string_view> kept;
+  for (const auto& [prefix, sessions] : prefixes_) {
+    const Keys keys = with_prefix(all, prefix);
+    if (keys.empty()) continue;
+    for (const uint64_t id : sessions) {
+      Session* session = hub_.find(id);
+      if (session == nullptr || is_spared(id, change)) continue;
+      if (const auto named = readable(*session, keys, kept)) invalidate(*session, *named, true);
+    }
+  }
+}
+
+// The invalidation follows the next reply, which is that of the write or an earlier one. It lets only reads of its keys
+// go first.
+bool ClientTracking::tell_writer(const Change& change) {
+  if (change.writer == 0) return false;
+  const uint64_t id = tracks(change.writer) ? change.writer : own_part_of(change.writer);
+  const Mode* mode = find(id);
+  Session* session = mode != nullptr ? hub_.find(id) : nullptr;
+  if (session == nullptr || mode->no_loop || mode->redirect != 0 || session->client().proto != 3 ||
+      session->outstanding_commands() == 0)
+    return false;
+  if (!mode->broadcast) {
+    for (const std::string& key : change.keys) tell_reading_writer(*session, key);
+    return true;
+  }
+  const std::vector<std::string_view> all = sorted_keys(change);
+  std::vector<std::string_view> kept;
+  for (const std::string& prefix : mode->prefixes) {
+    const Keys keys = with_prefix(all, prefix);
+    if (const auto named = readable(*session, keys, kept))
+      session->push_behind(last_read_of(*mode, keys), invalidation(3, *named));
+  }
+  return true;
+}
+
+void ClientTracking::tell_reading_writer(Session& session, const std::string& key) {
+  const auto entry = readers_.find(key);
+  if (entry == readers_.end() || !entry->second.contains(session.id())) return;
+  const uint64_t sequence = entry->second.at(session.id());
+  const std::string_view keys[] = {key};
+  session.push_behind(sequence, invalidation(3, keys));
+  // tell_readers() removes an empty entry.
+  if (!session.owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
+}
+
+// Such a command runs alone, so its connection reads nothing now.
+void ClientTracking::tell_flushers() {
+  for (auto& [id, mode] : modes_) {
+    Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;
+    if (session == nullptr || !session->owes_reply(*mode.flush)) continue;
+    invalidate(*session, {}, false);
+    ++mode.told_all;
+  }
+}
+
+// A read without a reply may bring the old value or the new one. So its invalidation goes behind the reply, and the key
+// stays tracked. Other invalidations pass the replies that are late.
+void ClientTracking::tell_readers(const std::string& key, const Change& change) {
+  const auto entry = readers_.find(key);
+  if (entry == readers_.end()) return;
+  reads_ -= std::erase_if(entry->second, [&](const auto& reader) {
+    const auto& [id, sequence] = reader;
+    Session* session = hub_.find(id);
+    const Mode* mode = find(id);
+    if (session == nullptr || mode == nullptr || mode->broadcast) return true;
+    if (is_spared(id, change)) return false;
+    const bool reading = session->owes_reply(sequence);
+    const std::string_view keys[] = {key};
+    invalidate(*session, keys, reading);
+    return !reading;
+  });
+  if (!entry->second.empty()) return;
+  key_bytes_ -= key.size();
+  readers_.erase(entry);
+}
+
+void ClientTracking::forget_cache(const Session& session) {
+  if (tracks(session.id())) hub_.listeners.post({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
+}
+
+void ClientTracking::all_changed() {
+  bool reading = false;
+  for (auto& [id, mode] : modes_) {
+    Session* session = hub_.find(id);
+    if (session == nullptr || !mode.confirmed) continue;
+    if (mode.told_all > 0) {
+      --mode.told_all;
+      continue;
+    }
+    invalidate(*session, {}, false);
+    if (session->outstanding_commands() == 0) continue;
+    reading = true;
+    if (mode.redirect == 0) invalidate(*session, {}, true);
+  }
+  if (reading) return;
+  readers_ = {};
+  reads_ = key_bytes_ = 0;
+}
+
+void ClientTracking::invalidate(Session& session, Keys keys, bool behind_replies) {
+  const uint64_t target = modes_.at(session.id()).redirect;
+  if (target == 0) {
+    if (session.client().proto == 3) session.push(invalidation(3, keys), behind_replies);
+    return;
+  }
+  Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
+  if (keys.empty()) return take(notice);
+  if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kCostsLevel)) {
+    notice.kind = Notice::Kind::kRedirectedKeys;
+    append_words(notice.data, keys);
+    return take(notice);
+  }
+  notice.kind = Notice::Kind::kRedirectedKey;
+  for (const std::string_view key : keys) {
+    notice.name = key;
+    take(notice);
+  }
+}
+
+bool ClientTracking::redirected(uint64_t target, Keys keys) {
+  Session* session = hub_.find(target);
+  if (session == nullptr) return false;
+  if (session->client().proto == 3 || session->client().subscribed)
+    session->push(invalidation(session->client().proto, keys), true);
+  return true;
+}
+
+void ClientTracking::redirect_broken(uint64_t id, uint64_t target) {
+  Mode* mode = find(id);
+  Session* session = hub_.find(id);
+  if (mode == nullptr || session == nullptr || mode->redirect != target) return;
+  mode->redirect_broken = true;
+  if (session->client().proto != 3 || !mode->confirmed) return;
+  std::string text;
+  RespWriter push(text, 3);
+  push.push(2);
+  push.bulk("tracking-redir-broken");
+  push.integer(static_cast<int64_t>(target));
+  session->push(text, true);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,103 @@
+// CLIENT TRACKING: which connections of this node cache which keys (docs/internals/decisions/messages.md).
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "server/commands/rows/notice.h"
+
+namespace cairn::server {
+
+class Session;
+class SessionHub;
+
+// Remembers which keys each tracking connection has read, and sends it an invalidation when one of them changes. While
+// this node has a tracking connection, the leaders tell it every key that is written.
+// Invariant: a read whose reply may carry the old value gets its invalidation behind that reply.
+// Thread safety: on the range loop.
+class ClientTracking {
+ public:
+  // Above this number of reads, or above kKeyBytesMax, keys are invalidated to make room.
+  static constexpr size_t kReadsMax = 1'000'000;
+  static constexpr size_t kKeyBytesMax = 64u << 20;
+  static constexpr size_t kPrefixesMax = 1000;  // The limit on the prefixes of one connection.
+  static constexpr std::string_view kChannel = "__redis__:invalidate";
+
+  struct Mode {
+    bool broadcast = false, opt_in = false, opt_out = false, no_loop = false;
+    uint64_t redirect = 0;
+    std::set<std::string, std::less<>> prefixes;
+    bool redirect_broken = false;
+    bool caching = false;    // CLIENT CACHING was the last command
+    bool reads = false;      // The reads of the current command are tracked.
+    bool confirmed = false;  // The other nodes know that this connection tracks.
+    // With `broadcast`, the reads that may still lack their reply. The map has their sequences by the hash of the key,
+    // and the deque has the same pairs in their order.
+    std::unordered_map<size_t, uint64_t> reading = {};
+    std::deque<std::pair<size_t, uint64_t>> reading_order = {};
+    std::optional<uint64_t> flush = {};  // The sequence of the connection's last command that changes all keys.
+    size_t told_all = 0;  // The connection was told of so many flushes ahead of the others, and has read nothing since.
+  };
+  // The keys that one command, transaction or script has written, each named once.
+  struct Change {
+    std::vector<std::string> keys;
+    uint64_t writer = 0;  // The connection of this node that has written them, or 0.
+    bool writer_told = false;
+  };
+
+  explicit ClientTracking(SessionHub& hub) : hub_(hub) {}
+
+  Mode* find(uint64_t session);  // Returns null if the connection does not track.
+  bool tracks(uint64_t session) const { return modes_.contains(session); }
+  void start(uint64_t session, Mode mode);
+  void stop(uint64_t session);
+  void closed(uint64_t session);
+  bool is_remote(uint64_t session) const;  // Whether the id belongs to a connection of another node.
+
+  // Notes that the command with this sequence is about to read the key.
+  void read(uint64_t session, uint64_t sequence, std::string_view key);
+  // Notes that the command with this sequence is about to change all keys.
+  void flushes(uint64_t session, uint64_t sequence) {
+    if (Mode* mode = find(session)) mode->flush = sequence;
+  }
+  // Invalidates all that the connection has cached, because its user or the user's rights have changed.
+  void forget_cache(const Session& session);
+  void take(const Notice& notice);
+  void changed(const Change& change);
+  // A connection hears of its own write before its next reply, so these two are called at once, also during a command.
+  // Returns false if the writer is left to hear of the change with the others, or not at all.
+  bool tell_writer(const Change& change);
+  void tell_flushers();
+
+  size_t connections() const { return modes_.size(); }
+  size_t keys() const { return readers_.size(); }
+
+ private:
+  using Keys = std::span<const std::string_view>;  // An empty span stands for all keys.
+  using Readers = std::map<uint64_t, uint64_t>;    // Maps a connection to the sequence of its last read of a key.
+
+  bool is_spared(uint64_t session, const Change& change) const;
+  void tell_readers(const std::string& key, const Change& change);
+  void tell_reading_writer(Session& session, const std::string& key);
+  void all_changed();
+  void invalidate(Session& session, Keys keys, bool behind_replies);
+  // Sends an invalidation to the target of a redirect. Returns false if there is no such connection.
+  bool redirected(uint64_t target, Keys keys);
+  void redirect_broken(uint64_t session, uint64_t target);
+
+  SessionHub& hub_;
+  std::map<uint64_t, Mode> modes_;
+  std::map<std::string, std::set<uint64_t>, std::less<>> prefixes_;
+  std::unordered_map<std::string, Readers> readers_;  // The readers of each key. Some of them may be gone.
+  size_t reads_ = 0, key_bytes_ = 0;
+  std::set<uint64_t> targets_;  // Connections of this node that get the invalidations for a connection of another node.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,68 @@
+#include "server/session/cluster_client_detector.h"
+
+#include <algorithm>
+
+#include "server/call/command_sink.h"
+#include "server/session/hub.h"
+#include "server/session/parts/client_state.h"
+
+namespace cairn::server {
+
+bool ClusterClientDetector::asked(std::string_view host, std::string_view library, Instant now, uint64_t map) {
+  if (library.empty()) return false;
+  const auto [found, is_new] = clients_.try_emplace({std::string(host), std::string(library)});
+  found->second.asked = now;
+  const bool tell = std::exchange(found->second.map, map) != map || is_new || now >= found->second.told + kTellPause;
+  if (tell) found->second.told = now;
+  if (clients_.size() > kMax) {
+    clients_.erase(std::ranges::min_element(clients_, {}, [](const auto& client) { return client.second.asked; }));
+  }
+  return tell;
+}
+
+const ClusterClientDetector::Client* ClusterClientDetector::find(std::string_view host,
+                                                                 std::string_view library) const {
+  if (empty() || library.empty()) return nullptr;
+  const auto found = clients_.find({std::string(host), std::string(library)});
+  return found == clients_.end() ? nullptr : &found->second;
+}
+
+bool ClusterClientDetector::knows(std::string_view host, std::string_view library, Instant now) const {
+  const Client* client = find(host, library);
+  return client != nullptr && now < client->asked + kRemembered;
+}
+
+uint64_t ClusterClientDetector::map_of(std::string_view host, std::string_view library) const {
+  const Client* client = find(host, library);
+  return client != nullptr ? client->map : map_;
+}
+
+// ---- what a session makes of it ----
+
+void note_map_asked(ClientState& client, CommandSink& sink) {
+  client.cluster_client = client.asked_for_map = true;
+  SessionHub& hub = sink.hub();
+  ClusterClientDetector& clients = hub.cluster_clients;
+  if (clients.asked(client.host(), client.library_name, sink.now(), clients.map()) && hub.cluster_client_met) {
+    hub.cluster_client_met(client.host(), client.library_name);
+  }
+}
+
+bool is_cluster_client(const ClientState& client, CommandSink& sink) {
+  if (sink.whole() || client.of_node) return false;
+  if (client.cluster_port || client.asked_for_map || sink.redirect_mode() == RedirectMode::kAlways) return true;
+  return !client.plain_client && sink.hub().cluster_clients.knows(client.host(), client.library_name, sink.now());
+}
+
+bool takes_moved(ClientState& client, CommandSink& sink) {
+  if (client.of_node) return false;
+  if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
+  if (!is_cluster_client(client, sink)) return false;
+  // Whoever has the map of this node sends nothing to the wrong node: such a connection does not go by the map.
+  const ClusterClientDetector& guess = sink.hub().cluster_clients;
+  const uint64_t map = guess.map_of(client.host(), client.library_name);
+  client.plain_client = map == guess.map();
+  return map < guess.map();
+}
+
+}  // namespace cairn::server

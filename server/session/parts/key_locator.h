@@ -1,0 +1,59 @@
+// Finds the keyspace and slot of a connection's keys, from its SELECT and the prefix rules (docs/using/keyspaces.md).
+#pragma once
+
+#include "server/call/command_sink.h"
+#include "server/session/parts/client_state.h"
+
+namespace cairn::server {
+
+class KeyLocator {
+ public:
+  KeyLocator(const ClientState& client, const CommandSink& sink, const KeyspaceChoices& choices)
+      : client_(client), sink_(sink), choices_(choices) {}
+
+  const Selection& selection() const {
+    return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
+  }
+  KeyPlace of(std::string_view key) const {
+    return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
+  }
+  // Returns the common place of a command's keys, or nothing if they cannot be used together. The slot is kAcrossRanges
+  // if the command needs a transaction across ranges.
+  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
+    const bool one_key =
+        spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
+    return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
+  }
+  // Whether the leader may send this write back because it sets a UNIQUE field. Its outcome then depends on other keys
+  // than its own.
+  bool may_claim_unique(const CommandSpec& spec, Argv argv, KeyPlace place) const {
+    return !choices_.published.empty() && makes_unique_hash(spec, argv, place);
+  }
+  // Returns the keyspace in which CAIRN.RANGE reads between these bounds.
+  KeyspaceId of_bounds(std::string_view start, std::string_view end) const;
+  // Whether keys of several ranges of this keyspace can be used together, in a transaction across ranges.
+  bool joins_ranges(KeyspaceId keyspace) const;
+  // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
+  // (docs/internals/decisions/sole-range.md).
+  bool has_sole_range(KeyspaceId keyspace) const;
+  std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
+  bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
+  bool is_whole(KeyspaceId keyspace) const {
+    return is_default(keyspace) ? sink_.whole() : sharding_bits(keyspace) == kWholeKeyspace;
+  }
+  bool together(KeyPlace a, KeyPlace b) const {
+    return a.keyspace == b.keyspace && (a.slot == b.slot || is_whole(a.keyspace));
+  }
+
+ private:
+  std::optional<KeyPlace> of_any_keys(const CommandSpec& spec, Argv argv) const;
+  bool makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const;
+  bool sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
+  bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
+
+  const ClientState& client_;
+  const CommandSink& sink_;
+  const KeyspaceChoices& choices_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,78 @@
+// What one master has sent, on disk: its full copy, and behind that its commands (docs/internals/decisions/imports.md).
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <set>
+
+#include "server/transfer/aof_source.h"
+#include "server/transfer/left_out.h"
+#include "server/transfer/replay/import_progress.h"
+
+namespace cairn::server::transfer {
+
+Result<void> make_spool_directory(const std::string& path);  // Makes a directory that only its owner may read.
+Error file_error(const std::string& path);  // Returns an error that names `path` and the present errno.
+
+// The position of a command is this number plus its offset in the spool. The positions of the full copy lie below.
+inline constexpr uint64_t kCommandPositions = uint64_t{1} << 48;
+
+// An append-only file, with a small state file beside it from which an interrupted import resumes.
+// Invariants: only one process has a spool open. Bytes are freed only below a checkpoint that is on disk.
+// Thread safety: one thread appends, and one reads.
+class ReplicationSpool {
+ public:
+  struct State {
+    std::string run = {};        // The run of the import to which the spool belongs.
+    std::string history = {};    // The source's replication id. It is empty while the full copy is incomplete.
+    uint64_t copy_bytes = 0;     // The size of the full copy, which begins the spool.
+    uint64_t source_offset = 0;  // The source's replication offset at the time of the full copy.
+    // How far the cluster has applied the spool. The offset is 0 until the full copy is applied.
+    CommandsRead applied = {};
+
+    // Translates an offset in the spool into a replication offset of the source.
+    uint64_t at_source(uint64_t offset) const { return offset == 0 ? 0 : source_offset + offset - copy_bytes; }
+  };
+
+  // Fails with kInUse if another process has the spool open.
+  static Result<std::unique_ptr<ReplicationSpool>> open(const std::string& path);
+  ~ReplicationSpool();
+  ReplicationSpool(const ReplicationSpool&) = delete;
+  ReplicationSpool& operator=(const ReplicationSpool&) = delete;
+
+  State state() const;
+  uint64_t size() const { return size_; }
+  Result<void> reset(const std::string& run);
+  Result<void> append(std::string_view bytes);
+  Result<void> end_copy(const std::string& history, uint64_t source_offset);
+  Result<void> set_history(const std::string& history);
+  void set_applied(CommandsRead applied);  // Changes only the state in memory; checkpoint() saves it.
+
+  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys that are
+  // left out at that point. An interrupted import resumes there.
+  Result<void> checkpoint(const LeftOutKeys& left_out);
+  LeftOutKeys rewind_to_checkpoint();
+  // Every replay from the checkpoint must decide as the first one did. So a refusal is on disk before it takes effect.
+  Result<void> note_refused(WriteId write);
+  std::set<WriteId> refused() const;
+  void remove() const;
+
+  rdb::Input::More reader(uint64_t from, uint64_t to, Result<void>& outcome) const;
+
+ private:
+  ReplicationSpool(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
+  bool load();
+  Result<void> save();
+
+  const std::string path_;
+  const int fd_;
+  std::atomic<uint64_t> size_ = 0;
+  mutable std::mutex mutex_;
+  State state_;
+  CommandsRead checkpoint_;
+  std::string left_out_;  // These are the encoded LeftOutKeys at the checkpoint.
+  std::set<WriteId> refused_;
+};
+
+}  // namespace cairn::server::transfer
