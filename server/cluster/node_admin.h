@@ -75,7 +75,8 @@ struct KeyspaceFacts {
   uint32_t ranges_min = 0;  // 0: the keyspace's ranges never merge, whatever its policy is.
 };
 
-// Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.
+// Thread safety: on the node's loop; data_dir() on any thread. References are valid until the present iteration of the
+// loop ends.
 class NodeAdmin : NodePart {
  public:
   NodeAdmin(const NodePart& part, const Node& node, NodeHealthMonitor& health, const RangeStatsReporter& reports,
@@ -93,7 +94,7 @@ class NodeAdmin : NodePart {
   Instant now() const;
   uint64_t wall_ms() const;
   const Identity& identity() const;
-  uint32_t level() const;  // The cluster level.
+  uint32_t level() const;  // The cluster level, which says which data formats all nodes understand.
   const Directory& directory() const;
   bool ready(std::string* why) const;  // See Node::ready().
   bool cluster_ready(std::string* why) const;
@@ -127,7 +128,8 @@ class NodeAdmin : NodePart {
 
   // ---- transactions across ranges ----
   TransactionFacts transactions() const;
-  // Notes the intents that exist now. The age of an intent counts from the first call that has seen it.
+  // Records which intents (prepared writes of undecided transactions) exist now. The age of an intent counts from the
+  // first call that has seen it.
   void watch_intents();
 
   // ---- requests ----
@@ -140,15 +142,15 @@ class NodeAdmin : NodePart {
   // Writes the choices of the default keyspace into the system range. `done` gets "" once they are in this node's
   // directory, or else the error reply.
   void change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done);
-  // Asks the leader of group 0; `done` gets its RESP reply (grants.h), after a grant once this node's directory shows
-  // it. A dry run is answered from what this node knows.
+  // Sends an operator's request to the leader of the system range. `done` gets the RESP reply (grants.h), and if the
+  // request is granted, only once this node has applied the change. A dry run is answered from what this node knows.
   void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
-  // Takes one of jobs() back. `done` gets a reply as from request().
+  // Cancels one of jobs(). `done` gets a reply as from request().
   void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> preview(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
-  // `done` runs when no prefix rule is under way any more and all nodes know, or after some seconds.
+  // `done` runs when no prefix rule is still being set up and all nodes know the result, or after some seconds.
   void await_rules(std::function<void()> done);
   // Runs CAIRN.RANGE, whose arguments must be valid. `done` gets the elements of its reply, which are valid during that
   // call.
@@ -176,7 +178,7 @@ class NodeAdmin : NodePart {
   const PlannerDriver& planner_;
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;
-  // When watch_intents() has first seen each intent, by the id of its transaction.
+  // When watch_intents() first saw the prepared writes of each undecided transaction, by transaction id.
   std::map<std::string, Instant> intents_seen_;
 };
 

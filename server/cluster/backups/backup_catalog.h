@@ -31,7 +31,7 @@ struct BackupCatalog {
     uint64_t next_ms() const;  // When the next scheduled backup is due. 0: never.
     bool overdue(uint64_t now_ms) const;
   };
-  // Further facts about a store. A node of cluster level 13 drops them when it changes the row.
+  // Further facts about a store. A node whose build knows only format level 13 drops them when it rewrites the catalog.
   struct StoreNotes {
     std::string lacks;  // The keys that the store's newest backup lacks, as Census::unreadable_text() names them.
     std::string place;  // Where the store's newest backup was written.
@@ -60,8 +60,8 @@ struct BackupCatalog {
   const Ended* find_ended(uint64_t serial) const;
   uint64_t good_ms() const;  // The moment of the newest good backup in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;
-  // Whether the job still waits for the step that a worker began when the job looked like `then`. `share` is the index
-  // of that worker's share, if it has one.
+  // Whether the job still waits for the step that a worker began when the job looked like `then`. If the worker copies
+  // a set of ranges, `share` is the index of that set in BackupJob::shares.
   bool waits_for(const BackupJob& then, std::optional<size_t> share) const;
 
   std::string encode() const;

@@ -32,11 +32,13 @@ struct BackupJob {
   // Every stage can be repeated after a failure. The numbers are stored.
   enum class Stage : uint8_t {
     kOpen,     // The leader of group 0 opens the store.
-    kMeasure,  // Each node reports the size of its share.
-    kAdmit,    // The leader checks the room, or makes the keyspaces.
-    kCopy,     // Each node copies its share.
+    kMeasure,  // Each node reports the size of the ranges that are assigned to it.
+    kAdmit,    // The leader checks that there is enough space, or creates the keyspaces of a restore.
+    kCopy,     // Each node copies the ranges that are assigned to it.
     kFinish,   // The leader ends the job.
-    kProve,    // Between kCopy and kFinish of a restore with a fence: the leader takes a census of the cluster.
+    // Verifies a restore by a count and a digest of the cluster's keys. This stage comes between kCopy and kFinish, and
+    // only if the restored databases were closed to other writers.
+    kProve,
   };
   // One range that the job has to copy.
   struct Part {
@@ -54,11 +56,13 @@ struct BackupJob {
   // What a restore keeps from one attempt to the next.
   struct Restored {
     bool admitted = false;  // The keyspaces are made, and may have keys by now.
-    // The databases that take only the writes of this restore. Empty below kSafetyLevel, and after the stage kProve.
+    // The databases that refuse all writes but those of this restore. The list is empty in a cluster whose format level
+    // is below kSafetyLevel, and after the restore has been verified.
     std::vector<uint64_t> fenced = {};
-    uint64_t epoch = 0;                // The epoch rises whenever a worker loses its right to write.
+    // This number rises to revoke the right of earlier workers to write, so that their late writes are refused.
+    uint64_t epoch = 0;
     std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
-    Census census = {};                // The census counts the written keys, by the cluster's databases.
+    Census census = {};  // The count and the digest of the keys restored so far, for each database of the cluster.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
@@ -67,11 +71,11 @@ struct BackupJob {
   uint64_t began_ms = 0;
   Stage stage = Stage::kOpen;
   uint64_t attempt = 1;
-  uint64_t cut = 0;  // The id of the cut (one moment of the whole cluster) that the job reads. 0: none.
+  uint64_t cut = 0;  // The id of the cluster-wide snapshot (the cut) that the job reads. 0: none.
   std::vector<Part> parts = {};
   std::vector<Share> shares = {};
   uint64_t bytes = 0, moved = 0;  // The progress of the stage that the leader does alone.
-  std::string trouble = {};       // Why a node has last given up its share.
+  std::string trouble = {};       // The reason why a node last failed to copy its ranges.
   Restored restored = {};
 
   std::string id() const { return "backup-" + std::to_string(serial); }
@@ -79,14 +83,14 @@ struct BackupJob {
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
   std::pair<uint64_t, uint64_t> progress() const;  // Returns the bytes that are moved so far, and the total.
   bool can_be_cancelled() const { return stage != Stage::kFinish || order.kind == BackupOrder::Kind::kRestore; }
-  RestoreFence fence() const;  // A fence without databases means that nothing is fenced.
+  RestoreFence fence() const;  // Returns the databases that only this restore may write to. There may be none.
   bool has_restored(RangeId range) const;
 
   void admit_restore(std::vector<uint64_t> fenced_databases);
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
   void end_proof();
   void open(uint64_t of_cut, std::vector<Part> all);
-  // Records the progress of a share, or of the leader in a stage that is not shared.
+  // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
   void tell(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void begin_again(std::string why);

@@ -26,7 +26,8 @@ struct Census {
   };
   static constexpr size_t kNamedMax = 100;
 
-  std::map<Group, Tally> tallies = {};  // The tallies count the keys that were read. None is empty.
+  // The count and the digest of the readable keys, by database and class of key. No entry has zero keys.
+  std::map<Group, Tally> tallies = {};
   uint64_t unreadable = 0;
   std::vector<std::string> unreadable_names = {};  // The first kNamedMax unreadable keys, as key_text() shows them.
 
@@ -34,7 +35,7 @@ struct Census {
   void add_key(Group group, uint64_t checksum);
   void add_unreadable(uint64_t database, std::string_view key);
   void add(const Census& other);
-  // The census of the databases that `numbers` names, under the numbers that it gives them.
+  // Returns the counts and digests of only the databases in `numbers`, which maps old database numbers to new ones.
   Census renumbered(const std::map<uint64_t, uint64_t>& numbers) const;
 
   uint64_t keys() const;

@@ -13,7 +13,7 @@ class TransactionCoordinator;
 // Invariant: at most one attempt is under way, and the command does not end before that has answered.
 class BlockedAcross final : public BlockedCommand {
  public:
-  // `waited` says that a leader has found nothing for the command before.
+  // `waited` is true if the command was tried before, at the leader of a range, and found no element.
   BlockedAcross(BlockedConnections& table, TransactionCoordinator& transactions, const CommandCall& call,
                 Instant deadline, bool waited = false);
 

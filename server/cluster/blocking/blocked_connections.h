@@ -30,10 +30,11 @@ class BlockedCommand : protected ShardPart, public std::enable_shared_from_this<
   virtual void attempt() = 0;
   virtual void connection_closed() {}  // This runs at once, before the next attempt.
 
-  void schedule(Instant due);  // It replaces the earlier time. kNever cancels that.
+  // Sets the time of the next attempt, in place of any earlier one. kNever cancels the attempt.
+  void schedule(Instant due);
   void finish(std::string_view reply);
-  void finish_without_element();  // The reply tells why the wait has ended.
-  // The result calls `callback` only while the command is blocked.
+  void finish_without_element();  // Ends the command with a reply that tells why the wait is over, such as a timeout.
+  // Wraps `callback` so that it does nothing once the command is no longer blocked.
   auto while_blocked(auto callback) {
     return [weak = weak_from_this(), callback = std::move(callback)](auto... arguments) {
       const std::shared_ptr<BlockedCommand> command = weak.lock();
@@ -45,9 +46,10 @@ class BlockedCommand : protected ShardPart, public std::enable_shared_from_this<
 
   BlockedConnections& table_;
   RangeRouter& range_router_;
-  CommandCall call_;  // The call lacks its arguments.
+  CommandCall call_;  // The client's command, stored without its arguments.
   Instant deadline_;
-  std::optional<Unblock> end_;  // The wait is over for this reason. An element that is on its way still counts.
+  // Why the wait has to end, once it has to. If an attempt under way pops an element, the client still gets it.
+  std::optional<Unblock> end_;
 
  private:
   friend class BlockedConnections;
@@ -63,10 +65,11 @@ class BlockedConnections : ShardPart {
  public:
   BlockedConnections(const ShardPart& part, RangeRouter& range_router) : ShardPart(part), range_router_(range_router) {}
 
-  void add(const std::shared_ptr<BlockedCommand>& command);  // The reply may leave inside this call.
+  // Blocks the command's connection. The reply may be sent before this call returns.
+  void add(const std::shared_ptr<BlockedCommand>& command);
   // Returns false if the connection is not blocked, or its wait is over already.
   bool unblock(uint64_t session, Unblock reason);
-  // No attempt is repeated after this. The answers to those under way end their commands.
+  // Stops retrying blocked commands. A command with an attempt under way ends when that attempt is answered.
   void stop() { stopped_ = true; }
   bool stopped() const { return stopped_; }
 
@@ -77,7 +80,8 @@ class BlockedConnections : ShardPart {
 
   RangeRouter& range_router_;
   std::map<uint64_t, std::shared_ptr<BlockedCommand>> by_session_;
-  std::map<std::pair<Instant, uint64_t>, BlockedCommand*> due_;  // The key has the time and the arrival.
+  // The scheduled attempts, sorted by their time and then by the order in which the commands blocked.
+  std::map<std::pair<Instant, uint64_t>, BlockedCommand*> due_;
   Instant armed_ = kNever;
   uint64_t last_arrival_ = 0;
   bool stopped_ = false;

@@ -18,11 +18,13 @@ class TransactionCoordinator;
 // Invariant: the command ends without an element only when no attempt can take one any more.
 class BlockedInRange final : public BlockedCommand {
  public:
-  // All such commands of a node share this.
+  // The state that all BlockedInRange commands of a node have in common.
   struct Shared {
     Ranges& ranges;
-    TransactionCoordinator& transactions;    // They take over when a sole range splits.
-    std::map<RangeId, uint64_t> terms = {};  // Each range is known to have had a leader in this term.
+    // Runs the command as a transaction if its keyspace had a single range and that range splits.
+    TransactionCoordinator& transactions;
+    // For each range, the latest election term in which it is known to have had a leader.
+    std::map<RangeId, uint64_t> terms = {};
     uint64_t last_attempt = 0;
     uint64_t last_arrival_us = 0;
   };
@@ -31,8 +33,9 @@ class BlockedInRange final : public BlockedCommand {
  private:
   void attempt() override;
   void connection_closed() override;
-  storage::AppliedPosition last_applied() const;  // It is 0 if no replica of the range is here.
-  LogIndex committed() const;                     // The range has committed at least this much.
+  // How far the local replica has applied the range's log. 0 if there is no local replica.
+  storage::AppliedPosition last_applied() const;
+  LogIndex committed() const;  // A lower bound of the commit index of the range's log.
   void send();
   void hand_over();
   void answered(std::string_view reply);
@@ -42,13 +45,13 @@ class BlockedInRange final : public BlockedCommand {
   Shared& shared_;
   BlockingTicket ticket_;
   std::vector<std::string> words_;
-  std::string key_;  // See ordering_key().
+  std::string key_;  // The key by which the command finds its range in an ordered keyspace. See ordering_key().
   RangeId range_;
   bool takes_;
   size_t under_way_ = 0;  // So many attempts have not answered.
-  size_t losses_ = 0;     // The outcome of so many attempts in a row is unknown.
-  bool unsure_ = false;   // A lost attempt may have taken an element.
-  std::string verdict_;   // It becomes final when no attempt is under way.
+  size_t losses_ = 0;     // The number of consecutive attempts whose outcome is unknown.
+  bool unsure_ = false;   // An attempt whose reply was lost may have popped an element.
+  std::string verdict_;   // The leader's latest answer. The command ends with it once no attempt is under way.
 };
 
 }  // namespace cairn::server

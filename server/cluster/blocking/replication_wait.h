@@ -7,13 +7,14 @@
 
 namespace cairn::server {
 
-// Each attempt asks the leaders how far their followers are. These must have what was committed when the wait began.
-// If the writes were answered early, they must have all that was in the log then.
+// Each attempt asks the leaders how far their followers are. The followers must have what was committed when the wait
+// began.
+// If the writes were acknowledged before their commit, the followers must have all that was in the log then.
 class ReplicationWait final : public BlockedCommand {
  public:
-  // Each entry names a range by a place in it. In an ordered keyspace it takes a key too.
+  // Each entry identifies a range by a keyspace and a slot, and in an ordered keyspace also by a key.
   using Places = std::vector<std::pair<KeyPlace, std::string>>;
-  // `ranges` is not empty. The reply never leaves inside BlockedConnections::add().
+  // Requires: `ranges` is not empty. The reply is never sent from inside BlockedConnections::add().
   ReplicationWait(BlockedConnections& table, const ReplyTarget& target, const CopyRequest& request,
                   const Places& ranges);
 
@@ -22,7 +23,7 @@ class ReplicationWait final : public BlockedCommand {
     KeyPlace place;
     std::string key;
     RangeId id;
-    LogIndex wanted;  // It is 0 until the leader has answered.
+    LogIndex wanted;  // The log index that the followers must reach. It is 0 until the leader has answered.
     int64_t followers = 0;
     bool committed = true;
   };

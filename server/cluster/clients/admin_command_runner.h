@@ -33,7 +33,8 @@ struct AdminCommandRequest {
 };
 
 struct AdminCommandReply {
-  enum class State : uint8_t { kAnswered, kUnanswered, kNotRun };  // kUnanswered: it may take effect, or not
+  // kUnanswered: the command was sent, and may or may not take effect.
+  enum class State : uint8_t { kAnswered, kUnanswered, kNotRun };
   State state = State::kNotRun;
   std::string bytes;  // The reply in RESP. It is cut short if the replies are long.
 };

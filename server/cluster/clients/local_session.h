@@ -29,7 +29,8 @@ class LocalSession {
   static constexpr size_t kRestoreCommandBytesMax = size_t{80} << 20;
   struct RestoreBatch {
     std::string commands;  // At least one command, in RESP.
-    uint64_t import = 0;   // The writes carry this number, which ClientState::import explains.
+    // If this is not 0, the writes run only while the import or restore with this number is active in their keyspace.
+    uint64_t import = 0;
     Consistency writes = Consistency::kDefault;
   };
   // `answered` is false only if the session was closed before all commands had their replies.
@@ -53,7 +54,7 @@ class LocalSession {
   std::unique_ptr<Session> session_;
   std::string replies_;
   size_t kept_max_ = 0;
-  Done done_;  // It is set while a run is under way.
+  Done done_;  // The callback of the commands that are running. It is empty between runs.
   bool turn_scheduled_ = false;
   Lifetime life_;
 };

@@ -39,7 +39,7 @@ class OrderedWalk final : public RangeWalk {
   const sharding::RangeMap* map_ = nullptr;
   std::string tag_;      // The {tag} whose keys are walked, in a compound keyspace.
   KeyInterval left_;     // The keys that are still to be looked at.
-  uint64_t passed_ = 0;  // CAIRN.RANGE counts here the keys that it has looked at and not shown.
+  uint64_t passed_ = 0;  // The number of keys that CAIRN.RANGE has looked at and left out of its reply.
   bool ended_ = false;
   bool from_first_ = true;  // RANDOMKEY has searched from the first key, so it need not wrap around.
   uint64_t cursor_ = 0;

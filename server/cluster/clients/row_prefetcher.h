@@ -30,7 +30,7 @@ class RowPrefetcher {
   storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // Null: the command runs on another node.
 
   const Ranges& ranges_;
-  const uint64_t members_min_;  // Smaller collections get no hints for their members.
+  const uint64_t members_min_;  // The members of a collection with fewer members than this are not prefetched.
   // These buffers are kept only to save allocations.
   std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
   std::string meta_key_;

@@ -43,7 +43,7 @@ class TimeSeriesCommandRunner : ShardPart {
   // Finds the keyspace with this name, for search(), store() and plot(). kNotFound: it certainly does not exist.
   // kUnsupported: it is convergent.
   void open(const std::string& name, Done<KeyspaceId> done);
-  // kInvalidArgument: the pages would take more than `bytes_max`.
+  // Finds the matching series and their samples. Fails with kInvalidArgument if the result would exceed `bytes_max`.
   void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
   // Requires: the batches have different keys, and are sorted by slot. After an error any of them may be stored.
   void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,

@@ -22,14 +22,15 @@ class AntiEntropy : ShardPart {
   void forget(RangeId range) { known_.erase(range); }
   void serve(ConvergentRange& range, const Note& request, const Source& source);
 
-  // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica had
-  // every write that counts on it.
+  // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica was
+  // complete, and not a new or damaged one that still has to copy rows.
   using Fetched = std::function<void(bool ok, bool filled)>;
   void fetch_all(RangeId range, NodeId peer, Fetched done) { start(range, peer, true, std::move(done)); }
 
-  // Whether the local replica has fetched the rows of the old replicas, for the move that has this epoch.
+  // Whether the local replica has copied the rows of the range's former replicas, for the membership change `epoch`.
   bool has_copied(RangeId range, uint64_t epoch) const;
-  bool lags(RangeId range, NodeId peer) const;  // The peer's replica was not filled at the last comparison.
+  // Whether the peer's replica was still incomplete (new or damaged) at the last comparison.
+  bool lags(RangeId range, NodeId peer) const;
   // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
   bool has_compared_for(RangeId range, NodeId peer, Duration time) const;
 
@@ -39,7 +40,8 @@ class AntiEntropy : ShardPart {
     Instant next_at = 0;
     bool busy = false;
     bool filled = true;
-    // The leaves that differed in the last comparison. A routine comparison fetches only leaves that differ twice.
+    // The Merkle leaves that differed in the last comparison. A routine comparison fetches the rows of a leaf only if
+    // it differs twice in a row.
     std::unique_ptr<Leaves> suspects;
     uint64_t agreed_root = 0;
     // The times of the first comparison since the last failure, and of the latest one.
@@ -48,8 +50,10 @@ class AntiEntropy : ShardPart {
   // What this node remembers about the comparisons of one range.
   struct Known {
     std::map<NodeId, Peer> peers;
-    uint64_t actor = 0, epoch = 0;   // `fetched` and `since` hold only for this actor and this epoch.
-    std::map<NodeId, bool> fetched;  // The peers whose rows were all fetched, and whether each of them was filled.
+    // `fetched` and `since` are valid only for this writer id of the local replica and this version of the replica set.
+    uint64_t actor = 0, epoch = 0;
+    // The peers whose rows were all fetched, and whether each peer's replica was complete.
+    std::map<NodeId, bool> fetched;
     Instant since = 0;
     uint64_t copied_epoch = 0;
     bool concluding = false;
@@ -77,7 +81,8 @@ class AntiEntropy : ShardPart {
   void conclude(ConvergentRange& range, Known& known);
 
   void start(RangeId id, NodeId peer, bool thorough, Fetched done);
-  // Null: the replica's actor or the range's epoch has changed since the session began.
+  // Returns null if the local replica has started over, or the range's replica set has changed, since the comparison
+  // began.
   ConvergentRange* range_of(const Session& session);
   void ask(const SessionPointer& session, Note request, Next next);
   void on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
@@ -90,7 +95,7 @@ class AntiEntropy : ShardPart {
   ConvergentMetrics& metrics_;
   std::map<RangeId, Known> known_;
   size_t sessions_ = 0;
-  RangeId attended_;  // The last range that got a session.
+  RangeId attended_;  // The last range for which a comparison was started.
 };
 
 }  // namespace cairn::server

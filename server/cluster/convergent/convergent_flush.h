@@ -1,5 +1,5 @@
-// FLUSHALL and FLUSHDB in a convergent range. The origin fetches what a read quorum has, and deletes each key as DEL
-// does.
+// FLUSHALL and FLUSHDB in a convergent range. The coordinating replica fetches what a read quorum has, and deletes each
+// key as DEL does.
 #pragma once
 
 #include <memory>

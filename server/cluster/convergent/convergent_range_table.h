@@ -22,10 +22,12 @@ struct ConvergentRange {
   KeyspaceId keyspace;
   consensus::ReplicaSet replicas;
   std::vector<std::pair<NodeId, ReplicaId>> members;  // The nodes of `replicas.present`, with their replica ids.
-  std::optional<Replication> chosen;        // The keyspace's choices. None: this node has not read its row yet.
+  // The replication settings of the keyspace. None: this node has not read them yet.
+  std::optional<Replication> chosen;
   std::unique_ptr<ConvergentReplica> copy;  // Null: this node has no replica of the range.
   bool retired = false;                     // The local replica has left the range, and is about to be destroyed.
-  // Rows that a node has read before its mark here are refused, because they may hold keys whose deletion is purged.
+  // For each node, a logical time. Rows that the node read before that time are refused, because they could bring back
+  // keys whose tombstones have been purged.
   Marks purged_before;
 
   bool has_sites() const { return consensus::protocol_of(keyspace) == consensus::Protocol::kSites; }
@@ -39,7 +41,8 @@ struct ConvergentRange {
 
  private:
   friend class ConvergentRangeTable;
-  // The versions of the directory and of the local replica's order from which `replicas` was made.
+  // `replicas` is computed again when one of these changes: the version of the cluster's range metadata, or the serial
+  // number of the last planned move that the local replica knows.
   uint64_t rows_version_ = 0, own_serial_ = 0;
   NodeId origin_, hint_;
   uint64_t origin_version_ = 0;
@@ -47,7 +50,7 @@ struct ConvergentRange {
 };
 
 // Thread safety: on the range loop. A ConvergentRange keeps its address as long as the range has a row in the directory
-// or a replica here. The steps of that replica end before the replica is removed.
+// or a replica here. The pending reads and writes of that replica end before the replica is removed.
 class ConvergentRangeTable : ShardPart {
  public:
   ConvergentRangeTable(const ShardPart& part, const PeerExchange& exchange) : ShardPart(part), exchange_(exchange) {}
@@ -62,9 +65,10 @@ class ConvergentRangeTable : ShardPart {
   // Adds the event to the history of the range's local replica, if there is one.
   void record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);
 
-  // The node that runs the commands of this node's clients: this one where it can, or the leader of the site. 0: none.
+  // Returns the node that coordinates the commands of this node's clients in the range: this node if it can, or the
+  // leader of its site (zone). 0: none.
   NodeId origin(ConvergentRange& range);
-  // The node to which another node is sent when this one refuses its command. 0: none.
+  // Returns the coordinator that this node suggests when it refuses the command of another node. 0: none.
   NodeId origin_after_this(const ConvergentRange& range) const;
   void refused(ConvergentRange& range, NodeId other);
 
@@ -72,10 +76,12 @@ class ConvergentRangeTable : ShardPart {
   consensus::Quorum::Nodes reached(const ConvergentRange& range) const;
   Duration silent_for(NodeId node) const;  // For how long the node has been unreachable. 0: it is reachable.
   bool same_site(NodeId a, NodeId b) const;
-  bool in_other_site(RangeId id, NodeId node) const;  // false in a keyspace without sites
-  // The reachable nodes that can keep hints for the range: they have replicas of its keyspace, but none of the range.
+  // Whether the node is in another site (zone) than this one. Always false in a keyspace without sites.
+  bool in_other_site(RangeId id, NodeId node) const;
+  // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
+  // of its keyspace, but none of the range.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
-  // Whether the node counts as lost, so that hints, handovers and purges no longer wait for it.
+  // Whether the node counts as lost for good, so that hinted handoff and the purge of tombstones no longer wait for it.
   bool is_written_off(const ConvergentRange& range, NodeId node) const;
 
  private:

@@ -29,8 +29,9 @@ class ConvergentRanges {
   ~ConvergentRanges();
 
   // ---- replicas ----
-  void add(Replica& replica, bool born_filled);  // `born_filled`: it is one of the first replicas of its range.
-  void forget(RangeId range);                    // Call it after Replica::abandon().
+  // `born_filled`: the replica was created with its range, so it has no earlier writes to copy.
+  void add(Replica& replica, bool born_filled);
+  void forget(RangeId range);  // Drops all state of the range's local replica. Call it after Replica::abandon().
   // Whether a replica that has left its range must stay, because it still has writes to hand over.
   bool keeps(RangeId range);
   ConvergentRowSteps& row_steps();
@@ -46,9 +47,9 @@ class ConvergentRanges {
   // An earlier command of the same connection on the same key is under way here, so the call must run here too.
   bool is_behind(const CommandCall& call) const;
   bool coordinates(RangeId range);  // Whether the local replica can coordinate commands, also those of other nodes.
-  // The node to which other nodes are sent if this one cannot coordinate their commands.
+  // Returns the coordinator that this node suggests to other nodes if it cannot coordinate their commands itself.
   NodeId origin_after_this(RangeId range);
-  // The range's origin has refused a command, and has named `other` instead.
+  // Notes that the node chosen to coordinate the range has refused a command, and has suggested `other` instead.
   void refused(RangeId range, NodeId other);
   // Starts the call, and delivers its reply. False: the local replica has to answer the call by itself. Requires:
   // coordinates(range).
@@ -66,7 +67,8 @@ class ConvergentRanges {
 
   bool has_carried_out(const sharding::RangeDescriptor& row);
   std::vector<HealthReport::Copy> copies(RangeId range);  // The state of each replica, as this node sees it.
-  // The root of the local replica's Merkle tree. None: the replica is not filled, or its tree is not built yet.
+  // The root hash of the local replica's Merkle tree. None: the replica still has rows to copy, or its tree is not
+  // built yet.
   std::optional<uint64_t> digest(RangeId range);
   const ConvergentMetrics& metrics() const;
   uint64_t hint_bytes() const;  // The size of all hints on this node, in memory and on disk.

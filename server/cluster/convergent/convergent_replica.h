@@ -1,5 +1,6 @@
-// The replica of a convergent range on this node: its rows, their Merkle tree, and whether it has every write that
-// counts on it. Every change of a row goes through this class, which keeps the tree in step with the rows.
+// The replica of a convergent range on this node: its rows, their Merkle tree, and whether it is complete or still has
+// to copy rows from the others. Every change of a row goes through this class, which keeps the tree in step with the
+// rows.
 #pragma once
 
 #include <functional>
@@ -30,24 +31,26 @@ struct RowStep {
 // Thread safety: on the range loop. Each `done` runs once, maybe inside the call, and before the copy is destroyed.
 class ConvergentReplica : ShardPart {
  public:
-  // `born_filled`: no write has ever counted on this replica.
+  // `born_filled`: the replica is complete from the start, because no write quorum has ever included it.
   ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part, ConvergentHost& host,
                     consensus::StampClock& purged, bool born_filled);
   ConvergentReplica(const ConvergentReplica&) = delete;
   ConvergentReplica& operator=(const ConvergentReplica&) = delete;
 
-  void begin();  // Starts a new actor, and builds the Merkle tree again. ConvergentRowSteps::begins() calls it.
+  // Picks a new writer id (actor) for the replica's timestamps, and builds the Merkle tree again.
+  // ConvergentRowSteps::begins() calls it.
+  void begin();
   void tick();
   void end();  // Fails the large changes that wait. Call it after Replica::abandon().
 
   Replica& replica() const { return replica_; }
   uint64_t actor() const { return actor_; }
-  bool open() const;  // Whether the replica takes steps.
-  // Whether the replica has every write that counts on it.
+  bool open() const;  // Whether the replica accepts reads and writes of its rows.
+  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or damaged one is not.
   bool filled() const { return open() && control_ && control_->filled; }
   // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
   bool surveyed() const { return open() && control_ && surveyed_; }
-  bool about_to_begin() const;  // The replica is one of the first of its range, and will be filled in a moment.
+  bool about_to_begin() const;  // The replica was created with its range, and will be ready for commands in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 
@@ -57,8 +60,9 @@ class ConvergentReplica : ShardPart {
     edit_row(key, row_key(key), std::move(edit), std::move(done), writer);
   }
   void change_large(LargeChange change);
-  // Merges the row of another replica into that of a key, or into the hint for `hinted`. `admits` is asked at the
-  // moment of the change. `taken` is false if that has refused, a row is malformed, or the result may not be durable.
+  // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
+  // `hinted`. `admits` is called just before the change. `taken` is false if `admits` has refused, a row is malformed,
+  // or the result may not be durable.
   struct Merged {
     bool taken = false, changed = false;
     uint64_t newest = 0;  // see MergedRow
@@ -73,8 +77,8 @@ class ConvergentReplica : ShardPart {
   void merge(Merge merge);
   void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done);
 
-  // A page has the rows of the Merkle leaves from `first` up to but without `end`, behind the row key `after`. `next`
-  // is the `after` of the next page, or empty if this page is the last.
+  // A page has the rows of the Merkle leaves from `first` up to but without `end`, after the row key `after`. `next` is
+  // the `after` of the next page, or empty if this page is the last.
   using PageDone = std::move_only_function<void(bool ok, KeyRows rows, std::string next)>;
   void page(size_t first, size_t end, std::string after, PageDone done);
 
@@ -94,13 +98,14 @@ class ConvergentReplica : ShardPart {
   void lose_hints(NodeId node);
   void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
 
-  // Returns the next run of Merkle leaves that may have a deleted or expired key, and clears their marks. None: there
-  // is no such leaf from `from` on.
+  // Returns the next run of Merkle leaves that are flagged as perhaps having a deleted or expired key, and clears their
+  // flags. None: there is no such leaf from `from` on.
   std::optional<std::pair<size_t, size_t>> take_dead_leaves(size_t from, size_t count_max);
-  void note_dead(size_t first, size_t end);  // Marks these leaves, so that a later purge looks at them again.
+  // Flags these Merkle leaves, so that a later purge of tombstones looks at them again.
+  void note_dead(size_t first, size_t end);
   void note_dead(std::string_view key, std::string_view row);
 
-  // The bytes of the rows that this replica keeps as a stand-in, for each other range.
+  // For each other range, the bytes of the rows that this replica keeps for its unreachable replicas (hinted handoff).
   const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
   void change_hint(RangeId range, std::string_view key, Edit edit, StepDone done);
   void page_hints(RangeId range, PageDone done);
@@ -112,8 +117,8 @@ class ConvergentReplica : ShardPart {
   };
   // What is known about all rows. One scan builds it, and each change keeps it up to date.
   struct Survey {
-    // The first position of the range, and the positions in each leaf. The position of a key is (slot << 32) + its
-    // hash.
+    // The hash position at which the range begins, and how many positions each Merkle leaf covers. The position of a
+    // key is (slot << 32) + its hash.
     uint64_t first = 0, leaf_width = 1;
     consensus::MerkleTree tree = {};
     // For each leaf, the wall time from which it has a row to purge. Empty: no leaf has ever had one.

@@ -1,8 +1,9 @@
 // A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
 // present replicas before it is destroyed (docs/using/convergent.md#a-replica-that-was-replaced).
 //
-// Its rows also hold values whose deletion the others have purged meanwhile. So it reads each key from all of them, and
-// leaves out what they lack unless that was written since it has owed them writes.
+// Its rows also hold values whose deletion the others have purged meanwhile. So the replaced replica reads each key
+// from all present ones. It hands over a value that they lack only if the value was written after they began to miss
+// its writes.
 #pragma once
 
 #include <map>
@@ -35,7 +36,7 @@ class Handover : ShardPart {
 
  private:
   struct Walk {
-    std::string after;  // The next page begins behind this row key.
+    std::string after;  // The next page of rows begins after this row key.
     Instant next_at = 0;
     bool done = false;
   };

@@ -1,6 +1,6 @@
-// Hinted handoff (docs/using/convergent.md). The origin of a write notes the key for each replica that has not taken
-// it, and later sends the row as it is then: so such a hint never brings back an old value. With sloppy quorums a
-// stand-in keeps the row itself, on its disk.
+// Hinted handoff (docs/using/convergent.md). The coordinator of a write notes the key for each replica that has not
+// taken it, and later sends the row as it is then: so such a hint never brings back an old value. With sloppy quorums a
+// substitute node keeps the row itself, on its disk.
 #pragma once
 
 #include <map>

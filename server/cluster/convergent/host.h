@@ -20,7 +20,7 @@ struct ConvergentMetrics {
   Counter restamps;
   Counter unavailable;  // The commands that have found no quorum.
   Counter hints_noted, hints_dropped, hints_delivered;
-  Counter hints_stored;   // The rows that this node has kept as a stand-in for other replicas.
+  Counter hints_stored;   // The rows that this node has stored for unreachable replicas (hinted handoff).
   Counter rows_repaired;  // The rows that anti-entropy has changed.
   Counter rows_purged;
 };
@@ -30,14 +30,15 @@ class ConvergentHost {
  public:
   virtual ~ConvergentHost() = default;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // Routes a call again. It has had no effect here.
+  // Routes a command again that has had no effect on this node.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // Sends the call to the node that coordinates the range now. `done` gets its reply.
   virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
   // Destroys the replicas that have left their ranges and that ConvergentRanges::keeps() no longer holds.
   virtual void release_replicas() = 0;
   virtual void renew(RangeId range) = 0;  // Destroys the local replica, so that an empty one takes its place.
-  virtual uint64_t import_of(KeyspaceId keyspace) = 0;  // The import that the keyspace follows, as in RowView::import.
+  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
+  virtual uint64_t import_of(KeyspaceId keyspace) = 0;
 };
 
 }  // namespace cairn::server

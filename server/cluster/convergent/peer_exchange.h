@@ -1,5 +1,5 @@
-// Sends the requests of convergent replicas to other nodes, and matches the answers. The notes of one turn for one node
-// share a frame. Nothing is sent twice.
+// Sends the requests of convergent replicas to other nodes, and matches the answers. The messages of one iteration of
+// the event loop for one node share a frame. Nothing is sent twice.
 #pragma once
 
 #include <functional>
@@ -20,16 +20,16 @@ class PeerExchange : ShardPart {
   explicit PeerExchange(const ShardPart& part) : ShardPart(part) {}
 
   NodeId self() const;
-  uint32_t level() const;             // The cluster level.
+  uint32_t level() const;             // The cluster level, which says which data formats all nodes understand.
   bool reaches(NodeId node) const;    // This node always reaches itself.
   std::vector<NodeId> nodes() const;  // All members of the cluster.
-  // The newest time in a row that some node has purged. Every new stamp lies behind it.
+  // The newest timestamp in any row that some node has purged. Every new write gets a later timestamp.
   consensus::StampClock& purged() { return purged_; }
-  // Names this node and the present moment, for rows that are read now. Each call gives a later mark.
+  // Returns this node's id and logical time, as a label for rows that are read now. Each call gives a later time.
   Source source(uint64_t epoch);
 
-  // `answered` runs once, never inside this call; with a refusal if no answer comes. False: nothing was sent, and it
-  // never runs.
+  // Sends a request. `answered` runs once, never inside this call, and gets a refusal if no answer comes. False:
+  // nothing was sent, and `answered` never runs.
   bool ask(NodeId to, Note request, Answered answered);
   void answer(const Source& to, uint64_t id, Note answer);
   void flush();

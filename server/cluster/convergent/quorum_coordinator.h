@@ -1,8 +1,8 @@
 // Runs the commands of clients on the keys of convergent ranges (docs/using/convergent.md). The replica here is their
-// origin: it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
+// coordinator: it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
 //
-// Invariant: the calls of one connection on one key form a line, and run one after another.
-// Invariant: a call leaves its line exactly once, when it is answered or handed back to the router.
+// Invariant: the calls of one connection on one key form a queue (a line), and run one after another.
+// Invariant: a call leaves its queue exactly once, when it is answered or handed back to the router.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -45,10 +45,11 @@ class QuorumCoordinator : ShardPart {
     std::string key;
     RangeId range;
     Done done;
-    Instant deadline = 0;        // The deadline moves on while the calls in front of this one succeed.
-    uint64_t line = 0;           // The hash of the call's connection and key, which names its line.
-    std::shared_ptr<Call> next;  // The call that waits behind this one in the line.
-    // How many calls in the line, up to this one, are parts of larger commands, such as one key of an MGET.
+    Instant deadline = 0;  // The deadline is extended whenever a call queued ahead of this one succeeds.
+    // The hash of the call's connection and key. Calls with the same hash queue up and run in order.
+    uint64_t line = 0;
+    std::shared_ptr<Call> next;  // The next queued call of the same connection on the same key.
+    // How many calls in this call's queue, up to this one, are parts of larger commands, such as one key of an MGET.
     uint64_t parts = 0;
 
     Phase phase = Phase::kWaiting;
@@ -61,13 +62,15 @@ class QuorumCoordinator : ShardPart {
     size_t outstanding = 0;
     OtherRows others;
     std::string row, reply;
-    size_t large = 0;       // The bytes to work on, if they are too many for the range loop. Otherwise 0.
-    bool admitted = false;  // The call is large, and has got its turn.
+    size_t large = 0;  // The bytes to work on, if they are too many for the range loop. Otherwise 0.
+    // The call works on a large value, and has been let through the queue that limits such work.
+    bool admitted = false;
     bool given_up = false;
     bool evaluated = false;
     bool wrote = false;
     bool restamped = false;
-    // The newest stamp time that a replica has reported beyond this write. A blind write is then stamped again.
+    // The newest timestamp that a replica has reported, if it is later than that of this write. A write that does not
+    // depend on the old value then gets a new timestamp.
     uint64_t newer = 0;
 
     Consistency level() const { return command.target().consistency; }
@@ -126,11 +129,13 @@ class QuorumCoordinator : ShardPart {
   ConvergentRangeTable& ranges_;
   HintedHandoff& hints_;
   ConvergentMetrics& metrics_;
-  std::unordered_map<uint64_t, CallPointer> lines_;  // The last call of each line.
-  std::deque<std::weak_ptr<Call>> begun_;            // The first call of each line, and some calls that are over.
+  // Calls of one connection on one key form a queue. This map has the last call of each queue.
+  std::unordered_map<uint64_t, CallPointer> lines_;
+  // The calls that have started, one for each connection and key, and some that have ended since.
+  std::deque<std::weak_ptr<Call>> begun_;
   std::deque<CallPointer> large_waiting_;
   size_t large_bytes_ = 0;  // The sum of Call::large over the admitted calls.
-  // No large call that waits for its turn times out before this, because another one has succeeded.
+  // Queued calls on large values do not time out before this time, because another such call has succeeded.
   Instant large_deadline_ = 0;
   std::deque<CallPointer> first_in_line_;
   bool beginning_ = false;

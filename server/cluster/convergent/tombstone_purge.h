@@ -30,10 +30,10 @@ class TombstonePurge : ShardPart {
     RangeId range;
     size_t first = 0, end = 0;  // The sweep covers the Merkle leaves from `first` up to but without `end`.
     Instant began = 0;
-    std::string next = {};  // The next page begins behind this row key.
+    std::string next = {};  // The next page of rows begins after this row key.
     Source source = {};
     KeyRows rows = {};
-    std::set<std::string> differing = {};  // The keys for which some replica has more than the buried row.
+    std::set<std::string> differing = {};  // The keys for which some replica has data that the row to be purged lacks.
     Marks marks = {};
     // The cluster level is high enough that all replicas report `differing`, so expired rows can become deletions.
     bool empties = false;

@@ -30,26 +30,27 @@ class ConsistentCutCoordinator : ShardPart {
   ConsistentCutCoordinator(const ShardPart& part, const Ranges& ranges, RangeRouter& router, CutImages& cut_images)
       : ShardPart(part), ranges_(ranges), router_(router), cut_images_(cut_images) {}
 
-  // Takes a cut. It tries again for 15 s while ranges split, merge or lack a leader. Then the error says why.
+  // Takes a cut, a consistent snapshot of the whole cluster. It tries again for 15 s while ranges split, merge or lack
+  // a leader. Then the error says why.
   void take(std::function<void(Result<Cut>)> done);
-  // keep() renews the lease of a cut on all nodes, and release() ends it. Any node may call them. A node drops a cut
-  // kCutLease after it has last heard of it, when its disk is full, and when it stops.
+  // keep() renews the lease of a cut (a cluster-wide snapshot) on all nodes, and release() ends it. Any node may call
+  // them. A node drops a cut kCutLease after it has last heard of it, when its disk is full, and when it stops.
   void keep(uint64_t id) { calls_.tell_all(CutRequest::Kind::kKeep, id); }
   void release(uint64_t id) { calls_.tell_all(CutRequest::Kind::kRelease, id); }
 
-  // Opens this node's image of one range of a cut. It waits some seconds for a replica that is behind. The error
-  // kNotFound says that this node has no such image.
+  // Opens this node's copy of one range in a cluster-wide snapshot. It waits some seconds for a replica that lags. The
+  // error kNotFound says that this node has no such copy.
   void open(uint64_t id, const CutPart& part, std::function<void(Result<Image>)> done) {
     cut_images_.open(id, part.range.id, part.mark, std::move(done));
   }
-  // Returns group 0 as of the cut: keyspaces, indexes, users and libraries. Null: this node lacks it. The node that has
-  // taken the cut has it.
+  // Returns the cluster's metadata as of the snapshot `cut`: keyspaces, indexes, users and libraries. Null: this node
+  // lacks it. The node that has taken the snapshot always has it.
   std::shared_ptr<const Directory> directory(const Cut& cut) const {
     return cut_images_.directory(cut.id, cut.parts.front().mark);
   }
 
-  // Has the holders count the keys of `cut.parts` that have not expired by `now_ms`. Requires: the cluster has
-  // kSafetyLevel, and the cut has at least one part.
+  // Asks the nodes that hold the snapshot `cut` for a count and a digest of its keys that have not expired by `now_ms`.
+  // Requires: the cluster level is at least kSafetyLevel, and `cut.parts` is not empty.
   void count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done);
 
   ConsistentCutRpc& calls() { return calls_; }

@@ -1,4 +1,4 @@
-// What nodes ask each other about the cuts that they hold (docs/internals/formats/cuts.md).
+// What nodes ask each other about the cuts (cluster-wide snapshots) that they hold (docs/internals/formats/cuts.md).
 #pragma once
 
 #include "server/cluster/cut/cut.h"
@@ -9,25 +9,26 @@ namespace cairn::server {
 
 struct CutRequest {
   enum class Kind : uint8_t {
-    kKeep,     // Renews the lease of the cut. It has no answer.
-    kRelease,  // Drops the images of the cut. It has no answer.
-    kCopy,     // Makes an image of a convergent range.
+    kKeep,     // Keeps the snapshot from expiring, by renewing its lease. This request has no answer.
+    kRelease,  // Drops the receiver's data of the snapshot. This request has no answer.
+    kCopy,     // Takes a snapshot of the receiver's replica of a convergent (leaderless) range.
     kPage,     // The body is an ExportPageRequest, and the answer is a KeyPage.
     kRows,     // The body says where to go on, and the answer is the result of read_versioned_rows().
   };
   Kind kind = Kind::kKeep;
-  Cut cut;  // Has only the one part that the request is about, and no part for kKeep and kRelease.
+  Cut cut;  // The snapshot, with only the one range that the request is about. For kKeep and kRelease it has no range.
   std::string body = {};
 };
 
-// Sends requests about cuts to other nodes, and serves their requests from the CutImages of this node. Thread safety:
-// on the range loop.
+// Sends requests about cuts (cluster-wide snapshots) to other nodes, and serves their requests from the CutImages of
+// this node. Thread safety: on the range loop.
 class ConsistentCutRpc : ShardPart {
  public:
   using Done = std::function<void(Result<std::string>)>;
   ConsistentCutRpc(const ShardPart& part, CutImages& cut_images) : ShardPart(part), cut_images_(cut_images) {}
 
-  // `node` may be this node. `done` runs once, in a later turn. Requires: the request has a kind with an answer.
+  // `node` may be this node. `done` runs once, in a later iteration of the event loop. Requires: the request has a kind
+  // with an answer.
   void ask(NodeId node, const CutRequest& request, Done done);
   void tell_all(CutRequest::Kind kind, uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
 

@@ -10,12 +10,14 @@
 
 namespace cairn::server {
 
-// One range of a cut.
+// One range in a cut, which is a consistent snapshot of the whole cluster.
 struct CutPart {
-  sharding::RangeDescriptor range;  // The bounds and members of the range at the mark.
-  LogIndex mark;                    // The log entry at which the range was cut. 0 in a convergent range.
-  // The nodes that may have an image of the range. With a mark, one holder is enough: the leader comes first, and
-  // another one may lack the image. In a convergent range the rows of all holders have to be merged.
+  sharding::RangeDescriptor range;  // The bounds and members that the range had when the snapshot was taken.
+  // The index of the log entry at which the snapshot was taken. 0 in a convergent range, which has no common log.
+  LogIndex mark;
+  // The nodes that may have a snapshot of the range. If the range has a leader, that comes first and one node is
+  // enough, though a follower may lack the snapshot. In a convergent range the rows of all these nodes have to be
+  // merged.
   std::vector<NodeId> holders;
 
   bool convergent() const { return mark.value == 0; }
@@ -23,8 +25,8 @@ struct CutPart {
 
 struct Cut {
   uint64_t id = 0;
-  uint64_t wall_ms = 0;        // Keys that have expired by this time are not part of the cut.
-  std::vector<CutPart> parts;  // Group 0 comes first. The ranges of each keyspace follow in their order.
+  uint64_t wall_ms = 0;        // Keys that have expired by this time are not part of the snapshot.
+  std::vector<CutPart> parts;  // The system range comes first. The ranges of each keyspace follow in their order.
 
   std::string encode() const;
   static std::optional<Cut> decode(std::string_view bytes);

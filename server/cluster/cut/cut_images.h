@@ -1,4 +1,5 @@
-// Keeps the images of this node: the rows that each of its replicas had when it applied the mark of a cut.
+// Keeps this node's part of each cut (cluster-wide snapshot). An image is the rows that one replica had when it applied
+// the log entry that marks the cut.
 #pragma once
 
 #include <functional>
@@ -20,7 +21,7 @@ class Directory;
 class Ranges;
 class Replica;
 
-// A node drops the images of a cut that nobody has renewed for so long.
+// A node drops its data of a cluster-wide snapshot whose lease nobody has renewed for so long.
 inline constexpr Duration kCutLease = 30 * kSecond;
 
 // Invariant: an image never changes, whatever happens to its replica later. Only memory refers to the images, so a
@@ -32,12 +33,13 @@ class CutImages : ShardPart {
   CutImages(const ShardPart& part, const Ranges& ranges, ConvergentRanges& convergent)
       : ShardPart(part), ranges_(ranges), convergent_(convergent) {}
 
-  void marked(Replica& replica, uint64_t cut);  // The replica has just applied the mark of the cut: makes its image.
-  // Makes an image of this node's replica of a convergent range as it is now, and keeps it under the mark 0.
+  // Snapshots the replica's rows. It has just applied the log entry that marks the cluster-wide snapshot `cut`.
+  void marked(Replica& replica, uint64_t cut);
+  // Snapshots this node's replica of a convergent range as it is now, and keeps the result under the log index 0.
   void copy(uint64_t cut, RangeId convergent, Opened done);
-  void keep(uint64_t cut);  // Renews the lease of the cut.
+  void keep(uint64_t cut);  // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
   void release(uint64_t cut) { held_.erase(cut); }
-  void tick(bool has_room);  // Drops the cuts whose lease is over, and all cuts if the disk is full.
+  void tick(bool has_room);  // Drops the snapshots whose lease is over, and all snapshots if the disk is full.
 
   // ConsistentCutCoordinator::open() and ConsistentCutCoordinator::directory() describe these two functions.
   void open(uint64_t cut, RangeId range, LogIndex mark, Opened done);
@@ -45,12 +47,13 @@ class CutImages : ShardPart {
 
  private:
   struct Part {
-    std::optional<Result<Image>> image;          // None: the flush that makes the image is under way.
-    std::shared_ptr<const Directory> directory;  // Set only for group 0.
+    std::optional<Result<Image>> image;  // None: the flush that makes the image is under way.
+    // The cluster's metadata as of the snapshot. It is set only for the system range.
+    std::shared_ptr<const Directory> directory;
   };
   struct Held {
     Instant lease_end = 0;
-    // The images by range and mark. A step that is sent again may mark one range twice.
+    // The snapshots of the replicas, by range and log index. A repeated request may snapshot one range twice.
     std::map<std::pair<RangeId, LogIndex>, std::shared_ptr<Part>> parts;
   };
   void hold(Replica& replica, uint64_t cut, LogIndex mark);

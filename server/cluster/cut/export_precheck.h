@@ -1,5 +1,5 @@
-// Sums up the first pass of an export through a cut: how many keys there are, and what an RDB file cannot hold. The
-// head of the file depends on that, so it must be known before the first byte. Pure.
+// Sums up the first pass of an export through a snapshot of the cluster: how many keys there are, and what an RDB file
+// cannot hold. The head of the file depends on that, so it must be known before the first byte. Pure.
 #pragma once
 
 #include <map>

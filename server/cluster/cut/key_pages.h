@@ -18,19 +18,22 @@ class PinnedRows;
 namespace cairn::server {
 
 struct ExportPageRequest {
-  std::string dialect;     // The name of the RDB dialect to write.
-  bool survey = false;     // Asks for a page without records, which counts and inspects more keys.
-  uint64_t now_ms = 0;     // Keys that have expired by this time are left out.
-  uint64_t bytes = 0;      // The page shall have about so many bytes.
-  uint64_t checksum = 0;   // The checksum of the file before this page.
-  std::string place = {};  // KeyPage::place of the page before. Empty: the first page is wanted.
+  std::string dialect;  // The name of the RDB dialect to write.
+  // Asks for a page of the first pass of an export, which only counts and inspects keys, and so covers more of them.
+  bool survey = false;
+  uint64_t now_ms = 0;    // Keys that have expired by this time are left out.
+  uint64_t bytes = 0;     // The page shall have about so many bytes.
+  uint64_t checksum = 0;  // The checksum of the file before this page.
+  // Where this page begins, as KeyPage::place of the previous page has said. Empty: the first page is wanted.
+  std::string place = {};
 
-  // True: a key with damaged rows is left out and named. False: such a key is an error. Another node may be asked for
-  // this option and for a census only from kSafetyLevel on.
+  // True: a key with damaged rows is left out and named. False: such a key is an error. Other nodes understand this
+  // option and `counts` only from the cluster level kSafetyLevel on.
   bool skips_unreadable = false;
-  bool counts = false;       // The page gets a census of its keys, and no checksum.
+  bool counts = false;       // The page gets a count and a digest of its keys, and no checksum.
   bool only_counts = false;  // With `counts`: the page has no records.
-  // The retention of the keyspace, for the census of time series. It is not sent to another node.
+  // For how long the keyspace keeps samples, which the digest of a time series depends on. It is not sent to other
+  // nodes.
   uint64_t retention_ms = 0;
 
   std::string encode() const;
@@ -42,7 +45,7 @@ struct KeyPage {
   struct Odd {
     enum class Kind : uint8_t {
       kSeries,          // A time series, which has no record.
-      kExpiringFields,  // A hash with fields that expire. Only a survey reports this kind.
+      kExpiringFields,  // A hash with fields that expire. Only the first pass of an export reports this kind.
       kSiblings,        // A string with concurrent values. Its record has only the newest one.
       kUnreadable,      // A key whose rows are damaged, and which has no record.
     };
@@ -56,7 +59,7 @@ struct KeyPage {
   uint64_t keys = 0;        // The number of keys that end in this page.
   uint64_t checksum = 0;    // The checksum of the file up to the end of this page.
   std::vector<Odd> odd;
-  Census census = {};  // Counts the keys that end in this page. encode() leaves it out.
+  Census census = {};  // The count and the digest of the keys that end in this page. encode() leaves it out.
 
   std::string encode() const;
   static std::optional<KeyPage> decode(std::string_view encoded);
@@ -75,7 +78,7 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
 // Makes one page of a range whose rows are all on this node: one copy, or all copies of a convergent range.
 Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
                                 const ExportPageRequest& page_request);
-// Returns the request for the first page of a census, which skips unreadable keys.
+// Returns the request for the first page of a pass that only counts and digests keys. It skips unreadable keys.
 ExportPageRequest census_request(uint64_t now_ms);
 
 }  // namespace cairn::server

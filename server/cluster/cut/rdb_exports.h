@@ -1,4 +1,5 @@
-// Sends cuts as RDB files to the connections that ask with SYNC (docs/internals/decisions/cut.md#exports).
+// Sends snapshots of the cluster (cuts) as RDB files to the connections that ask with SYNC
+// (docs/internals/decisions/cut.md#exports).
 #pragma once
 
 #include <map>

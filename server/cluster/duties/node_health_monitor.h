@@ -35,7 +35,8 @@ class NodeHealthMonitor : NodePart {
   std::optional<int64_t> clock_ms(NodeId node) const;
   // What another node has last said of itself, however long ago; null: nothing.
   const NodeFacts* facts(NodeId node) const;
-  // The highest cluster level that the node's running process can read. kFirstLevel if it has not reported lately.
+  // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
+  // reported lately.
   uint32_t level(NodeId node) const;
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
   std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
@@ -53,8 +54,10 @@ class NodeHealthMonitor : NodePart {
     Instant since = 0;
   };
   using Marks = std::map<std::pair<RangeId, NodeId>, Mark>;
-  struct Pause {                          // An elected replica takes no commands, as during a split or a merge.
-    uint64_t generation = 0, serial = 0;  // The range's shape when the pause began. Another shape begins another pause.
+  struct Pause {  // An elected replica takes no commands, as during a split or a merge.
+    // The range's version and the number of its planned change when the pause began. If either changes, a new pause
+    // begins.
+    uint64_t generation = 0, serial = 0;
     Instant since = 0;
   };
   using Pauses = std::map<RangeId, Pause>;
@@ -80,7 +83,7 @@ class NodeHealthMonitor : NodePart {
   void look_at(const Replica& replica, Instant now);
   bool look_at_pause(const Replica& replica, Instant now);  // True: the replica has taken no commands for too long.
   CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
-  void send(Instant now);  // Ends the survey, and sends its report.
+  void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
   void tell(Instant now);
   void look_for_room(Instant now);
   void hand_away(Instant now);

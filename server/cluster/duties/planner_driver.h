@@ -28,7 +28,8 @@ class PlannerDriver : NodePart {
   void write(SystemRows step, std::function<void(bool written)> done = {});
   bool writing() const { return writing_; }
 
-  // What the planner decides by, without `group0`. It works on any node, and is valid until the end of the task.
+  // Returns the planner's input, without the field `group0`. It works on any node, and is valid until the present task
+  // of the event loop ends.
   PlannerFacts facts() const;
 
  private:

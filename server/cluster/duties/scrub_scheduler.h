@@ -1,5 +1,5 @@
-// Scrubs of a node's SSTables: on request, and all of them once in every interval, restarts included. Much more
-// often it looks whether their files are still there.
+// Schedules scrubs, which check a node's SSTables for damage: on request, and for all SSTables once in every interval,
+// even across restarts. Much more often it checks that their files still exist.
 #pragma once
 
 #include <cstdint>
@@ -16,12 +16,12 @@ class ScrubScheduler : NodePart {
  public:
   explicit ScrubScheduler(const NodePart& part) : NodePart(part) {}
 
-  void load();  // when the last scrub of all replicas ended
+  void load();  // Reads from disk when the last scrub of all replicas ended.
   void tick();
   // Checks the SSTables of these replicas. False: a scrub is under way.
   bool start(const std::vector<RangeId>& ranges);
   bool cancel();                        // false: none is under way
-  storage::ScrubStatus status() const;  // of all shards together
+  storage::ScrubStatus status() const;  // The progress of the scrub, summed over all shards.
 
  private:
   void save();

@@ -17,8 +17,8 @@ struct InDoubtQuery {
   InDoubtWrite doubt;
   Consistency consistency = Consistency::kDefault;  // The answer waits for the copies that the write has demanded.
   Instant deadline = 0;
-  // Called once, in a later turn, and never with WriteStatus::kNotYet. The reply is empty for a write that ran on the
-  // asking node, which has kept the reply itself.
+  // Called once, in a later iteration of the event loop, and never with WriteStatus::kNotYet. The reply is empty for a
+  // write that ran on the asking node, which has kept the reply itself.
   std::function<void(WriteStatus, std::string_view reply)> done;
 };
 

@@ -25,7 +25,7 @@ class KeyHashes {
     std::ranges::sort(hashes_);
   }
 
-  // False is certain, and true is not.
+  // Returns false only if the two commands certainly have no key in common.
   bool may_share(const KeyHashes& other) const {
     return any_ || other.any_ ||
            std::ranges::any_of(hashes_, [&](uint64_t hash) { return std::ranges::binary_search(other.hashes_, hash); });

@@ -16,7 +16,8 @@ namespace cairn::server {
 class LargeReplySender {
  public:
   static constexpr size_t kPieceBytes = 1u << 20;  // A longer reply is cut into pieces of this size.
-  static constexpr uint64_t kAheadMax = 4u << 20;  // No piece is added while so many bytes are queued for the peer.
+  // No further fragment of a reply is sent while so many bytes are queued for the peer.
+  static constexpr uint64_t kAheadMax = 4u << 20;
 
   // Queues the reply to the peer's `request`, which came from the peer's connection `session`.
   void add(NodeId peer, uint64_t session, uint64_t request, std::string reply);
@@ -36,7 +37,8 @@ class LargeReplySender {
   };
   void drop(const std::map<NodeId, std::deque<Reply>>::iterator& peer, const std::function<bool(const Reply&)>& which);
 
-  std::map<NodeId, std::deque<Reply>> replies_;  // The first reply of each peer sends the next piece.
+  // The queued replies for each peer. The next fragment is taken from the first one.
+  std::map<NodeId, std::deque<Reply>> replies_;
   uint64_t bytes_ = 0;
 };
 

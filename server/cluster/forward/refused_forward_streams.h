@@ -9,12 +9,12 @@
 
 namespace cairn::server {
 
-// The number of a request has so many low bits for a counter. The bits above are the incarnation of its node.
+// The number of a request has so many low bits for a counter. The bits above are the boot counter of the sending node.
 inline constexpr int kRequestBits = 40;
 
 // A stream is the commands of one connection of another node for one range. After one refusal, the stream is refused
 // until its sender begins a higher epoch, in which it sends everything again in order. A node that restarts begins its
-// sessions and epochs anew, so refusals of its former life do not count for it.
+// sessions and epochs anew, so refusals from before the restart do not count for it.
 class RefusedForwardStreams {
  public:
   // True: an earlier command of this stream and epoch was refused. Requires: the target's kind is kPeer.

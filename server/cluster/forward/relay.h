@@ -52,13 +52,15 @@ class Relay : ShardPart {
   void send_command(const ForwardWay& way, std::string frame);
   void connection_lost(NodeId hop, Channel channel);
 
-  // Notes which features of UnderstandsFrame a peer has.
+  // Records which optional kinds of frames a peer has said that it understands (see UnderstandsFrame).
   void heard_features(const PeerIdentity& from, uint64_t features) {
     features_[from.node] = {from.incarnation, features};
   }
   bool understands(NodeId node, uint64_t feature) const;
-  void command_came(const PeerIdentity& from);  // Forgets the features of a former life of the peer.
-  bool takes_pieces(NodeId node) const;         // True: the node understands an answer that comes in pieces.
+  // Call it for each command that a peer forwards. If the peer has restarted since it announced which kinds of frames
+  // it understands, that announcement is dropped, because the peer may run another version now.
+  void command_came(const PeerIdentity& from);
+  bool takes_pieces(NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
   std::optional<RelayFrame> on_relay(const PeerIdentity& from, const SharedBytes& frame);
@@ -72,9 +74,9 @@ class Relay : ShardPart {
  private:
   void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
-  // The features of each peer, with the life in which it has told them.
+  // The optional kinds of frames that each peer understands, with its boot counter at the time when it said so.
   std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;
-  std::set<ForwardWay> told_;  // The routes over which this node has sent its features.
+  std::set<ForwardWay> told_;  // The routes over which this node has announced which kinds of frames it understands.
   std::map<NodeId, Instant> unreached_since_;
   std::map<NodeId, NodeId> back_through_;  // For each node whose last command was relayed, the node that relayed it.
   // For each node, the senders whose frames were passed on to it since its connection was last lost.

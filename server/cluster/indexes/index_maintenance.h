@@ -24,13 +24,15 @@ class IndexMaintenance : ShardPart {
         shared_rows_(shared_rows),
         transactions_(transactions) {}
 
-  // Schedules a drain of the range's outbox, and with `all` also a pass over its rows. It calls no replica.
+  // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
+  // that indexes the range's rows. It calls no replica.
   void wake(RangeId range, bool all);
 
  private:
-  // Names a chore. The flag is true for the range's pass, and false for its drain.
+  // Identifies a background task of a range. The flag is true for building indexes, and false for publishing updates.
   using Name = std::pair<RangeId, bool>;
-  // A pass or a drain. It goes through its range once, and once more if it is woken meanwhile.
+  // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
+  // it is woken meanwhile.
   struct Chore {
     std::string position = {};
     bool again = false;
@@ -53,7 +55,8 @@ class IndexMaintenance : ShardPart {
   SystemRowStore& shared_rows_;
   TransactionCoordinator& transactions_;
   std::map<Name, Chore> chores_;
-  std::array<std::deque<Name>, 2> queued_;  // Index 0 is for drains, and index 1 for passes.
+  // The tasks that wait to run: [0] those that publish index updates, [1] those that build indexes.
+  std::array<std::deque<Name>, 2> queued_;
   std::array<size_t, 2> running_{};
   uint64_t publications_ = 0, evaluations_ = 0;
 };

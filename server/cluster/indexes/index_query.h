@@ -21,7 +21,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     bool profiles = false, deletes = false;
   };
 
-  // `done` gets the reply once, in a later turn.
+  // `done` gets the reply once, in a later iteration of the event loop.
   IndexQuery(const IndexAsker& asker, const CommandCall& call, Plan plan, ReplyDone done);
   void start();
 

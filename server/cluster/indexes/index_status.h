@@ -16,12 +16,14 @@ struct IndexAsker {
 inline constexpr std::string_view kUnreadableIndexPage =
     "-ERR internal error: the answer of a range could not be read\r\n";
 
-// The callback of ask_index_status() runs in a later turn. `error` is a whole RESP reply, or empty.
+// The callback of ask_index_status() runs in a later iteration of the event loop. `error` is a whole RESP reply, or
+// empty.
 using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
 void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
                       IndexStatusDone done);
 
-// A chain of pages goes through the slots of each range. `page` makes the part that begins at a position.
+// Returns the first of the paged requests that go through the slots of one range. `page` builds the request for the
+// rows between two positions.
 RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
                                   const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
 RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call);

@@ -11,7 +11,7 @@ namespace cairn::server {
 
 class SystemRowStore;
 
-// Every `done` runs once, in a later turn. Thread safety: on the range loop.
+// Every `done` runs once, in a later iteration of the event loop. Thread safety: on the range loop.
 class SearchCommandRunner : ShardPart {
  public:
   SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
@@ -22,7 +22,7 @@ class SearchCommandRunner : ShardPart {
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
   bool has_named(KeyspaceId keyspace) const;
   void drop_named(KeyspaceId keyspace, ReplyDone done);
-  // Asks group 0 for an index of series labels, because a search has filtered by them.
+  // Asks the cluster to create an index of the labels of time series, because a search has filtered by labels.
   void want_labels(KeyspaceId keyspace);
 
  private:
@@ -36,7 +36,7 @@ class SearchCommandRunner : ShardPart {
   void inform(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void query(const CommandCall& call, const Index& index);
-  // Sends a request to group 0. `done` gets a reply for the client.
+  // Sends a request to the leader of the system range. `done` gets a reply for the client.
   void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
   ReplyDone delivery(const CommandCall& call);
   void answer(const CommandCall& call, std::string reply);

@@ -18,12 +18,14 @@ class BootstrapCheck : NodePart {
  public:
   BootstrapCheck(const NodePart& part, ClusterJoin& joining) : NodePart(part), joining_(joining) {}
 
-  Result<void> load() const;  // kInvalidArgument: another cluster has claimed this directory's node
+  // Fails with kInvalidArgument if another cluster has earlier claimed this node as one of its members.
+  Result<void> load() const;
   // Without --join the node creates a cluster at once. Otherwise it asks those nodes first: it joins if one is a member
   // of a cluster, and creates one when all say that they are not.
   Result<void> begin();
   void asked_by(const LifeFrame& frame);
-  // A node of another cluster has looked for its member `wanted` here. That stops a node that has just founded its own.
+  // Reports that a node of another cluster expects its member `wanted` at this address. If this node has just created a
+  // cluster, it stops, because it is probably that member with a lost disk.
   void claimed(const std::string& cluster, NodeId caller, NodeId wanted);
 
  private:
@@ -40,7 +42,8 @@ class BootstrapCheck : NodePart {
   ClusterJoin& joining_;
   size_t rounds_ = 0;
   Instant yields_until_ = 0;  // Until then this node creates no cluster, because another node is about to create one.
-  Instant new_until_ = 0;     // Until then claimed() can stop this node. 0: this process has created no cluster.
+  // Until then this node stops if another cluster claims it as a member. 0: this process has created no cluster.
+  Instant new_until_ = 0;
 };
 
 }  // namespace cairn::server

@@ -29,7 +29,7 @@ std::string removed_text(NodeId node);  // The message of a node that was remove
 
 class ClusterJoin : NodePart {
  public:
-  // `adopt_identity` runs once, when the node begins to take part. It makes `links`.
+  // `adopt_identity` runs once, when the node begins to act as a member of its cluster. It must create `links`.
   ClusterJoin(const NodePart& part, BootstrapCheck& bootstrap_check, PlannerDriver& planner,
               const std::unique_ptr<LinkDriver>& links, std::function<Result<void>()> adopt_identity)
       : NodePart(part),
@@ -38,13 +38,14 @@ class ClusterJoin : NodePart {
         links_(links),
         adopt_identity_(std::move(adopt_identity)) {}
 
-  // Loads the peers that the last process knew. kInvalidArgument: the directory was refused for good.
+  // Loads the peers that this node knew before its restart. kInvalidArgument: the data directory was found to be an
+  // outdated copy, and must never run again.
   Result<void> load();
   Result<void> bootstrap();  // Creates a cluster, with this node as its first member.
   // Asks the addresses of --join in turn to admit this node, until one has accepted or refused it.
   void ask(size_t attempt);
-  // A member was started again. It takes part once it is clear that no other process is this node, and that the
-  // directory is no older copy: nobody is told anything before.
+  // Rejoins the cluster after a restart. The node first makes sure that no other process runs as this node, and that
+  // its data directory is not an outdated copy. Only then does it act as a member.
   Result<void> come_back();
   void announce();      // Tells the other nodes what they have to know about this one. Call it in every tick.
   void update_peers();  // Gives the present addresses of the peers to the links and the transport.
@@ -77,7 +78,8 @@ class ClusterJoin : NodePart {
   void record_level();
   void settle_copy();
   void note_unanswered(const std::string& address);
-  // On the leader of group 0 of a restored copy, this writes the new cluster id and addresses into the system range.
+  // In a cluster that was restored from copied data directories, the leader of the system range calls this to record
+  // the new cluster id and addresses.
   void claim_copy();
   void serve_join(const JoinFrame& frame, Transport::CallDone done);
   void serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
@@ -127,9 +129,10 @@ class ClusterJoin : NodePart {
   std::string wrong_address_;        // The last logged complaint about this node's own peer address.
   bool addresses_accepted_ = false;  // A member has answered that this node's addresses are recorded.
   std::string announce_to_;          // The address to which the last answer has referred this node, or empty.
-  std::set<NodeId> told_;            // The peers that know this process and its address.
+  std::set<NodeId> told_;            // The peers that have been told of this run of the process and of its address.
   Instant tell_at_ = 0;
-  // A request to join includes these once the cluster has asked for them.
+  // Whether the cluster has asked that requests to join include this build's format level, and this node's port for
+  // cluster clients.
   bool names_level_ = false, names_cluster_port_ = false;
   bool names_tls_port_ = true;  // A request to join includes the TLS port, until an older build has rejected that.
   Instant record_level_at_ = 0;

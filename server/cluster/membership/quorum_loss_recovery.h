@@ -19,7 +19,8 @@ class QuorumLossRecovery : NodePart {
   Result<Losses> losses(const std::set<NodeId>& lost) const;
   // Declares the nodes lost for good. Requires: losses() has no objection.
   Result<void> give_up(const std::set<NodeId>& lost);
-  bool recovers() const;  // Nodes were given up on this node, and group 0 has not recorded that yet.
+  // Whether the operator has declared nodes lost on this node, and the cluster's metadata does not record that yet.
+  bool recovers() const;
   void tick(Instant now);
 
  private:

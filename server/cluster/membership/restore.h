@@ -29,7 +29,8 @@ struct RestoredCopy {
 // Until the directory has served in its copy, another name corrects the first one.
 // kInUse: a node runs on it. kNotFound: it holds no member. kInvalidArgument: the name.
 Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name);
-// Makes the name of the copy final. It is called once the directory serves in its copy.
+// Makes the name of a restored cluster final. It is called once this data directory has run as a member of that
+// cluster.
 Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir);
 // Advice for a restored copy that meets a node of another cluster.
 std::string mistyped_name_advice(const Identity& identity);

@@ -11,8 +11,8 @@
 
 namespace cairn::server {
 
-// Returns the known incarnation of the asking node if that shows the asker to be an outdated copy: it is newer than the
-// asker's, or has the same number but was another process. Otherwise 0.
+// Detects a peer that runs on an outdated copy of its data directory. Returns the boot counter known for that peer if
+// it is higher than the one in `asking`, or is equal but belonged to another process. Otherwise returns 0.
 Incarnation newer_life(const PeerHint& known, const LifeFrame& asking);
 
 class StartupResponder final : public TransportEvents {

@@ -19,7 +19,7 @@ struct AdviceFacts {
     std::string zone = {};
     bool stays = true;
     std::string version = {};  // Empty: the node's version is not known.
-    uint32_t level = 0;        // The highest cluster level that the node's build can read.
+    uint32_t level = 0;        // The highest format version (cluster level) that the node's build can read.
     bool stale_users = false;
   };
   struct Range {

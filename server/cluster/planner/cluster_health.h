@@ -30,7 +30,8 @@ struct HealthView {
     bool stands_still = false;        // The node counts as unreachable because its disk or its loop is stuck.
     std::string peer_address;         // The address at which this node calls it.
     bool leaves = false;
-    bool given_up = false;  // A recovery has given the node up, or another one has its place. It must not come back.
+    // The node was declared lost in a recovery, or another node has replaced it. It must not come back.
+    bool given_up = false;
   };
   struct Range {
     RangeId id;

@@ -1,5 +1,5 @@
 // What the leader of group 0 does next for the cluster: members and voters of group 0, the ranges of a new cluster, the
-// level, orders for ranges, the advertised slot map. Pure: facts in, at most one step out.
+// format level, moves, splits and merges of ranges, the advertised slot map. Pure: facts in, at most one step out.
 #pragma once
 
 #include <map>
@@ -26,7 +26,8 @@ using PlannedStep = std::variant<std::monostate, consensus::ChangeConfig, consen
 
 class Planner {
  public:
-  // std::monostate: nothing to do now. Ask again when the step before is done, or time has passed.
+  // Returns the next step, or std::monostate if there is nothing to do now. Call it again when that step is done, or
+  // time has passed.
   PlannedStep next(const PlannerFacts& facts);
   void carried_out(const Request& report) { director_.carried_out(report); }
   QuorumLossPlanner& recovery() { return recovery_; }
@@ -42,8 +43,9 @@ class Planner {
   QuorumLossPlanner recovery_;
   // Whether each node is up, reached by a quorum and has room on its disk, and since when that is so or not so.
   std::map<NodeId, std::pair<bool, Instant>> serving_;
-  std::vector<uint64_t> mapped_;        // The inputs for which the slot map was last found to need no change.
-  std::pair<Term, uint32_t> readable_;  // The cluster level that all members can read, as seen in this term.
+  std::vector<uint64_t> mapped_;  // The inputs for which the slot map was last found to need no change.
+  // The highest format version (cluster level) that all members can read, and the term in which that was seen.
+  std::pair<Term, uint32_t> readable_;
   Instant readable_since_ = 0;
   Instant transfer_at_ = 0;  // The leadership of group 0 is not transferred again before this time.
 };

@@ -11,12 +11,13 @@
 
 namespace cairn::server {
 
-// A refusal contains these words if the next report of the range's leader may end it, as just after a split or an
-// election.
+// The message of a refusal contains these words if the cause is temporary and may end with the next report of the
+// range's leader, as just after a split or an election.
 inline constexpr std::string_view kJustNow = " just now";
 
-// The change has one event, which says what will happen; it has no rows if that is so already. kNotFound: no such range
-// or node. Any other error: it cannot be, for the reason in the message.
+// Returns the change of the cluster's metadata that fulfils the request, with one sentence that describes it. The
+// change has no rows if the request is fulfilled already. kNotFound: there is no such range or node. Any other error
+// says why the request is refused.
 Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts);
 
 // The RESP reply for a result of grant(): a simple string, or an error of requests.h.
@@ -24,7 +25,7 @@ std::string reply_of(const Result<DirectoryChange>& granted);
 
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.
 std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts);
-// The reasons, as sentences, why the order of a range cannot be carried out just now.
+// The reasons, as sentences, why the planned move, split or merge of a range cannot be carried out just now.
 std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

@@ -12,7 +12,7 @@ inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  //
 // As grant(), for the requests about an index. The message of an error is the text of a client's reply.
 Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);
 
-// An index of the keyspace that would lose keys to a rule with this prefix. Null: there is none.
+// Returns an index of the keyspace that would lose keys if a rule sent this prefix to another keyspace, or null.
 const search::Definition* index_beside_rule(const Directory& directory, KeyspaceId keyspace, std::string_view prefix);
 
 }  // namespace cairn::server

@@ -32,7 +32,8 @@ struct Job {
   std::string text = {};
   RangeId range = {};
   NodeId node = {};
-  uint64_t serial = 0;           // The serial of a range's order, or the id of the snapshot, index or backup job.
+  // The serial number of a range's move, split or merge, or the id of the snapshot, index or backup job.
+  uint64_t serial = 0;
   uint64_t done = 0, total = 1;  // Progress: bytes of a snapshot or backup, percent of an index, otherwise ranges.
   std::vector<std::string> blocked_by = {};
   KeyspaceId keyspace = {};  // Only the job of an index has a keyspace.
@@ -43,11 +44,13 @@ struct Job {
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
-std::string job_id(RangeId range, uint64_t serial);  // The id of the job that carries out this order.
-// The words with which the text of a decision ends if its order replaces that of this job.
+// The id of the job for the range's move, split or merge with this serial number.
+std::string job_id(RangeId range, uint64_t serial);
+// Returns the suffix for the description of a planned move that replaces, and so cancels, the given job.
 std::string taken_back_mark(std::string_view job);
 
-// A recovery, the nodes that leave or have left, the orders of ranges, and the indexes that are being built.
+// Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
+// that are being built.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
 // The request to the leader of group 0 that cancels a job of cluster_jobs(). An error says why it is too late.

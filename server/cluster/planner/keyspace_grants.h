@@ -28,10 +28,10 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
 // number has one.
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
 
-// Gives an order to each range whose fenced prefixes differ from the prefix rules, or whose indexes differ from those
-// of its keyspace.
+// Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
+// or whose indexes differ from those of its keyspace.
 void follow_rules(const Directory& directory, RangeChangeOrders& edits);
-// Whether all ranges of the keyspace refuse exactly the prefixes that rules take from it.
+// Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces.
 bool fences_stand(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);

@@ -23,7 +23,7 @@ struct PlannedNode {
   bool leaving = false;            // The node is shutting down gracefully.
   bool has_room = true;            // False: the node's disk is full.
   std::vector<NodeId> hears = {};  // The nodes that this one reaches.
-  uint32_t level = kFirstLevel;    // The highest cluster level that the node's build can read.
+  uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
   Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
   std::optional<std::string> zone = {};  // The zone that the node has reported.
 };
@@ -37,7 +37,7 @@ struct PlannerFacts {
   const config::NodeSettings* settings = nullptr;
   // Only a node that was told to create a cluster has this: the first records of the cluster and of the node.
   std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
-  // The planning node is among them, but without `reachable`, `leaving` and `hears`.
+  // All nodes of the cluster. The entry of the planning node itself leaves `reachable`, `leaving` and `hears` unset.
   std::map<NodeId, PlannedNode> nodes;
   // The last leader of a range that this node has heard of, or 0.
   std::function<NodeId(RangeId)> leader_of = [](RangeId) { return NodeId{}; };
@@ -62,7 +62,7 @@ struct PlannerFacts {
         found != ranges->end() && found->second.generation == row.generation && reaches(found->second.leader);
     return holds ? &found->second : nullptr;
   }
-  // None: the cluster is below the level from which ranges report their kinds of commands.
+  // Classifies the keyspace's recent workload. None: the cluster's format level is too low for ranges to report it.
   std::optional<WorkloadHistory::Verdict> traffic_of(KeyspaceId keyspace) const {
     if (traffic == nullptr || directory->level() < kSoleRangeLevel) return std::nullopt;
     return traffic->judge(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);

@@ -19,14 +19,16 @@ namespace cairn::server {
 class RangeChangeOrders;
 
 struct SurvivingReplica {
-  enum class State : uint8_t { kUseless, kFollows, kLeads };  // kUseless: blank, damaged or without a vote
+  // kUseless: the replica is empty, is damaged or has no vote.
+  enum class State : uint8_t { kUseless, kFollows, kLeads };
   State state = State::kUseless;
-  sharding::RangeDescriptor shape;  // `members` are the voters of its configuration, and `joining` all the others
+  // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
+  sharding::RangeDescriptor shape;
 };
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas);
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes);
 
-// What giving up these nodes means for a range, as far as its row tells.
+// What a range loses if some nodes are declared lost for good, as far as the cluster's metadata tells.
 struct RangeLoss {
   RangeId range;
   std::vector<NodeId> survivors;  // Empty: no copy survives, and the range begins again without data.
@@ -37,10 +39,11 @@ struct Losses {
   std::vector<RangeLoss> ranges;    // The ranges that can no longer elect a leader or accept writes, group 0 first.
   std::vector<std::string> others;  // The admin addresses of the other survivors.
 };
-// An error says why the nodes cannot be given up.
+// Works out what declaring these nodes lost for good would cost. An error says why that is not allowed.
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts);
 
-// Whether some of these nodes are given up on this node, but not yet in the system range.
+// `given_up` are the nodes that the operator has declared lost for good. Returns true if the cluster's metadata does
+// not record all of them as lost yet.
 bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory);
 
 class QuorumLossPlanner {
@@ -57,7 +60,7 @@ class QuorumLossPlanner {
   Instant all_told_at_ = kNever;
 };
 
-// Orders moves for the ranges that have lost their majority, so that the lost nodes are no longer their members.
+// Plans moves for the ranges that have lost their majority, so that the lost nodes are no longer their members.
 void shed_given_up(const Directory& directory, RangeChangeOrders& edits);
 
 }  // namespace cairn::server

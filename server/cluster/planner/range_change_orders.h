@@ -1,4 +1,4 @@
-// Writes orders into the rows of ranges, each with its reason. Pure.
+// Writes orders (planned moves, splits, merges and the like) into the metadata of ranges, each with its reason. Pure.
 #pragma once
 
 #include <string>
@@ -12,7 +12,8 @@ class RangeChangeOrders {
  public:
   RangeChangeOrders(const PlannerFacts& facts, bool by_operator) : facts_(facts), by_operator_(by_operator) {}
 
-  // In all functions `why` may be empty. Requires: the ranges have no order yet; only move() may replace one.
+  // In all functions `why` may be empty. Requires: no change is planned for the ranges yet; only move() may replace
+  // one.
   void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
   void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
   void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
@@ -20,7 +21,7 @@ class RangeChangeOrders {
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
   void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
-  // Orders both ranges to freeze for their merge. They keep the decision that `right` has.
+  // Tells both ranges to stop taking commands for their merge. Both keep the reason that is recorded for `right`.
   void freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
   void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
   RangeId new_id();  // Returns a range id that was never used before.

@@ -1,6 +1,6 @@
-// The part of the planner that looks after ranges. It records the orders that ranges have carried out, gives the orders
-// that sharding/planner.h plans, and removes leaving nodes once they are empty. Pure. Its members may be lost at any
-// time, as when group 0 changes its leader.
+// The part of the planner that looks after ranges. It records the moves, splits and merges that ranges have carried
+// out, orders those that sharding/planner.h plans, and removes leaving nodes once they are empty. Pure. Its members may
+// be lost at any time, as when group 0 changes its leader.
 #pragma once
 
 #include <map>
@@ -24,7 +24,7 @@ class RangeDirector {
   struct Progress {
     uint64_t serial = 0;
     Instant since = kNever;
-    // The nodes that have carried out the order, and where their replicas stood.
+    // The nodes that have carried out the planned change of the range, and how far each had applied its log.
     std::map<NodeId, storage::AppliedPosition> done;
   };
   // A merge stops its two ranges for a moment. So after one has failed, the next try waits, and longer each time.
@@ -42,7 +42,7 @@ class RangeDirector {
   std::map<RangeId, Progress> progress_;
   std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.
   Instant planned_at_ = 0;
-  // The versions of the directory's ranges and of their facts at the last plan.
+  // The versions of the range metadata and of the reported range statistics when the last plan was made.
   uint64_t planned_rows_ = 0, planned_facts_ = 0;
   std::vector<sharding::NodeCondition> planned_nodes_;
 };

@@ -23,15 +23,17 @@ class WorkloadHistory {
   };
   struct Verdict {
     sharding::Traffic traffic = {};
-    bool too_large = false;   // Within the settle time a crossing command has exceeded the limits of a transaction.
+    // A command on several slots has recently (within the settle time) exceeded the limits of a transaction.
+    bool too_large = false;
     std::string prefix = {};  // The key prefix of the last commands that used several slots.
   };
 
   // Records one second of traffic. Keyspaces that `seconds` lacks are forgotten.
   void sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
 
-  // `recorded` says that group 0 lists the keyspace as crossing. That holds until this node has watched it for the
-  // settle time, so that a restart of all nodes does not split a large range.
+  // Classifies the keyspace's workload. `recorded` says that the cluster's metadata lists the keyspace as having
+  // commands on several slots. That is trusted until this node has watched the keyspace for the settle time, so that a
+  // restart of all nodes does not split a large range.
   Verdict judge(KeyspaceId keyspace, bool recorded, const config::NodeSettings& settings, Instant now) const;
 
  private:

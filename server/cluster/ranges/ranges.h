@@ -76,19 +76,21 @@ class Ranges : ShardPart {
   Replica* at(KeyPlace place, std::string_view key) const;
   // Whether the replica has had the time to learn its leader, and is not about to be destroyed.
   bool established(const Replica& replica) const;
-  // Whether the row still names this convergent replica. False: it has left, although its node may have got another
-  // one.
+  // Whether the range's metadata still lists this convergent replica. False: the replica was removed, although its node
+  // may have got a new replica of the range.
   bool is_named(const Replica& replica, const sharding::RangeDescriptor& row) const;
 
-  // The replicas that periodic work looks at: the busy ones, and some idle ones in turn. Those behind `after` come
-  // first.
+  // The replicas that periodic work looks at: the busy ones, and some idle ones in rotation. Those with a range id
+  // above `after` come first.
   std::vector<Replica*> attended(RangeId after = {}) const;
-  void attend(const Replica& replica);          // The replica has worked, so periodic work looks at it.
-  void stir() { hurried_ = replicas_.size(); }  // The cluster has changed, so idle replicas get their turns sooner.
+  void attend(const Replica& replica);  // The replica has worked, so periodic work looks at it.
+  // Makes periodic work visit the idle replicas sooner, because the cluster has changed.
+  void stir() { hurried_ = replicas_.size(); }
 
   // The replica of the range on another node that a message is for; 0: not known yet.
   ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
-  // The replica that a message is for. Null: an unknown range, or another life of a replica: it is dropped.
+  // Returns the local replica that a consensus message is for. Null: the message is to be dropped, because the range is
+  // unknown, or its sender or receiver is a replica that has been removed or replaced.
   Replica* addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
 
   // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
@@ -145,8 +147,8 @@ class Ranges : ShardPart {
   std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.
   std::set<RangeId> newborn_;
   std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
-  size_t hurried_ = 0;                // So many more turns of idle replicas come at the faster pace.
-  RangeId visited_;                   // The last idle replica that had its turn.
+  size_t hurried_ = 0;                // Periodic work makes so many more visits to idle replicas at the faster pace.
+  RangeId visited_;                   // The last idle replica that periodic work has visited.
   // Remote replicas that have sent messages, but that the local configuration does not know yet.
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;
 };

@@ -33,7 +33,8 @@ class ReplicaRepairs : ShardPart {
   // True: SSTables that only a damaged manifest names must not be deleted yet.
   bool keeps_files() const { return !manifests_.empty(); }
 
-  // The log is a new one in place of a damaged one: replicas that it does not know may have been in that.
+  // True if the shared log was damaged and has been replaced by a new one. Replicas that the new log does not know may
+  // have existed in the old one.
   bool log_damaged = false;
   void count_mended(RangeId range);
 

@@ -13,9 +13,10 @@ class SplitsAndMerges : ShardPart {
   SplitsAndMerges(const ShardPart& part, ShardStorage& storage, Ranges& ranges, ReplicaHost& host)
       : ShardPart(part), storage_(storage), ranges_(ranges), host_(host) {}
 
-  // Splits the parent's tablet as `order` says. `at` is the position of the log entry that splits.
+  // Splits the parent's tablet as the planned split in `order` says. `at` is the position of the log entry that splits.
   void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
-  // Whether the local replica of this row is made by a merge of two local replicas. The call may begin that merge.
+  // Whether the local replica of the range `row` is to come from merging two local replicas. The call may begin that
+  // merge.
   bool makes(const sharding::RangeDescriptor& row);
 
  private:

@@ -46,33 +46,35 @@ class ClusterPubSub final : ShardPart, public Peers {
   // `done` runs when every member has applied the system range up to `index`, or after `limit`.
   void when_applied(LogIndex index, Duration limit, Task done);
 
-  // Sends the notices of a range's local leader to their listeners. `client_node` is where the command came from, or 0
-  // for this node. It calls no replica.
+  // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
+  // `client_node` is where the command came from, or 0 for this node. It calls no replica.
   void send(RangeId range, NodeId client_node, Notices notices);
   bool congested() const;  // Whether some node takes messages more slowly than they come.
 
   void on_frame(const PeerIdentity& from, std::string_view frame);
   void met(NodeId node);  // The node is reachable again or has restarted.
   void tick(Instant now);
-  // Sends the waiting messages to the home ranges of their channels. Call it at the end of a turn; replicas may get
-  // work.
+  // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
+  // iteration of the event loop. It may give work to local replicas.
   void send_homewards();
-  void end_turn();  // Sends the pending notices. Call it after send_homewards().
+  void end_turn();  // Sends the queued messages and key changes to the other nodes. Call it after send_homewards().
 
  private:
   struct Peer {
     uint64_t sent = 0;  // The number of the last frame that was sent to the peer.
     Instant sent_at = 0;
-    std::string pending;           // The encoded notices for the next frame.
-    bool precede_replies = false;  // Some pending notices must leave before the next reply to the peer.
+    std::string pending;           // The encoded messages, key changes and subscriptions for the next frame.
+    bool precede_replies = false;  // Some of `pending` must be sent before the next command reply to the peer.
 
     Incarnation life;
     uint64_t received = 0;
     Instant heard_at = 0;
     bool silent = false;
-    std::vector<std::string> changed;  // The keys of a write whose last notice has not come yet.
+    // The changed keys of one write that the peer has reported so far, while the rest is still to come.
+    std::vector<std::string> changed;
   };
-  // A kConfirm may carry a question, whose kind is its `slot`. Older builds confirm it without an answer.
+  // What a request for confirmation (Notice kConfirm) asks a peer in addition. The value travels in the field `slot`.
+  // Older builds confirm without an answer.
   enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
   using Answered = std::move_only_function<void(PeerAnswers)>;
   struct Confirmation {
@@ -80,8 +82,8 @@ class ClusterPubSub final : ShardPart, public Peers {
     Answered done;
     std::map<NodeId, std::string> answers = {};
   };
-  // Messages for one home slot in another range. One command is under way at a time, whichever range has the slot by
-  // then: a message that was overtaken would count as repeated.
+  // The published messages whose channels hash to one slot of another range. Only one batch is under way at a time,
+  // even if the slot moves, because a message that was overtaken would be dropped as a duplicate.
   struct Homeward {
     std::string pending;
     bool under_way = false;

@@ -24,7 +24,7 @@ class ClusterUserStore final : ShardPart, public UserStore {
  private:
   void follow_directory();
   void mend_databases();
-  bool renew();  // True: this node has the lease on its copy of group 0.
+  bool renew();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is current.
   void tick();
   bool outdated() const;
 
@@ -32,7 +32,7 @@ class ClusterUserStore final : ShardPart, public UserStore {
   SessionHub& hub_;
   uint64_t row_hash_ = 0;                     // The hash of the row from which the user table was made.
   std::map<uint32_t, KeyspaceId> by_number_;  // The keyspaces for which the user table was made.
-  bool behind_ = false;                       // The node has started with a newer table than its directory has.
+  bool behind_ = false;  // The node has started with a newer user table than its copy of the cluster's metadata has.
   bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
   // For how long group 0 has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;

@@ -25,7 +25,7 @@ class ForwardedCommandServer : ShardPart {
   void answer(const ReplyTarget& target, std::string_view reply);
   void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
-  // Refuses the commands that follow this one in its stream, and sends no answer itself.
+  // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
   void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 

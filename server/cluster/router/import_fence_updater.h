@@ -1,4 +1,4 @@
-// Tells each replica which import its keyspace follows (docs/internals/decisions/imports.md#the-fence).
+// Tells each replica which data import is active in its keyspace (docs/internals/decisions/imports.md#the-fence).
 #pragma once
 
 #include <map>
@@ -12,15 +12,18 @@ class Replica;
 class SystemRowStore;
 
 // Invariant: a leader takes the writes of an import only after its node has caught up with group 0 in the same term.
-// So it knows at least what every earlier leader of its range knew, and the fence of a range never goes back.
+// So it knows at least what every earlier leader of its range knew, and a range never again accepts writes of an import
+// that it has seen end.
 // Thread safety: on the range loop.
 class ImportFenceUpdater : ShardPart {
  public:
   ImportFenceUpdater(const ShardPart& part, Ranges& ranges, SystemRowStore& shared)
       : ShardPart(part), ranges_(ranges), shared_(shared) {}
 
-  uint64_t import_for(const Replica& replica) const;  // The import that the replica follows, as in RowView::import.
-  void confirm_leaders();  // Catches up with group 0, for the leaders that still have kUnconfirmedImport.
+  // The number of the data import whose writes the replica accepts. See RowView::import.
+  uint64_t import_for(const Replica& replica) const;
+  // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
+  void confirm_leaders();
   void forget(RangeId range) { confirmed_.erase(range); }
 
  private:

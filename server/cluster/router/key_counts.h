@@ -20,7 +20,7 @@ class KeyCounter {
   KeyCounter(const Loop& loop, const NodeState& node, const Ranges& ranges)
       : loop_(loop), node_(node), ranges_(ranges) {}
 
-  void tick();                 // It has new tablets count their keys.
+  void tick();                 // Makes the tablets that a split or merge has created count their keys.
   std::string report() const;  // Returns the counts of all replicas on this node, for sum() on any node.
   // Counts each range once, by the replica that has applied most. A range that no report names counts as empty, unless
   // the sum was complete within the last minute.

@@ -1,5 +1,6 @@
-// The import that a keyspace follows, for evaluations that no leader of a range orders: those at the origin of a
-// transaction across ranges, and those in a convergent range (docs/internals/decisions/imports.md#the-fence).
+// Which data import is active in a keyspace, for commands that do not run on the leader of a range: those at the
+// coordinator of a transaction across ranges, and those in a convergent range
+// (docs/internals/decisions/imports.md#the-fence).
 #pragma once
 
 #include "server/commands/import.h"
@@ -7,8 +8,8 @@
 
 namespace cairn::server {
 
-// Returns the import as in RowView::import. A node without a lease on its copy of group 0 may have missed the end of
-// the import, so it gets kUnconfirmedImport.
+// Returns the number of the keyspace's active import, or 0. A node that cannot be sure that its cluster metadata is
+// current may have missed the end of the import, so it gets kUnconfirmedImport.
 inline uint64_t leased_import(KeyspaceId keyspace, SessionHub& hub) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   if (followed == hub.keyspaces.imports.end()) return 0;

@@ -18,20 +18,23 @@ namespace cairn::server {
 // sent in each turn of the loop.
 struct RangeBroadcast {
   struct Part {
-    const CommandSpec* spec = nullptr;  // Null: the range is left out, or its chain ends.
+    // The command for the range. Null: the range is left out, or has no further page.
+    const CommandSpec* spec = nullptr;
     std::vector<std::string> arguments = {};
     uint16_t slot = 0;
-    // Only a page has `next`. It takes the reply, unless that is an error, and makes the next part of the chain.
+    // Set only if the range answers in pages. It gets each reply that is not an error, and returns the request for the
+    // next page.
     std::function<Part(std::string_view reply)> next = {};
-    std::string error = {};  // A part with an error reply ends the whole broadcast.
+    std::string error = {};  // If this error reply is set, the whole broadcast ends with it.
   };
-  // The client's call, without arguments. Its parts run behind the earlier commands of its connection.
+  // The client's command, without arguments. The requests to the ranges run after the earlier commands of its
+  // connection.
   CommandCall call;
-  // If the command has waited before, the first parts look for their leaders only until this time.
+  // If the command has waited before, the first requests look for the leaders of their ranges only until this time.
   Instant deadline = kNever;
   std::function<Part(const sharding::RangeMap::Span& span)> part_for;
-  // `done` runs in a later turn. It gets the replies of all parts that are no pages, in the order of their arrival. If
-  // a part has failed, it also gets the error of the whole broadcast (error_of_parts()).
+  // `done` runs in a later iteration of the event loop. It gets the replies of all requests that are not paged, in the
+  // order of their arrival. If a request has failed, it also gets the error of the whole broadcast (error_of_parts()).
   std::function<void(const std::vector<std::string>& replies, std::string_view error)> done;
   bool repeatable = false;  // The write may run twice, so it is asked again like a read.
 };

@@ -28,13 +28,14 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
   // Returns why a convergent keyspace refuses the command, or nothing. It may choose the consistency of the call.
   std::string admit_convergent(CommandCall& call);
-  // The call runs here or is forwarded, behind the earlier ones of `stream`. Its reply is delivered.
+  // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
   void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
   // The call of a peer runs here, or is refused.
   void serve(RangeId range, const CommandCall& call, bool behind_refusal);
-  // `done` gets the reply of whoever leads the range, once: never inside this call unless that is here.
+  // Sends the call to the leader of the range. `done` gets the reply once, and inside this call only if this node
+  // leads.
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
-  // Asks the leader of the range that has the call's place. `done` gets its reply once.
+  // Asks the leader of the range that has the call's slot or key. `done` gets its reply once.
   void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   // Routes a call again that a local replica has handed back without any effect.
@@ -49,7 +50,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
   void deliver(const ReplyTarget& target, std::string_view reply) override;
   // Notes that a client has closed its connection. The commands of all such clients leave the replicas together, at the
-  // end of the turn.
+  // end of this iteration of the event loop.
   void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
   void withdraw_closed();
   void session_closed(uint64_t session);
@@ -60,7 +61,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool ranges_known(KeyspaceId keyspace = {}) const;
   bool deleted(KeyspaceId keyspace) const;
   bool has_sole_range(KeyspaceId keyspace) const;  // Whether it is a hash keyspace in which one range has all slots.
-  // The place needs a sole range, and the keyspace is known to have several.
+  // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
   bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
   // The last leader of the range that this node has heard of, or 0.
   NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
@@ -69,8 +70,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void ranges_changed(const std::vector<RangeId>& changed);
   void replica_removed(RangeId range);
   void peer_lost(NodeId peer);
-  // A replica may have started, and cannot tell what became of writes before that. So a node that has no replica of a
-  // range learns the commit anew before its next write there.
+  // Marks the known term and commit index as outdated for each range without a local replica, so that they are learned
+  // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
   void outdate_logs();
   void tick();
   void fail_all();        // At shutdown, this answers the waiting commands of clients with an error.
@@ -92,7 +93,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.begin(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
-  // The replica here takes the call if it leads, or is the origin, and has the keys. Null: it does not.
+  // Returns the local replica if it can run the call: it has the keys, and leads or coordinates the range. Otherwise
+  // null.
   Replica* taker(RangeId range, const CommandCall& call);
   // False: the reply comes later. A client that has closed its connection does not wait for memory.
   bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
@@ -119,7 +121,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   uint64_t next_callback_ = 1;
 };
 
-// The stream in which a call keeps its order. Each call of the node itself has its own, so none waits for another.
+// Returns the id of the queue in which a call keeps its order. A client's calls share one queue. Each call of the node
+// itself has its own, so none waits for another.
 inline uint64_t stream_of(const ReplyAddress& address) {
   return address.kind == ReplyAddress::Kind::kCallback ? uint64_t{1} << 63 | address.id : address.id;
 }

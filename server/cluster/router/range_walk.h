@@ -21,8 +21,8 @@ inline constexpr Duration kRangesChangeMax = 5 * kSecond;
 // A walk lives until its reply is given, or nobody wants it any more. Thread safety: on the range loop.
 class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
  public:
-  // This callback runs the call in the range of its place. `done` runs in a later turn, and only if the reply is still
-  // wanted.
+  // This callback runs the call in the range that has its slot or key. `done` runs in a later iteration of the event
+  // loop, and only if the reply is still wanted.
   using Ask = std::function<void(const CommandCall& call, ReplyDone done)>;
   // Requires: the arguments of `call` are valid. `done` gets the reply, never inside start().
   RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done);

@@ -37,7 +37,8 @@ class SystemRowStore final : ShardPart, public ClusterWideValues {
   // that takes more than a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 
-  // `done` gets the reply of the leader of group 0; after a grant, once the directory here shows it.
+  // Sends a request to the leader of the system range. `done` gets the reply, and if the request is granted, only once
+  // this node has applied the change.
   void request(const Request& request, ReplyDone done);
   // `done` runs when all nodes have what group 0 has committed so far, or have been silent for a second.
   void spread(ReplyDone done);
@@ -58,7 +59,8 @@ class SystemRowStore final : ShardPart, public ClusterWideValues {
   bool asking_ = false, failed_ = false;
   FunctionLibraries libraries_;
   uint64_t libraries_hash_ = 0;  // The hash of the row from which `libraries_` was decoded.
-  // These callers wait for the next catch-up, because the one under way began before they came.
+  // The callers that wait for this node's next catch-up with the system range, because the one under way began before
+  // they came.
   std::vector<ReplyDone> learners_;
   bool learning_ = false;
   // The callers of fill_vacancy(), by the database number for which they wait.

@@ -38,7 +38,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         cut_images_(cut_images) {}
 
   bool any_touched() const { return !touched_.empty(); }
-  void end_turns();  // Ends the turn of each replica that was touched.
+  // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
+  void end_turns();
   void arm_deadline_timer();
   void on_log_durable(LogPosition position);
   void touch_those_with_orders();
@@ -108,10 +109,10 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   std::map<RangeId, Instant> deadline_of_;
   TimerId deadline_timer_ = 0;
   Instant deadline_armed_ = kNever;
-  // The orders, by range and serial, that were just reported to group 0 as carried out.
+  // The planned moves, splits and merges, by range and serial number, that were just reported as carried out.
   std::set<std::pair<RangeId, uint64_t>> told_;
   bool expiring_ = false;  // A timer will call expire_keys().
-  RangeId expired_last_;   // The next pass of expire_keys() begins behind this range.
+  RangeId expired_last_;   // The next pass of expire_keys() begins after this range.
 };
 
 }  // namespace cairn::server

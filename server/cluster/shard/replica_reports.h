@@ -47,7 +47,8 @@ class ReplicaReports : ShardPart {
   const Ranges& ranges_;
   const Relay& relay_;
   const DenialLog& denials_;
-  // Each connection of the admin API has at most one gathering.
+  // The questions that other nodes have not answered yet. Each connection of the admin API collects at most one report
+  // at a time, which bounds their number.
   PendingRequests<std::shared_ptr<Gathering>> pending_{[](NodeId node, const std::shared_ptr<Gathering>& gathering) {
     gathering->found.unreachable.push_back(node);
     gathering->count_answer();

@@ -32,7 +32,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   ~Shard() override { loop_.stop(); }
 
   Result<void> open();  // Recovers the log, the tablets and the replicas.
-  // Proposes, sends, syncs and answers what the turn has brought. The loop calls it after each batch of events.
+  // Proposes, sends, syncs and answers what the last batch of events has brought. The loop calls it after each batch.
   void end_turn();
   void tick(Instant now);
   void stop();  // Answers every command that waits. Nothing runs afterwards.
@@ -74,7 +74,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   void on_unsent(NodeId peer, Channel channel) override;
   void on_call(std::string request, Transport::CallDone done) override;
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
-  // Handles a frame about forwarded commands or notices. It may have come through a relay.
+  // Handles a frame about forwarded commands or Pub/Sub messages. It may have come through a relay.
   void on_command_frame(const PeerIdentity& from, const SharedBytes& frame);
 
   // RangeObserver

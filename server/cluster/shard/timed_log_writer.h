@@ -13,7 +13,7 @@
 namespace cairn::server {
 
 // Measures the time in which writes are late. A busy loop learns late that a write has ended, which is no fault of the
-// disk. So a write counts only from one look of the loop to the next, or if it has held the loop itself. Pure.
+// disk. So a write counts as late only between two calls of look(), or if it has blocked the loop itself. Pure.
 class DiskLatencyGauge {
  public:
   void began(Instant now, size_t bytes);
@@ -35,10 +35,10 @@ class DiskLatencyGauge {
   static constexpr uint64_t kSlowPercent = 10, kStrainedPercent = 2;
 
   bool writing_ = false;
-  bool seen_ = false;        // The present write was overdue at the last look.
+  bool seen_ = false;        // The present write was overdue at the last call of look().
   Instant due_at_ = 0;       // When the present write should end, judged by its size.
   Duration write_late_ = 0;  // For how long the present write has been late.
-  Duration late_ = 0;        // The late time of all writes since the last look.
+  Duration late_ = 0;        // For how long writes have been overdue since the last call of look().
   Instant looked_at_ = 0, late_at_ = 0;
   Bucket slow_{kSlowBucket, kSlowPercent}, strained_{kStrainedBucket, kStrainedPercent};
 };

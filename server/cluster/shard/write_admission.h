@@ -22,10 +22,10 @@ class WriteAdmission : ShardPart {
   void resume();               // Lets the replicas go on with the writes that they have held.
   double write_delay() const;  // The delay of writes that lets the flushes keep up, in nanoseconds for each byte.
 
-  // A follower here does not take entries if its flushes lag, or if the log has no room and the others do without this
-  // copy. Its leader sends them again.
+  // Whether a local follower accepts these log entries. It does not if its flushes lag, or if its log is full and the
+  // other replicas can commit without it. The leader then sends the entries again.
   bool takes(const Replica& replica, const consensus::AppendRequest& append) const;
-  // A leader here need not send entries that a follower has no room for.
+  // Whether a local leader should hold this message back, because the follower has no room for its log entries.
   bool keeps_back(RangeId range, NodeId to, const consensus::Message& message) const;
 
  private:
@@ -38,7 +38,7 @@ class WriteAdmission : ShardPart {
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.
   bool pacing_ = false;          // A timer will call resume().
-  RangeId resumed_first_;        // The next pass of resume() begins behind this range.
+  RangeId resumed_first_;        // The next pass of resume() begins after this range.
 };
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@ struct PrefixRule {
   // finds one.
   enum class State : uint8_t {
     kAsked,
-    kFenced,  // The ranges of `from` are ordered to refuse keys with the prefix.
+    kFenced,  // The ranges of the old keyspace, `from`, have been told to refuse keys with the prefix.
     kActive,
   };
   std::string prefix;
@@ -47,8 +47,8 @@ struct Replication {
   bool siblings = false;
   friend bool operator==(const Replication&, const Replication&) = default;
 };
-// The name of the keyspace's durability. If none is chosen, it is `quorum` under its name of the first version,
-// "always".
+// The name of the keyspace's durability setting. The default, `quorum`, is shown as "always", its name in the first
+// version.
 inline std::string_view durability_name(const Replication& chosen) {
   return chosen.gate ? to_string(chosen.gate->mode) : "always";
 }
@@ -73,7 +73,8 @@ struct KeyspaceRecord {
   uint64_t window_ms = 0;
   uint64_t retention_ms = 0;  // For how long the samples of time series stay. 0: for ever.
 
-  uint32_t ranges_min = 0;  // From kSoleRangeLevel on; 0: as the keyspace was created.
+  // The least number of ranges that merges leave. 0: as many as at creation. It is stored from kSoleRangeLevel on.
+  uint32_t ranges_min = 0;
 
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);

@@ -18,7 +18,8 @@
 
 namespace cairn::server {
 
-// Which disks and logs are full. Health writes it. A peer's disk or log counts as full until the instant in its map.
+// Which disks and logs are full. NodeHealthMonitor writes it. A peer's disk or log counts as full until the instant in
+// its map.
 struct FullDisks {
   bool own = false;      // This node's disk is full, or was a moment ago.
   bool any_log = false;  // Some peer's last report, however old, says that its log is full.
@@ -36,8 +37,8 @@ struct NodeState final : consensus::LivenessView {
   Identity identity;
   bool first_life = false;  // The data directory was empty when this process started.
   bool draining = false;
-  // The address of this process's cluster port, or empty if it has none. While this is unset, the node's record in
-  // group 0 holds.
+  // The address of this process's port for cluster clients, or empty if it has none. While this is unset, the address
+  // in the cluster's metadata holds.
   std::optional<std::string> cluster_address;
   Directory directory;
   bool directory_loaded = false;

@@ -12,7 +12,8 @@ size_t count_sites(const Directory& directory);  // The number of zones among th
 // Why the keyspace cannot be replicated as its record says. Empty: it can.
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory);
 
-// Why the keyspace cannot have its ranges_min. Empty: it can. `whole` says that it has the sharding whole.
+// Why the keyspace's minimum number of ranges is not allowed, or empty if it is. `whole` says that the keyspace has the
+// setting `sharding: whole`.
 std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level);
 
 }  // namespace cairn::server

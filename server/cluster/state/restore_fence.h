@@ -1,4 +1,4 @@
-// The head of the row `b` of the system range: the databases that follow a restore as they would follow an import
+// The head of the row `b` of the system range: the databases that accept only the writes of a running restore
 // (docs/internals/decisions/backups.md#the-fence). Pure.
 #pragma once
 
@@ -9,9 +9,11 @@
 
 namespace cairn::server {
 
-// The fence is stored in the same row as its job, so one change of that row ends both.
+// The databases that only a running restore may write to. They are stored in the same row as the restore job, so one
+// change of that row ends the job and opens them again.
 struct RestoreFence {
-  static constexpr uint8_t kRowFormat = 2;  // A row of format 1 has no fence.
+  // The version of the row's encoding. A row of version 1 does not list such databases.
+  static constexpr uint8_t kRowFormat = 2;
 
   std::string import = {};  // The id that the writes of the restore must bring.
   std::vector<uint64_t> databases = {};

@@ -29,7 +29,8 @@ class ShardHost {
   virtual bool use_reserve() = 0;  // Frees the reserve. True: the disk was full, and there is space now.
   virtual void check_reserve() = 0;
 
-  virtual void hear_links() = 0;  // Takes the reports of the node links that were not urgent enough to wake the loop.
+  // Takes in the heartbeat reports about peers that were not urgent enough to wake the event loop.
+  virtual void hear_links() = 0;
   virtual Topology topology() const = 0;
   virtual InfoSections info_sections() const = 0;
 

@@ -18,16 +18,17 @@ struct KeyspaceMetrics {
 // Counts the transactions across ranges of this shard's clients. A command, an EXEC and a script count as one each.
 struct TransactionMetrics {
   Counter committed, read, failed;  // `read` counts the transactions that have changed nothing.
-  Counter groups;                   // The commits. Each one serves one or more transactions.
+  Counter groups;                   // The commits. One commit serves a batch of one or more transactions.
   Counter retries;                  // The attempts that have met a conflict, or lost their locks.
-  Counter settled;  // The intents in ranges that are led here, whose outcome had to be asked of their anchor range.
+  // The prepared writes in ranges led here whose outcome had to be asked of the range that stores the commit decision.
+  Counter settled;
   DurationHistogram duration;
 };
 
 struct IndexMetrics {
   Counter queries;    // The index queries of the shard's connections.
   Counter steps;      // The steps of index maintenance in ranges that are led here.
-  Counter published;  // The documents whose terms have left an outbox.
+  Counter published;  // The documents whose pending index updates have been written to a global index.
 };
 
 // Counts the INDETERMINATE replies to the shard's connections, by their cause.
@@ -46,9 +47,10 @@ struct ShardMetrics {
   Counter commands_local;  // The commands that a local leader has taken directly.
   Counter frames;          // The frames sent to other nodes, for replication and for commands.
   Counter handovers;
-  Counter messages;                 // The published messages that were sent to their subscribers from here.
-  Counter messages_dropped;         // How often messages could not reach the home range of their channel.
-  Counter notice_gaps;              // How often frames of notices from another node were lost.
+  Counter messages;  // The published messages that were sent to their subscribers from here.
+  // How often published messages could not reach the range that has the slot of their channel.
+  Counter messages_dropped;
+  Counter notice_gaps;  // How often frames with Pub/Sub messages or cache invalidations from another node were lost.
   DurationHistogram pace_waits[2];  // How long writes were slowed: [0] for local flushes, [1] for those of followers.
   Counter memory_stalls;            // How often writes stopped because the memtables took all their memory.
   Counter repairs;                  // The damaged replicas that were mended.

@@ -1,5 +1,6 @@
-// Finishes transactions across ranges after their decision. It tells the ranges with intents the outcome, and then lets
-// the anchor range forget its decision. It also finishes the transactions of an origin that has gone silent.
+// Finishes transactions across ranges after their decision. It tells the outcome to the ranges with intents (prepared
+// writes), and then lets the anchor range, which stores the decision, forget it. It also finishes the transactions of a
+// coordinator that has gone silent.
 #pragma once
 
 #include <map>
@@ -8,8 +9,8 @@
 
 namespace cairn::server {
 
-// Runs the next slice of a transaction with many keys in a later turn of the loop. A task that is merely posted may run
-// in the same turn, before any reply has left.
+// Runs the next slice of a transaction with many keys in a later iteration of the event loop. A task that is merely
+// posted may run in the same iteration, before any reply has been sent.
 inline void run_next_slice(const Loop& loop, Task task) { loop.run_after(100 * kMicrosecond, std::move(task)); }
 
 // Invariant: a decision is forgotten only after every other range of its transaction has confirmed that it has followed
@@ -19,15 +20,17 @@ class IntentResolver : ShardPart {
   IntentResolver(const ShardPart& part, Ranges& ranges, RangeRouter& router)
       : ShardPart(part), ranges_(ranges), router_(router) {}
 
-  // Tells the other ranges that the anchor has committed. `anchor` and `others` are one key of each range. `done` runs
-  // when all have answered. One turn of the loop tells `ranges_at_once` of them.
+  // Tells the other ranges of a transaction that it has committed. `anchor` is a key of the range that stores the
+  // decision, and `others` has one key of each other range. `done` runs when all have answered. One iteration of the
+  // event loop tells `ranges_at_once` of them.
   void commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
               const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
               size_t ranges_at_once = SIZE_MAX);
-  void tick();  // Looks for overdue intents and decisions in the ranges that this node leads.
+  void tick();  // Looks in the ranges that this node leads for prepared writes and commit decisions that are overdue.
 
  private:
-  // The decisions of one anchor range that all other ranges have followed. One step forgets them together.
+  // The commit decisions stored in one range that all other participating ranges have applied. One request deletes them
+  // together.
   struct Followed {
     TransactionStepSender sender;
     std::string key;
@@ -48,7 +51,7 @@ class IntentResolver : ShardPart {
 
   Ranges& ranges_;
   RangeRouter& router_;
-  // The map's key is the anchor range, which cannot split while it has a decision.
+  // The map's key is the range that stores the commit decisions. It cannot split while it has one.
   std::map<RangeId, Followed> followed_;
 };
 

@@ -1,4 +1,4 @@
-// The names of keys that the origin of a transaction has fetched for KEYS, SCAN, DBSIZE and RANDOMKEY in a script.
+// The names of keys that the coordinator of a transaction has fetched for KEYS, SCAN, DBSIZE and RANDOMKEY in a script.
 // Pure.
 #pragma once
 
@@ -16,7 +16,7 @@ class KeyListing {
  public:
   explicit KeyListing(uint64_t page_rows) : page_rows_(page_rows) {}
 
-  // Returns a fetched page that goes on behind `position`, or null. The page has at least the meta rows whose keys
+  // Returns a fetched page that continues after `position`, or null. The page has at least the meta rows whose keys
   // match the pattern.
   const RowAnswer::Page* find(std::string_view pattern, std::string_view position) const;
   void want(std::string_view pattern, std::string_view position);  // Notes the page that is to be fetched next.
@@ -28,7 +28,7 @@ class KeyListing {
   void clear() { pages_.clear(); }
 
  private:
-  // The map's key is the position behind which a page begins.
+  // The fetched pages of key names. The map's key is the row key after which a page begins.
   using Pages = std::map<std::string, RowAnswer::Page, std::less<>>;
 
   const uint64_t page_rows_;

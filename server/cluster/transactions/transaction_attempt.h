@@ -18,10 +18,10 @@ namespace cairn::server {
 // The most keys that one transaction may use, and the most bytes that their names may have together.
 inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
 
-// A transaction begins no further attempt after this time, and an attempt gives up its place in a leader's queue.
+// After running for so long, a transaction is not retried, and an attempt stops waiting in a leader's queue for locks.
 inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
-// The callbacks of its open steps keep an attempt alive. Thread safety: on the range loop.
+// The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
 class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
  public:
   // What the TransactionCoordinator has chosen for one attempt.
@@ -33,21 +33,23 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     // `watches`: the leaders watch the keys. `without_text`: no command reads the text of a string. `takes_room`: a
     // full disk refuses the transaction.
     bool watches = false, without_text = false, takes_room = false, runs_scripts = false;
-    bool is_group = false;    // The attempt runs several transactions under one set of locks.
-    uint64_t writer = 0;      // The connection that has sent the commands. 0: they are from several.
-    bool awaits_all = false;  // The attempt ends only when every range has its effects, and not at the decision.
-    // For each key that an EXEC watches, the mark that its WATCH has got.
+    bool is_group = false;  // The attempt runs several transactions under one set of locks.
+    uint64_t writer = 0;    // The connection that has sent the commands. 0: they are from several.
+    // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
+    bool awaits_all = false;
+    // For each key that an EXEC watches, the token that WATCH got for it, which shows whether the key has changed
+    // since.
     std::map<std::string, std::string, std::less<>> marks = {};
-    uint64_t script_time_us = 0;  // The last TIME that a script of this origin has seen.
+    uint64_t script_time_us = 0;  // The last TIME that a script on this node has seen.
   };
   // How an attempt has ended. Data may have changed only after kDone and kUnknown.
   enum class End : uint8_t {
     kDone,
     kAgain,      // A lock was not to be had, or was lost.
-    kCollision,  // Another transaction or command held a key that only the evaluation has named.
+    kCollision,  // A key that was discovered only while the commands ran was held by another transaction or command.
     kLists,      // A script lists the keys of a range that is not locked wholly.
     kWrites,     // The commands want to write, but the attempt has only shared locks.
-    kApart,      // The transactions of the group have to run one by one.
+    kApart,      // The transactions that this attempt has batched together have to run one by one.
     kFailed,     // Nothing was changed, and error() has the reply.
     kUnknown,    // The transaction may have committed, and error() has the reply.
   };
@@ -63,33 +65,36 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void tick();                        // Renews the locks, and enforces the time limits.
   void abandon();                     // The node stops: cancels the evaluation, and tells the owner nothing more.
 
-  // Requires: no background thread has the evaluation. That holds while the owner is told of kDone. After any other
-  // end, a cancelled run may still go on in the background.
+  // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
+  // other end, a cancelled run may still go on in the background.
   TransactionEvaluator& evaluation();
-  // After the end, returns the further keys of start() and the keys that the evaluation has found, for the next
-  // attempt.
+  // After the attempt has ended, returns the keys that the next attempt should lock beside those that the commands
+  // name: the ones given to start(), and the ones discovered while the commands ran.
   KeyNames take_further_keys() { return std::move(further_keys_); }
   size_t listed_ranges() const;                        // The number of ranges whose keys a script has listed.
   const std::string& error() const { return error_; }  // The error as a complete RESP reply.
-  bool wrote() const { return deciding_; }             // True: the anchor was asked to commit, and has not refused.
+  // True: the range that decides the transaction was asked to commit, and has not refused.
+  bool wrote() const { return deciding_; }
 
  private:
   using Key = TransactionReadCache::Key;
   using Next = void (TransactionAttempt::*)();
-  // Sends one step to the range of shares_[share], and returns the number of keys that the step deals with.
+  // Sends one request to the range of shares_[share], and returns the number of keys that the request deals with.
   using Send = size_t (TransactionAttempt::*)(size_t share);
   // The part of the transaction that lies in one range.
   struct RangeShare {
     std::optional<RangeId> range;
-    std::string first_key;  // Steps find their range by this key.
+    std::string first_key;  // The requests of the transaction are routed to the range by this key.
     std::vector<std::string_view> keys = {};
     std::vector<Key*> lacking = {};  // The keys whose lock or rows are still to be fetched.
     std::string token = {};          // The leader's name for the locks. Empty: the attempt holds none there.
-    // While the first lock step has no answer: when it was sent, or when the leader last answered a renewal.
+    // While the first lock request has no answer: when it was sent, or when the leader last answered a renewal of the
+    // locks.
     Instant asked = kNever;
-    bool renewing = false;  // A renewal is under way.
+    bool renewing = false;  // A request that extends the locks in this range is under way.
     bool whole = false;     // The lock is on the whole range.
-    // `lists`: the next step fetches names of keys for a script. `has_listed`: some step was to do that.
+    // `lists`: the next request fetches names of keys for a script. `has_listed`: this or an earlier request was to do
+    // so.
     bool lists = false, has_listed = false;
     bool needs_rows() const { return lists || !lacking.empty(); }
   };
@@ -115,13 +120,15 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   size_t prepare_share(size_t share);
   void send_prepare(size_t share, ReplyDone done);
   std::vector<std::string> step_words();
-  std::vector<std::string> others() const;  // Returns one key of each range but the anchor.
+  // Returns one key of each range except the one that stores the commit decision.
+  std::vector<std::string> others() const;
   void renew();
 
-  // The steps of a round go out between begin_round() and answered(). `next` runs when all of them are answered, unless
-  // one has failed.
+  // Begins a round of parallel requests, which are sent between this call and answered(). `next` runs when all of them
+  // are answered, unless one has failed.
   void begin_round(Next next);
-  void send_to_shares(Send send, size_t first = 0);  // Sends a step to each range, and calls answered().
+  // Sends a request to each range of the transaction, and calls answered().
+  void send_to_shares(Send send, size_t first = 0);
   void answered();
   void go_on_later(Next next);
   ReplyDone expect_done();
@@ -135,31 +142,33 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   const TransactionStepSender sender_;
   const Plan plan_;
   std::shared_ptr<TransactionEvaluator> evaluation_;
-  // A background thread has the evaluation. Meanwhile only its cancel() and time_passed() may be called.
+  // A background thread is using `evaluation_`. Meanwhile only its cancel() and time_passed() may be called.
   bool lent_ = false;
   Owner owner_;
-  const size_t keys_in_turn_max_;  // One turn of the loop deals with about so many keys. Then other clients are served.
+  // One iteration of the event loop deals with about so many keys. Then other clients are served.
+  const size_t keys_in_turn_max_;
   size_t keys_in_turn_ = 0;
   KeyNames further_keys_;
-  // The first keys of the attempt that the evaluation has not been told of yet.
+  // The keys to be locked at the start that have not been passed to TransactionEvaluator::want() yet.
   std::vector<std::string_view> unwanted_;
-  // Keys that the evaluation has missed and that are in no RangeShare::lacking yet. They are taken from the back.
+  // Keys whose rows the commands need, and that are not assigned to a range yet. They are taken from the back.
   std::vector<Key*> unplaced_;
   std::vector<RangeShare> shares_;
-  size_t anchor_ = 0;                      // The index of the anchor range in shares_.
-  TransactionEvaluator::Time time_;        // The latest time that a leader has told with its locks.
+  size_t anchor_ = 0;                // The index in shares_ of the anchor, the range that stores the commit decision.
+  TransactionEvaluator::Time time_;  // The latest clock reading that a leader has sent when it granted locks.
   uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.
   const Instant began_;
   Instant renew_at_ = 0;
   Instant script_began_ = kNever;  // When a script first ran in the background, or in a run that may wait for rows.
   Instant run_began_ = kNever;     // When the present run in the background began.
   bool was_in_background_ = false;
-  uint32_t overruns_ = 0;  // So many runs of a group of scripts have taken too long.
-  size_t unanswered_ = 0;  // The open steps of this round, plus one while steps are still being sent.
+  uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
+  size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.
   Next next_ = nullptr;
   std::optional<End> trouble_;  // How the attempt will end when this round is answered, if a step has failed.
   std::string error_;
-  // `preparing_`: intents may exist. `deciding_`: the anchor was asked to commit, and has not refused.
+  // `preparing_`: ranges may hold prepared writes. `deciding_`: the range that decides the transaction was asked to
+  // commit, and has not refused.
   bool preparing_ = false, deciding_ = false, over_ = false;
 };
 

@@ -28,7 +28,8 @@ class TransactionCoordinator : ShardPart {
     std::function<void(std::string_view reply, TransactionReadCache* rows)> done = {};
     std::function<bool()> is_wanted = {};  // If set, the transaction is given up once this returns false.
     bool only_reads = false, watches = false;
-    bool alone = false;  // The transaction joins no group, because its earlier group has fallen apart.
+    // The transaction must run by itself. It was in a batch of transactions that could not commit together.
+    bool alone = false;
     Instant began = 0;
     Instant held_up = kNever;  // Since this time the transaction waits for keys that others hold.
   };
@@ -51,21 +52,23 @@ class TransactionCoordinator : ShardPart {
  private:
   using End = TransactionAttempt::End;
   using KeyName = std::pair<KeyspaceId, std::string>;
-  // Transactions that run in one attempt. A hot key stays locked for two rounds, so the transactions that want it
-  // meanwhile become `followers`, and then run as the next group.
+  // A batch of transactions that share their locks and commit together. A hot key stays locked for two round trips, so
+  // the transactions that want it meanwhile wait in `followers`, and then run as the next batch.
   struct Group {
     uint64_t number = 0;
     std::vector<Member> members = {}, followers = {};
-    std::vector<KeyName> claimed = {};  // The keys that this group has in claims_.
-    KeyNames further_keys = {};         // The keys that earlier attempts have found while they evaluated.
+    // The keys that this batch of transactions has locked or is about to lock, as entered in claims_.
+    std::vector<KeyName> claimed = {};
+    KeyNames further_keys = {};  // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     uint32_t attempts = 0, collisions = 0;
-    uint32_t listings = 0;  // So many attempts have ended at a range whose keys a script lists.
+    // How many attempts had to start over because a script listed the keys of a range that was not locked wholly.
+    uint32_t listings = 0;
     Instant began = 0;
     std::shared_ptr<TransactionAttempt> attempt = {};
   };
 
-  // The transactions of one connection. The waiting ones start when none runs, as one group if they can.
+  // The queue of one connection's transactions. The waiting ones start when none runs, as one batch if they can.
   struct Line {
     size_t running = 0;
     std::list<Member> waiting = {};
@@ -75,7 +78,7 @@ class TransactionCoordinator : ShardPart {
   void advance(uint64_t session);
   void run(std::vector<Member> members);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
-  // True: the member may share a group with transactions of other connections.
+  // Whether the transaction may commit in one batch with transactions of other connections.
   bool may_join_others(const Member& member) const;
   bool is_wanted(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
@@ -98,9 +101,9 @@ class TransactionCoordinator : ShardPart {
   IntentResolver intent_resolver_{*this, ranges_, router_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   std::map<uint64_t, Group> groups_;
-  // For each claimed key, the number of the group that has locked it or is about to.
+  // For each key, the number of the batch of transactions that has locked it or is about to.
   std::map<KeyName, uint64_t> claims_;
-  uint64_t last_number_ = 0;  // Groups and attempts draw their numbers from this counter.
+  uint64_t last_number_ = 0;  // Batches of transactions and their attempts draw their numbers from this counter.
   TransactionTallies tallies_;
   // The ScriptCall::identity() of each script whose last run has listed many ranges. Such a script locks all ranges
   // from its first attempt on.

@@ -1,5 +1,5 @@
-// Evaluates the commands of a transaction across ranges, or of a group of transactions, on their origin. It runs the
-// same command functions as a leader does, on the TransactionReadCache, and divides the effects among the ranges.
+// Evaluates the commands of a transaction across ranges, or of a batch of transactions, on their coordinator. It runs
+// the same command functions as a leader does, on the TransactionReadCache, and divides the effects among the ranges.
 #pragma once
 
 #include <atomic>
@@ -74,7 +74,7 @@ class TransactionEvaluator final : private ReplicaView {
 
   // One reply for each command. The replies and the results below are valid after a run has returned kDone.
   std::vector<std::string>& replies() { return replies_; }
-  // The encoded notices that are tied to no range, such as the messages of PUBLISH.
+  // The encoded messages to subscribers that are tied to no range, such as those of PUBLISH.
   const std::string& messages() const { return messages_; }
   const KeyLookups& lookups() const { return lookups_; }
   const std::vector<std::string>& script_calls() const { return script_calls_; }
@@ -82,7 +82,8 @@ class TransactionEvaluator final : private ReplicaView {
   uint64_t last_script_time_us() const { return read_time_ ? script_us_ : 0; }
 
  private:
-  // Why a command was refused. Its error reply stands, and the group runs again without the command's effects.
+  // Why a command was refused. Its error reply stands, and the batch of transactions runs again without the command's
+  // effects.
   enum class Refusal : uint8_t { kNone, kByCommand, kByIndex };
 
   Result run_to_end();
@@ -141,7 +142,9 @@ class TransactionEvaluator final : private ReplicaView {
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
   bool fits_loop_ = true;
-  uint64_t patience_;  // A run waits for rows so many times, and guesses from then on.
+  // A run of the commands pauses for missing rows at most so often. Then it takes unfetched keys for absent, in order
+  // to find out what else it needs.
+  uint64_t patience_;
   // This member and all below it belong to the present run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
@@ -154,7 +157,7 @@ class TransactionEvaluator final : private ReplicaView {
   const Loop* loop_ = nullptr;
   Instant script_until_ = kNever;
   uint64_t script_us_ = 0;
-  uint64_t guesses_ = 0;  // The steps that scripts have taken since the first miss.
+  uint64_t guesses_ = 0;  // The steps that scripts have taken since they first needed a row that was not fetched yet.
   std::optional<SeededRandom> random_;
   std::optional<BackgroundWrites> own_;  // What the run has written so far.
   // Set only if the keyspace has a global index that is not ASYNC.

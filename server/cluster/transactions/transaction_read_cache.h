@@ -1,5 +1,5 @@
-// The rows that the origin of a transaction has fetched from the leaders of its keys, and the rows that it still has to
-// ask for. An evaluation reads from here, and whatever it misses is noted for the next request. Pure.
+// The rows that the coordinator of a transaction has fetched from the leaders of its keys, and the rows that it still
+// has to ask for. An evaluation reads from here, and whatever it misses is noted for the next request. Pure.
 #pragma once
 
 #include <map>
@@ -12,8 +12,8 @@
 
 namespace cairn::server {
 
-// Returns a key that lies in the range of `position`, which is a row key or the bound of a range. Steps find their
-// range by a key, so a transaction uses this one for a range whose keys it only lists.
+// Returns a key that lies in the range of `position`, which is a row key or the bound of a range. Requests are routed
+// to their range by a key, so a transaction uses this one for a range whose keys it only lists.
 std::string stand_in_key(KeyspaceId keyspace, std::string_view position);
 
 // Invariant: rows are fetched only under the lock of their key, so they stay right while the attempt has its locks.
@@ -21,7 +21,8 @@ std::string stand_in_key(KeyspaceId keyspace, std::string_view position);
 class TransactionReadCache {
  public:
   static constexpr size_t kNoShare = SIZE_MAX;
-  // A page of rows that the evaluation has missed. A page that is too long for one request comes in pieces.
+  // A page of rows that a command needs and the cache lacks. A page that is too long for one request is fetched in
+  // several.
   struct WantedPage {
     storage::RowPage whole;
     storage::RowPage rest;  // The part of `whole` that has not come yet.
@@ -34,7 +35,8 @@ class TransactionReadCache {
     size_t share = kNoShare;       // The index of the key's range among the ranges of the attempt.
     bool locked = false;
     uint64_t versions = 0;  // The version counter of the key's range when it was locked. No row has a higher version.
-    RowView::Moment moment = {};  // Since this moment the leader watches the key.
+    // The point in the range's history since which its leader watches the key for changes.
+    RowView::Moment moment = {};
 
     // `has_meta`: the leader has sent the meta row, or said that there is none.
     bool has_meta = false, has_more_rows = false;
@@ -46,10 +48,11 @@ class TransactionReadCache {
     uint64_t all_bytes = 0;
     uint64_t seen_bytes = 0;  // About how many bytes of the key the present evaluation has looked at.
 
-    bool listed = false;  // The key is in missed_.
+    bool listed = false;  // The key is in missed_, the list of keys for which rows have to be fetched.
     std::set<std::string> wanted_rows = {};
-    std::map<std::string, WantedPage> wanted_pages = {};  // The map's key is encode_page() of the next piece.
-    uint64_t wanted_bytes = 0;                            // So many bytes are to be read ahead into `all`.
+    // The pages still to be fetched. The map's key is encode_page() of the next request for each.
+    std::map<std::string, WantedPage> wanted_pages = {};
+    uint64_t wanted_bytes = 0;  // So many bytes are to be read ahead into `all`.
   };
   // The map's key is Key::prefix, so the keys are in the order of their ranges.
   using Keys = std::map<std::string, Key, std::less<>>;

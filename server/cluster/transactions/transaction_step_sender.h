@@ -20,7 +20,7 @@ class TransactionStepSender {
   // Sends the step to the leader of the range of `key`. `done` may run inside this call.
   void send(const CommandSpec& spec, std::string_view key, const TransactionStep& step, ReplyDone done = {},
             Instant deadline = kNever) const;
-  // Sends the outcome of a transaction to the range of each key. `done` learns whether all of them have followed it.
+  // Sends the outcome of a transaction to the range of each key. `done` learns whether all of them have applied it.
   void resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
                std::function<void(bool all)> done) const;
 

@@ -39,7 +39,7 @@ struct HealthReport {
     CopyState state = CopyState::kWhole;
     friend auto operator<=>(const Copy&, const Copy&) = default;
   };
-  // Ranges whose voters live on the same nodes and fare alike. Thousands of ranges have a few groups.
+  // Ranges whose voters are on the same nodes and in the same states. Thousands of ranges need only a few such entries.
   struct Group {
     std::vector<Copy> copies;  // The leader's own copy is among them.
     std::vector<RangeId> ranges;
@@ -70,7 +70,7 @@ struct HealthReport {
 
   // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth
-  // Bytes behind the known fields are those of a later version.
+  // Ignores any bytes after the known fields, because a later version may add fields.
   static std::optional<HealthReport> decode(std::string_view frame);
   friend bool operator==(const HealthReport&, const HealthReport&) = default;
 };

@@ -20,7 +20,9 @@ struct TransactionFacts {
   };
   // These count the transactions of the node's own clients.
   uint64_t committed = 0, read = 0, failed = 0, commits = 0, retries = 0;
-  uint64_t settled = 0, lock_waits = 0;  // These count in the ranges that the node has led.
+  // These two count events in the ranges that the node has led: prepared writes whose outcome had to be asked for, and
+  // waits for locks.
+  uint64_t settled = 0, lock_waits = 0;
   // These describe the present state of the ranges that the node leads.
   uint64_t intents = 0, decisions = 0, oldest_intent_ms = 0;
   std::vector<uint64_t> durations = {};  // The bucket counts of a HistogramView of the transactions' durations.
@@ -30,7 +32,7 @@ struct TransactionFacts {
 
 struct UsersFacts {
   uint64_t version = 0;  // The version of the node's user table. 0: it has no stored users.
-  bool stale = false;    // Group 0 does not answer the node, so its users may be outdated.
+  bool stale = false;    // The system range does not answer the node, so the node's users may be outdated.
   friend bool operator==(const UsersFacts&, const UsersFacts&) = default;
 };
 
@@ -42,7 +44,7 @@ struct NodeFacts {
   uint64_t disk_bytes = 0;       // The disk space that the node uses.
   uint64_t disk_free_bytes = 0;  // The free space on the node's file system.
   uint64_t disk_size_bytes = 0;
-  uint32_t level = kBuildLevel;                       // The highest cluster level that the node's build can read.
+  uint32_t level = kBuildLevel;  // The highest format version (cluster level) that the node's build can read.
   std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;

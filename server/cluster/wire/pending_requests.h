@@ -15,7 +15,7 @@ template <class Request>
 class PendingRequests {
  public:
   using Unanswered = std::function<void(NodeId peer, Request request)>;  // It may add further requests.
-  // With a random `salt`, an answer to an earlier life of this node fits no request.
+  // With a random `salt`, a late answer to a request from before this node's restart matches no request.
   explicit PendingRequests(Unanswered unanswered, uint64_t salt = 0)
       : unanswered_(std::move(unanswered)), salt_(salt) {}
 

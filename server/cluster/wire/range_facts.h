@@ -13,12 +13,13 @@ namespace cairn::server {
 
 inline constexpr size_t kSplitKeyMax = 1024;  // The most bytes of a key at which a range of an ordered keyspace splits.
 
-// What kinds of commands a range serves. It is sent from kSoleRangeLevel on.
+// What kinds of commands a range serves. Leaders report this only from the cluster level kSoleRangeLevel on.
 struct CommandMix {
-  uint64_t writes = 0;      // The writes in a second, without transactions.
-  uint64_t crossing = 0;    // The commands in a second that use several slots or list keys.
-  bool too_large = false;   // A crossing command has just exceeded the limits of a transaction.
-  std::string prefix = {};  // The key prefix that most crossing commands share.
+  uint64_t writes = 0;    // The writes in a second, without transactions.
+  uint64_t crossing = 0;  // The commands in a second that use several slots or list keys.
+  // A command that uses several slots or lists keys has just exceeded the limits of a transaction.
+  bool too_large = false;
+  std::string prefix = {};  // The key prefix that most commands on several slots share.
   friend bool operator==(const CommandMix&, const CommandMix&) = default;
 };
 
@@ -35,7 +36,7 @@ struct RangeFacts {
 };
 using FactsByRange = std::map<RangeId, RangeFacts>;
 
-// The transactions that an origin has begun since its last report, by the range of their first key.
+// The transactions that a node has begun since its last report, counted for the range of their first key.
 struct TransactionTally {
   uint64_t count = 0;
   std::string key = {};  // The start of the first key of one of them.
@@ -45,7 +46,8 @@ using TransactionTallies = std::map<RangeId, TransactionTally>;
 struct RangeFactsFrame {
   std::string zone;     // The sender's zone.
   FactsByRange ranges;  // The ranges whose facts have changed, and now and then all that the sender leads.
-  // The leaders of these ranges add the tallies to their load. They are sent from kSoleRangeLevel on.
+  // The sender's counts of transactions, which the leader of each range adds to the range's load. They are sent from
+  // the cluster level kSoleRangeLevel on.
   TransactionTallies transactions = {};
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);

@@ -12,7 +12,8 @@
 
 namespace cairn::server {
 
-// Roles and kinds are words, so a node passes on those of a later version too.
+// The state of one replica. Its role and the kinds of its events are strings, so a node can pass on those that only a
+// later version knows.
 struct ReplicaReport {
   struct Event {
     uint64_t seq = 0, time_ms = 0, last_ms = 0, count = 0;

@@ -14,16 +14,20 @@ namespace cairn::server {
 
 struct Request {
   enum class Kind : uint8_t {
-    kCarriedOut,  // The replica of `range` on `node` has carried out the order `serial`, and stands at `position`.
-    kSplit,       // Splits `range` before `slot`, or before the key `text`, or without either in the middle.
-    kMerge,       // Merges `range` with its right neighbour.
-    // Moves the replica of `range` from the node `from` to `node`. With `serial`, it cancels that order instead.
+    // The replica of `range` on `node` has carried out the planned move, split or merge with the number `serial`, and
+    // has applied its log up to `position`.
+    kCarriedOut,
+    kSplit,  // Splits `range` before `slot`, or before the key `text`, or without either in the middle.
+    kMerge,  // Merges `range` with its right neighbour.
+    // Moves the replica of `range` from the node `from` to `node`. With `serial`, it cancels the planned change with
+    // that number instead.
     kMove,
     kTransfer,      // Gives the leadership of `range` to `node`.
     kDrain,         // `node` gives its leaderships away, and keeps its copies.
     kResume,        // Ends the drain or the decommission of `node`.
     kDecommission,  // `node` gives all its copies away, and leaves for good.
-    // `text` is a KeyspaceRecord. A change takes its choices and adds its rules; a deletion takes only its name.
+    // In the next three requests, `text` is an encoded KeyspaceRecord. A change takes its settings and adds its prefix
+    // rules. A deletion uses only its name.
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
@@ -54,7 +58,7 @@ struct Request {
     if (!text.empty()) put_bytes(out, text);
     return out;
   }
-  // Bytes behind the known fields are those of a later version.
+  // Ignores any bytes after the known fields, because a later version may add fields.
   static std::optional<Request> decode(std::string_view bytes) {
     Decoder in(bytes);
     Request r{static_cast<Kind>(in.u8())};

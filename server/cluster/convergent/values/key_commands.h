@@ -12,7 +12,7 @@ namespace cairn::server {
 
 // The error for a command that no merge can express, or that brings more than a key holds. Empty: it may run.
 std::string merge_refusal(const CommandSpec& spec, Argv argv);
-// Estimates the bytes that a command adds to its key: the arguments behind the key, with an overhead for each.
+// Estimates the bytes that a command adds to its key: the arguments after the key, with an overhead for each.
 size_t brought_bytes(Argv argv);
 // The key of a command that merge_refusal() accepts, or its first key if it has several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
@@ -20,13 +20,13 @@ std::string_view key_of(const CommandSpec& spec, Argv argv);
 bool is_blind(const CommandSpec& spec, bool siblings);
 
 struct KeyContext {
-  uint64_t after = 0;  // New stamps lie behind this time, and behind all stamps of the key.
+  uint64_t after = 0;  // New timestamps are later than this time, and later than all timestamps of the key.
   uint64_t actor = 0;
   uint64_t now_ms = 0;
   bool siblings = false;  // The keyspace keeps concurrent values of a string as siblings.
   uint64_t seed = 0;
-  uint32_t level = kBuildLevel;  // The cluster level.
-  uint64_t import = 0;           // The import that the keyspace follows, as in RowView::import.
+  uint32_t level = kBuildLevel;  // The cluster level, which says which data formats all nodes understand.
+  uint64_t import = 0;  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
 };
 
 // Runs a command on one key. `row` is the key's row, or empty if it has none. Returns the new row, or an empty string

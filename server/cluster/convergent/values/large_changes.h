@@ -14,7 +14,7 @@
 
 namespace cairn::server {
 
-// `error`: empty, or the reply that says why the step may not be durable.
+// Called when a change of a row has ended. `error` is empty, or the error reply that says why it may not be durable.
 using StepDone = std::move_only_function<void(std::string_view error)>;
 // An edit gets the row, which is empty if there is none. It returns the new row, an empty one to remove it, or nothing
 // to leave it as it is.
@@ -39,7 +39,7 @@ class LargeChanges {
 
   void add(LargeChange change);
   size_t bytes() const { return bytes_; }  // The memory of the changes that have not made their edit yet.
-  // Fails all changes that wait or work, and all later ones, with this error. Requires: no step is under way.
+  // Fails all changes that wait or work, and all later ones, with this error. Requires: no edit of a row is under way.
   void end(std::string_view error);
 
  private:
@@ -51,7 +51,8 @@ class LargeChanges {
 
   const Loop& loop_;
   EditRow edit_row_;
-  std::map<std::string, std::deque<Change>> by_row_;  // The first change of each row has the turn.
+  // The queued changes of each row. Only the first one in each queue is being worked on.
+  std::map<std::string, std::deque<Change>> by_row_;
   size_t bytes_ = 0;
   std::string ended_;
   std::shared_ptr<LargeChanges*> self_ = std::make_shared<LargeChanges*>(this);

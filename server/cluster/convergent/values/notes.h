@@ -1,5 +1,5 @@
 // What the replicas of convergent ranges ask of each other, and the answers (docs/internals/formats/convergent.md). A
-// frame has the notes of one turn for one node. Pure.
+// frame has the messages (notes) of one iteration of the event loop for one node. Pure.
 #pragma once
 
 #include <cstdint>
@@ -31,8 +31,8 @@ struct Note {
   };
   Kind kind = Kind::kRefused;
   RangeId range = {};
-  uint64_t epoch = 0;     // The epoch of the replica set, as the asking node knows it.
-  uint64_t sequence = 0;  // The sender's Mark::sequence when it read the rows of this note.
+  uint64_t epoch = 0;     // The version of the range's replica set, as the asking node knows it.
+  uint64_t sequence = 0;  // The sender's logical time (Mark::sequence) when it read the rows in this message.
   uint64_t number = 0;
   std::string_view key = {};
   std::string_view body = {};
@@ -43,8 +43,8 @@ struct Note {
 };
 
 struct NotesFrame {
-  // The frame is for this process of the receiver only, because what a replica remembers of purges ends with its
-  // process.
+  // The run of the receiver's process for which the frame is meant. After a restart the frame is void, because a
+  // replica forgets which rows it must refuse after a purge of tombstones.
   Incarnation to_life;
   uint64_t clock = 0;
   std::vector<Note> notes;  // The keys and bodies of the notes point into the frame.
@@ -54,7 +54,7 @@ struct NotesFrame {
   static std::optional<NotesFrame> decode(std::string_view frame);
 };
 
-// The moment at which a node has read a row. The marks of one node only rise.
+// The logical time at which a node has read a row. On one node this time only rises, also across restarts.
 struct Mark {
   Incarnation life;
   uint64_t sequence = 0;

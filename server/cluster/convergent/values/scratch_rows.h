@@ -26,7 +26,7 @@ class ScratchRows final : public RowView {
     PageEnd end;
     return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
   }
-  // No command on a string, hash or set goes backwards.
+  // Reads rows in ascending order only, because no command on a string, hash or set scans backwards.
   RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override {
     uint64_t rows = 0, bytes = 0;
     for (auto at = rows_.lower_bound(std::max(page.prefix, page.start_after));

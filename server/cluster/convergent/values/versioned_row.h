@@ -16,7 +16,7 @@ inline constexpr size_t kVersionedBytesMax = 4U << 20;
 // The range loop decodes rows and arguments up to this size itself, in about 2 ms.
 inline constexpr size_t kTakenApartOnLoopMax = 32U << 10;
 
-// Concurrent writes may have left parts of several types. The newest part decides.
+// Returns the type of the key. If concurrent writes have left values of several types, the newest one decides.
 std::optional<ValueType> type_of(const consensus::Versioned& state);  // None: the key is deleted.
 std::optional<ValueType> type_of(consensus::Part::Kind kind);
 
@@ -27,15 +27,15 @@ uint64_t newest_time_of(std::string_view row);
 // The time from which the key is deleted or expired. 0: it lives for ever.
 uint64_t dead_since_ms(std::string_view row);
 
-// The time from which the row may be purged: the key is dead and all its stamps have passed, so the purge puts no clock
-// ahead. 0: never.
+// The time from which the row may be purged: the key is deleted or expired, and all its timestamps lie in the past, so
+// the purge pushes no logical clock ahead. 0: never.
 uint64_t purgeable_from_ms(std::string_view row);
 std::string emptied_row(std::string_view row);  // Turns the row of a dead key into a deletion of all that it holds.
-// The row that a replica which has left hands to the present replicas, whose row is `theirs`. It leaves out parts from
-// before `since_ms` that they lack, because those were deleted there. Empty: there is nothing to hand over.
+// Returns what a removed replica with the row `own` sends to the present replicas, whose row is `theirs`. Values from
+// before `since_ms` that they lack are left out, because they have deleted those. Empty: there is nothing to send.
 std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint64_t since_ms);
 
-// The row of a string without expiry that has replaced all earlier values of its key.
+// Encodes the row of a string without expiry whose write has overwritten all earlier values of its key.
 std::string replaced_row(consensus::Stamp stamp, std::string_view text);
 bool is_replaced_row(std::string_view row, consensus::Stamp& stamp, std::string_view& text);
 bool is_plain_row(std::string_view row);  // Whether the row is empty, or is one of replaced_row().
@@ -43,7 +43,8 @@ bool is_plain_row(std::string_view row);  // Whether the row is empty, or is one
 struct MergedRow {
   bool malformed = false;
   bool changed = false;  // The local row lacked something that the other one has.
-  uint64_t newest = 0;   // The newest stamp time in the local row if the other row lacks something of it. Otherwise 0.
+  // The newest timestamp in the local row if that row has data which the other one lacks. Otherwise 0.
+  uint64_t newest = 0;
   std::string row = {};  // The merged row, if `changed`.
 };
 MergedRow merge_rows(std::string_view own, std::string_view other);

@@ -9,8 +9,8 @@
 
 namespace cairn::server {
 
-// Runs `done` once, when all pieces have ended. `done` gets true if all of them have succeeded.
-// Invariant: no piece begins or ends after `done` has run.
+// Runs `done` once, when all tasks of the group have ended. `done` gets true if all of them have succeeded.
+// Invariant: no task begins or ends after `done` has run.
 class WaitGroup {
  public:
   explicit WaitGroup(std::move_only_function<void(bool ok)> done) : done_(std::move(done)) {}
@@ -18,7 +18,8 @@ class WaitGroup {
     CAIRN_ASSERT_MSG(left_ > 0, "no piece begins after the group has ended");
     ++left_;
   }
-  // The creator of the group counts as one piece. It calls end() after it has begun all others.
+  // Reports that one task has ended. The creator of the WaitGroup counts as a task too, and calls end() after it has
+  // begun all others.
   void end(bool ok) {
     CAIRN_ASSERT_MSG(left_ > 0, "each piece ends once");
     ok_ = ok_ && ok;
