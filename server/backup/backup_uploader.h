@@ -26,8 +26,8 @@ class BackupUploader {
   Result<SavedRange> go_through(const Store& store, RangeId range, const storage::TabletImage& image, Listing& present,
                                 const std::set<std::string>& condemned, const Lacking& lacking);
 
-  // Returns the census of a range. It calls `take` only if the range's files or descriptor have changed since its last
-  // census.
+  // Returns the census (key count and digest) of a range. It calls `take` only if the range's files or descriptor have
+  // changed since its last census.
   Result<SavedCensus> census_of(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
                                 const std::function<Result<SavedCensus>()>& take);
 

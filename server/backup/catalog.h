@@ -29,8 +29,8 @@ Result<std::vector<Summary>> list_backups(const Store& store);
 // The catalog is only a cache of the manifests' summaries, so it may be absent, old or damaged.
 Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
 
-// Removes the chunks that no manifest names, and the leftovers of jobs. Returns the number of bytes freed. Requires: no
-// other job runs.
+// Removes the chunks that no manifest names, and what earlier backup jobs have left in the store. Returns the number of
+// bytes freed. Requires: no other job runs.
 Result<uint64_t> sweep(const Store& store);
 
 }  // namespace cairn::server::backup

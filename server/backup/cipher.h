@@ -10,7 +10,7 @@
 namespace cairn::server::backup {
 
 inline constexpr size_t kKeyBytes = 32, kDigestBytes = 32;
-// encrypt() adds so many bytes: the nonce in front, and the tag behind.
+// encrypt() makes its input longer by this many bytes: the nonce at the start, and the authentication tag at the end.
 inline constexpr size_t kCipherExtraBytes = 28;
 
 std::string sha256(std::string_view bytes);

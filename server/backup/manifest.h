@@ -6,7 +6,7 @@
 
 namespace cairn::server::backup {
 
-// Describes one backup: the cut that it shows, and the files and chunks of each range.
+// Describes one backup: the cluster-wide snapshot (cut) that it holds, and the files and chunks of each range.
 struct Manifest {
   std::string id;
   Cut cut;
@@ -14,8 +14,8 @@ struct Manifest {
 
   uint64_t bytes() const;
   uint64_t bytes_of(RangeId range) const;
-  // Returns the sum of the censuses of all ranges. For a convergent range it takes the copy with the most unreadable
-  // keys, and among equals the one with the most keys.
+  // Returns the sum of the censuses (key counts and digests) of all ranges. For a convergent range it takes the copy
+  // with the most unreadable keys, and among equals the one with the most keys.
   Census census() const;
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
@@ -29,7 +29,7 @@ struct Manifest {
 
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
-// Whether Cairn may have made an object of this name. It leaves all others in a store's folders alone.
+// Whether Cairn may have made an object of this name. Cairn leaves all other objects in a store's folders alone.
 bool is_own_name(std::string_view name);
 
 }  // namespace cairn::server::backup

@@ -44,13 +44,14 @@ class ObjectStore {
   virtual std::vector<Result<std::string>> get_all(std::span<const std::string> names);
   virtual Result<Listing> list(const std::string& folder) = 0;
   virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
-  // A request of remove() has got no answer, so the place may still carry it out at any time.
+  // Whether a request of remove() has got no answer, so that the storage service may still delete the object at any
+  // time.
   virtual bool has_unanswered_removal() const { return false; }
   virtual std::optional<uint64_t> free_bytes() = 0;  // Returns nothing if the free space is not known.
 };
 
 Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path);
-// `go_on` is asked while a request waits.
+// Opens a store in an S3 bucket. While a request waits, `go_on` is called repeatedly and may cancel it.
 Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store,
                                                  const config::BackupSettings& settings, const Clock& clock,
                                                  GoOn go_on);

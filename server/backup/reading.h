@@ -20,9 +20,9 @@ class BackupReader {
   BackupReader& operator=(const BackupReader&) = delete;
 
   Result<Directory> directory();  // Returns the cluster's metadata (group 0) as the backup has saved it.
-  // Gives the keys of one range that have not expired at `now_ms` to the sink, and returns their census. It makes all
-  // the checks of a restore: it fails unless the range has the census of the manifest, and every piece fits into a
-  // command.
+  // Gives the keys of one range that have not expired at `now_ms` to the sink, and returns their count and digest. It
+  // makes all the checks of a restore: count and digest must match the manifest, and each part of a value must fit into
+  // a command.
   Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
 
  private:

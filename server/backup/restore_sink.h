@@ -11,12 +11,13 @@ namespace cairn::server::backup {
 class RestoreSink final : public transfer::Sink {
  public:
   // `databases` maps databases of the backup to those of the cluster; a database that is not listed is left out.
-  // `level` is the cluster's format level. `run` is the prefix of the tokens, as in ClusterSink.
+  // `level` is the cluster's format level. `run` is the prefix of the idempotency tokens, as in ClusterSink.
   RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
               const Clock& clock, std::string run);
 
-  // Writes one range. `read` must give all its keys to this sink. Below kSafetyLevel `read` is called a second time if
-  // there are large streams, because their groups must then be written before their entries.
+  // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below kSafetyLevel,
+  // `read` is called a second time if there are large streams, because their consumer groups must then be written
+  // before their entries.
   Result<void> write(const std::function<Result<void>()>& read);
   Result<void> take(const transfer::Piece& piece) override;
 

@@ -1,4 +1,4 @@
-// What one replica had at a cut, as chunks in a store.
+// The files of one replica at the snapshot of a backup, as chunks in a store.
 #pragma once
 
 #include "base/types.h"
@@ -24,7 +24,8 @@ struct SavedRange {
   RangeId range;
   std::string tablet;  // The manifest of the tablet, as TabletImage::manifest() encodes it.
   std::vector<SavedFile> files;
-  std::optional<SavedCensus> counted = {};  // Group 0 has no census, nor has a backup that an earlier version has made.
+  // The count and digest of the range's keys. The metadata range has none, nor has a backup of an earlier version.
+  std::optional<SavedCensus> counted = {};
 
   uint64_t bytes() const {
     uint64_t sum = 0;

@@ -18,9 +18,10 @@ inline constexpr size_t kChunkBytes = size_t{16} << 20;
 // Every call may block. Thread safety: one thread at a time.
 class Store {
  public:
-  enum class IfEmpty : uint8_t { kFail, kBegin };  // Says what a writer does if the place holds no store yet.
-  // `writer` is the id of the cluster that will write, or empty for reading only. Errors: kNotFound if the place holds
-  // no store, and kInvalidArgument if the key is wrong or the store belongs to another cluster.
+  // Says what a writer does if the directory or bucket holds no store yet.
+  enum class IfEmpty : uint8_t { kFail, kBegin };
+  // `writer` is the id of the cluster that will write, or empty for reading only. Errors: kNotFound if the directory or
+  // bucket holds no store, and kInvalidArgument if the key is wrong or the store belongs to another cluster.
   static Result<Store> open(const config::NamedStore& named, const config::BackupSettings& settings,
                             std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty = IfEmpty::kFail);
 
@@ -46,8 +47,9 @@ class Store {
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
   void note_damage(const std::string& name) const;
 
-  // A store may carry out a removal long after its sender was deposed. So the names are first written down as
-  // condemned, and stay so unless every removal was answered. No new backup may rely on a condemned name.
+  // Deletes chunks. The storage service may carry out a deletion long after another node has taken over the job. So the
+  // names are first recorded as condemned, and stay so unless every deletion was answered. No new backup may rely on a
+  // condemned name.
   Result<void> remove_chunks(const std::vector<std::string>& names) const;
   Result<std::set<std::string>> condemned_chunks() const;
 
@@ -64,7 +66,7 @@ class Store {
 };
 
 // The name under which a new backup keeps a chunk: its own, or else the first of NAME-1, NAME-2, ... that is not
-// condemned.
+// condemned. A name is condemned if a delayed deletion may still remove it.
 std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned);
 
 // Returns the store called `name`, or the first store if `name` is empty.

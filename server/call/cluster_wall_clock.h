@@ -1,5 +1,5 @@
-// The time by which a node lets keys expire and stamps its writes: its own clock, unless that steps alone or most
-// others contradict it (docs/operating/running.md#clocks). Pure.
+// The time by which a node lets keys expire and stamps its writes: its own clock, unless only that clock jumps, or most
+// other nodes' clocks contradict it (docs/operating/running.md#clocks). Pure.
 #pragma once
 
 #include <cstddef>
@@ -22,12 +22,12 @@ class ClusterWallClock {
     const bool follows = alone_ || !kept_ || agree(distance(wall_ms, now), *kept_);
     return follows ? wall_ms : static_cast<uint64_t>(*kept_ + static_cast<int64_t>(now / kMillisecond));
   }
-  // Most of the clocks that are heard show this time, or the cluster has no other node.
+  // Whether most of the nodes that report their clocks agree with time_ms(), or the cluster has no other node.
   bool confirmed() const { return confirmed_; }
 
   void heard(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now);
-  // `members` is the number of nodes in the cluster. Returns a line for the log if the node has left its own clock, or
-  // has returned to it.
+  // `members` is the number of nodes in the cluster. Returns a line for the log if the node has stopped following its
+  // own wall clock, or follows it again.
   std::optional<std::string> tick(size_t members, uint64_t wall_ms, Instant now);
 
  private:
@@ -40,7 +40,8 @@ class ClusterWallClock {
   void compare_clocks(int64_t own, Instant now);
 
   std::map<NodeId, Report> reports_;
-  std::optional<int64_t> kept_;  // The distance from the monotonic clock of the time that this node goes by.
+  // The time that this node uses, kept as an offset in milliseconds from its monotonic clock.
+  std::optional<int64_t> kept_;
   Instant contradicted_since_ = kNever;
   bool alone_ = false;
   bool confirmed_ = false, ever_confirmed_ = false;

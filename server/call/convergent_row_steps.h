@@ -16,7 +16,8 @@ class ConvergentRowSteps {
   virtual ~ConvergentRowSteps() = default;
   // Runs a step. Returns false, and has changed nothing, if rows must first be read from disk.
   virtual bool run(uint64_t step, RowView& rows) = 0;
-  // No effect is pending. Those of earlier steps that the tablet lacks now are lost.
+  // Reports that the replica begins to take steps, with no write pending. Writes of earlier steps that its tablet lacks
+  // now are lost.
   virtual void begins(Replica& replica) = 0;
 };
 

@@ -10,8 +10,8 @@
 
 namespace cairn::server {
 
-// Remembers where a connection has written: in which of 64 stretches of the slots of `default`, and in which other
-// keyspaces.
+// Remembers where a connection has written: in which of 64 equal intervals of the slots of the keyspace `default`, and
+// in which other keyspaces.
 class WrittenSlots {
  public:
   void add(KeyPlace place) {
@@ -25,7 +25,8 @@ class WrittenSlots {
   void add_early() { early_ = true; }  // Notes a write that was answered before its commit.
   bool early() const { return early_; }
   const std::set<KeyspaceId>& others() const { return others_; }
-  // A connection that has written nothing asks about all slots.
+  // Whether WAIT must ask about the slots from `first` to `last`. For a connection that has written nothing, it must
+  // ask about all slots.
   bool concerns(uint32_t first, uint32_t last) const {
     return (stretches_ == 0 && others_.empty()) ||
            (stretches_ & (~uint64_t{0} << (first / kWidth)) & (~uint64_t{0} >> (63 - last / kWidth))) != 0;
@@ -46,7 +47,7 @@ struct CopyRequest {
   bool early = false;   // The connection's writes may not be committed yet.
   bool needs_local = false;
 
-  // Returns the error, or nothing.
+  // Reads the arguments of WAIT or WAITAOF. Returns an error text, which is empty if they are valid.
   std::string_view parse(Argv argv);
   void answer(int64_t reached, RespWriter& reply, bool on_own_disk = true) const;
 };

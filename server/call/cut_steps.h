@@ -1,5 +1,5 @@
-// What the origin of a cut asks of the leader of every range (docs/internals/decisions/cut.md). These are steps of a
-// transaction. The body of the first two says for how long they hold, as a varint.
+// A cut is a consistent snapshot of the whole cluster (docs/internals/decisions/cut.md). The node that takes one sends
+// these transaction steps to the leader of every range. The body of the first two is their duration, as a varint.
 #pragma once
 
 #include "server/call/transaction_steps.h"
@@ -7,19 +7,21 @@
 
 namespace cairn::server {
 
-// The range takes no new transaction, and drops the locks that have no intent. Reply: kStepDone, or kKeysTaken.
+// Prepares a snapshot: the range refuses new transactions, and drops the locks of those that have not prepared their
+// writes. The reply is kStepDone, or kKeysTaken.
 extern const CommandSpec kDrainStep;
-// Locks the whole range against writes, and proposes the mark. Reply: a MarkAnswer, or kKeysTaken.
+// Locks the whole range against writes, and proposes the mark, the log entry at which the replicas take their snapshot.
+// Reply: a MarkAnswer, or kKeysTaken.
 extern const CommandSpec kMarkStep;
-// Ends the lock of kMarkStep, as kReleaseStep does. +OK says that nothing was written since the mark, and that the mark
-// is committed.
+// Ends the lock of kMarkStep, as kReleaseStep does. +OK says that nothing was written since the snapshot's log entry
+// (the mark), and that this entry is committed.
 extern const CommandSpec kUnmarkStep;
 inline constexpr std::array kCutSteps{&kDrainStep, &kMarkStep, &kUnmarkStep};
 
 std::string cut_step_id(NodeId origin, uint64_t cut);
-// The only operation of a mark deletes this row.
+// Returns the key of the row whose deletion is the only operation of a mark, the log entry of a cluster-wide snapshot.
 std::string mark_row_of(std::string_view step_id);
-// Returns the cut whose mark a log entry with these operations is, or nothing for any other entry.
+// If a log entry with these operations marks a cluster-wide snapshot (a cut), returns the id of that snapshot.
 std::optional<uint64_t> cut_marked_by(std::string_view operations);
 
 struct MarkAnswer {

@@ -14,8 +14,8 @@
 
 namespace cairn::server {
 
-// What a node knows of the log of a range when it forwards a write. Only the leader of that term runs the write, so
-// its entry lies behind that index.
+// What a node knows of the log of a range when it forwards a write. Only the leader of that term runs the write, so its
+// entry comes after the index `commit`.
 struct KnownLog {
   Term term;
   LogIndex commit;
@@ -23,9 +23,9 @@ struct KnownLog {
 
 struct InDoubtWrite {
   Term term;       // Only the leader of this term can have run the write.
-  LogIndex after;  // The write's entry, if there is one, lies behind this index.
+  LogIndex after;  // The write's entry, if there is one, comes after this index.
   // The number that the asking node gave its request. 0 means that this node was the leader itself, and asks for its
-  // entry directly behind `after`.
+  // entry directly after `after`.
   uint64_t request = 0;
 
   std::string encode() const {
@@ -48,8 +48,8 @@ enum class WriteStatus : uint8_t {
   kApplied = 3,
 };
 
-// Whether a lost reply of this command is settled by an InDoubtWrite. A blocked client has a BlockingTicket instead,
-// because it keeps its place in line over many attempts.
+// Whether a node that has lost the reply of this command asks the leader for its outcome (InDoubtWrite). Blocking
+// commands use a BlockingTicket instead, because they keep their position in the queue over many attempts.
 inline bool may_be_doubted(const CommandSpec& spec) { return (spec.flags & kWrite) != 0 && !is_attempt(spec); }
 
 }  // namespace cairn::server

@@ -20,8 +20,8 @@ struct Selection {
   uint8_t database = 0;
 };
 
-// A number from 1 to 15 is vacant while it has no keyspace. It then has a stand-in id, which never leaves the node, and
-// which no range has.
+// A database number from 1 to 15 is vacant while it has no keyspace. This returns its stand-in keyspace id, which never
+// leaves the node and which no range has.
 constexpr KeyspaceId vacant_keyspace(uint32_t number) { return {kDatabaseOfDefault | number}; }
 constexpr bool is_vacant(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
 
@@ -41,9 +41,9 @@ struct KeyspaceChoices {
   // The key prefixes of each index, by its keyspace and name.
   std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;
   std::map<uint32_t, KeyspaceId> by_number;  // The keyspace of each number that SELECT takes, without `default`.
-  // The id of the import that a keyspace follows, for each that follows one.
+  // Maps each keyspace that a running import writes into to the id of that import.
   std::map<KeyspaceId, std::string> imports;
-  std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes behind the one that it refines.
+  std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
   bool known = true;        // False while a node that has started has not read its keyspaces yet.
 
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
@@ -53,7 +53,8 @@ struct KeyspaceChoices {
     }
     return keyspace;
   }
-  // The prefixes whose keys belong to `keyspace` after that SELECT, each behind its length.
+  // Returns the key prefixes that the rules send to `keyspace` for a connection with this SELECT, each preceded by its
+  // length.
   std::string prefixes_of(const Selection& selected, KeyspaceId keyspace) const {
     std::string prefixes;
     for (const Rule& rule : rules) {

@@ -1,4 +1,5 @@
-// What every part of a node takes from its event loop: time, chance, later turns, other threads and log lines.
+// What every part of a node takes from its event loop: time, random numbers, deferred tasks, other threads and log
+// lines.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +26,8 @@ struct LoopEnvironment {
   BackgroundExecutor* long_commands = nullptr;  // Runs commands that take seconds. If it is null, `background` does.
   BackgroundExecutor* long_scripts = nullptr;   // Runs long scripts. If it is null, `background` does.
   std::function<void(LogLevel, std::string_view)> log;  // Writes a log line. Any loop may call it.
-  Coroutines* coroutines = nullptr;  // Without them a script across ranges runs again after each missing row.
+  // If this is null, a script across ranges cannot be suspended, and runs again after each row that it lacks.
+  Coroutines* coroutines = nullptr;
 };
 
 // No task runs after stop(), or after the loop is destroyed. So a part that lives as long as its loop may capture
@@ -52,7 +54,7 @@ class Loop {
   void cancel(TimerId timer) const { env_.loop->cancel(timer); }
   // `done` runs once `over` holds, which is asked now and every 10 ms, or when `deadline` has passed.
   void poll_until(Instant deadline, std::function<bool()> over, Task done) const;
-  // A background thread runs `work`. Then `done` runs in a later turn.
+  // A background thread runs `work`. Then `done` runs in a later iteration of the event loop.
   void run_long_command(Task work, Task done) const;
   // Scripts have threads of their own, so that one that never ends holds up no command.
   void run_long_script(Task work, Task done) const;

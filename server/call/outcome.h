@@ -1,4 +1,5 @@
-// What became of a call. Replies travel as the bytes that the client gets, and only this file reads it from them.
+// What became of a call. Replies travel as the bytes that the client gets, and only this file derives an outcome from
+// those bytes.
 #pragma once
 
 #include <cstdint>

@@ -19,10 +19,10 @@ class FunctionLibraries;
 using ReplyDone = std::function<void(std::string_view reply)>;
 
 // The id of a connection begins with that of its node, or with 0 while the node does not know its own. The rest of it
-// is unique in a life of the node.
+// is unique until the node restarts.
 inline constexpr int kSessionBits = 40;
 constexpr uint64_t own_part_of(uint64_t session) { return session % (uint64_t{1} << kSessionBits); }
-// The id that every node can tell from those of its own connections. 0 stays 0: no connection.
+// Returns the cluster-wide id of a connection, which includes the id of its node. 0 means no connection, and stays 0.
 constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
   return session == 0 || session != own_part_of(session) ? session : node.value << kSessionBits | session;
 }
@@ -43,24 +43,28 @@ class Peers {
  public:
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
-  virtual uint32_t level() const { return kBuildLevel; }  // Returns the cluster's level.
+  // Returns the cluster's format level, which says what formats and features may be used.
+  virtual uint32_t level() const { return kBuildLevel; }
   virtual const SubscriberCounts& audience() const = 0;
   // Tells the other nodes that this node now has so many listeners to a name.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
-  // Sends a notice to a node, or to all others if `node` is 0. Notices arrive in order, but may be lost.
+  // Sends a notice, such as a pub/sub message or an invalidation, to a node, or to all others if `node` is 0. Notices
+  // arrive in order, but may be lost.
   virtual void tell(NodeId node, const Notice& notice) = 0;
-  // A reply is about to leave for that node. The invalidations and counts of its command go first.
+  // Call this before a reply is sent to `node`, so that the cache invalidations and statistics of its command are sent
+  // first.
   virtual void before_reply(NodeId /*node*/) {}
-  // `done` runs when all nodes within reach have what they were told so far, 200 ms later at most; perhaps in this
-  // call.
+  // Runs `done` once all reachable nodes have received what this node has sent them so far, or after 200 ms. It may run
+  // inside this call.
   virtual void when_heard(Task done) = 0;
-  // The other nodes run these words of CLIENT LIST or CLIENT KILL by answer_for_peer(). `done` may run in this call.
+  // Has the other nodes run the CLIENT LIST or CLIENT KILL in `words`, and collects their answers. `done` may run
+  // inside this call.
   virtual void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) = 0;
-  // `done` gets the keys of the whole cluster, 200 ms later at most, and perhaps in this call.
+  // `done` gets the key counts of the whole cluster, 200 ms later at most, and perhaps in this call.
   virtual void count_keys(std::function<void(KeyCounts)> done) = 0;
   // Counts keys as count_keys() does, but asks only the replicas of this node.
   virtual KeyCounts count_keys_here() const = 0;
-  // Gives a message the sender and the number by which a repetition is known.
+  // Gives a pub/sub message a sender id and a sequence number, by which receivers detect duplicates.
   virtual void stamp(Notice& message, uint64_t session) = 0;
   // Ends the long scripts of all ranges. `done` gets their number, or an error.
   virtual void kill_scripts(ReplyDone done) = 0;
@@ -82,7 +86,7 @@ class ClusterWideValues {
   enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
   enum class Currency : uint8_t {
     kCurrent,
-    kAsking,  // The node is asking group 0. SessionHub::resume_postponed() is called when that is over.
+    kAsking,  // The node is asking the metadata range. SessionHub::resume_postponed() is called when that is over.
     kUnknown,
   };
   // Computes the next value from the present one, or fails with an error for the client. It may be called several
@@ -93,12 +97,13 @@ class ClusterWideValues {
   virtual Currency currency() = 0;  // Tells whether value() and libraries() show every change that was acknowledged.
   virtual std::string_view value(Name name) const = 0;
   virtual const FunctionLibraries& libraries() = 0;
-  // `done` gets +OK when no node shows the earlier value as current, or an error.
+  // Changes a cluster-wide value. `done` gets an error, or +OK once no node treats the earlier value as current.
   virtual void change(Name name, Change change, ReplyDone done) = 0;
-  // `done` gets +OK when SessionHub::keyspaces has all that existed at this call, or an error. The lease of currency()
-  // cannot tell that: a node writes to a new keyspace as soon as it knows of it.
+  // Refreshes SessionHub::keyspaces. `done` gets an error, or +OK once it has every keyspace that existed at this call.
+  // currency() cannot tell that, because a node writes to a new keyspace as soon as it knows of it.
   virtual void learn_keyspaces(ReplyDone done) = 0;
-  // Gives a vacant number a keyspace. `done` gets +OK when SessionHub::keyspaces has that keyspace, or an error.
+  // Creates the keyspace for a database number that has none yet. `done` gets +OK when SessionHub::keyspaces has that
+  // keyspace, or an error.
   virtual void fill_vacancy(uint32_t number, ReplyDone done) = 0;
 };
 

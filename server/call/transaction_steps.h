@@ -1,4 +1,5 @@
-// What the origin of a transaction across ranges asks of their leaders (docs/internals/decisions/across-ranges.md).
+// What the coordinating node (the origin) of a transaction across ranges asks of their leaders
+// (docs/internals/decisions/across-ranges.md).
 // The steps are internal commands, so they are routed, repeated and answered like any other.
 #pragma once
 
@@ -13,17 +14,19 @@
 
 namespace cairn::server {
 
-inline constexpr Duration kLockLease = 2 * kSecond;  // from the arrival of a step; the origin renews it
+// Locks last this long from the arrival of a step, unless the transaction's coordinator renews them.
+inline constexpr Duration kLockLease = 2 * kSecond;
 inline constexpr Duration kLockRenewal = 500 * kMillisecond;
 
 // The prefix of a transaction's row. The id of the transaction follows it, and the value is a PrepareRequest.
 inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x06";
 
-// The arguments that every step has, behind its name and a key that finds the range.
+// The arguments that every step of a transaction has, after its name and a key that finds the range.
 struct TransactionStep {
   static constexpr size_t kWords = 5;  // The number of words in front of the keys.
-  std::string_view id;     // Identifies one attempt of a transaction. It begins with the origin's node as a varint.
-  std::string_view token;  // Names the locks that a leader has given. It ends with that leadership.
+  std::string_view id;  // Identifies one attempt of a transaction. It begins with the origin's node as a varint.
+  // Identifies the locks that a leader has granted. It becomes invalid when that node stops leading.
+  std::string_view token;
   std::string_view body;
   Argv keys;
 
@@ -33,7 +36,7 @@ struct TransactionStep {
 // The numbers are on the wire.
 enum class LockMode : uint8_t { kShared = 0, kExclusive = 1, kWholeRange = 2 };
 
-// Asks the leader of a wholly locked range for the meta rows of the next keys.
+// Asks for the next page of keys, as their meta rows, from a range that the transaction has locked as a whole.
 struct KeysRequest {
   std::string start_after;
   uint64_t rows_max = 0;  // The leader looks at no more rows than this.
@@ -45,10 +48,10 @@ struct RowRequest {
   LockMode mode = LockMode::kShared;
   bool watches = false;       // The transaction watches the keys of this step.
   bool without_text = false;  // The meta rows of strings are to come without their payload.
-  std::string marks = {};     // The marks of watched keys, encoded as in EXEC.
+  std::string marks = {};     // The state of each watched key at its WATCH (WatchMark), encoded as in EXEC.
   std::vector<std::string> rows = {};
   std::vector<storage::RowPage> pages = {};
-  // These two need kSoleRangeLevel.
+  // The next two fields may be used only from the cluster format level kSoleRangeLevel on.
   bool wants_script_time = false;
   std::optional<KeysRequest> keys = {};
 
@@ -67,13 +70,13 @@ struct RowAnswer {
   std::string token;
   uint64_t version_counter = 0;
   uint64_t now_ms = 0;
-  RowView::Moment moment;  // The keys of the step are watched from this moment on.
-  bool changed = false;    // A key with a mark has changed since that mark.
+  RowView::Moment moment;  // The point in the leader's history from which WATCH detects changes of the requested keys.
+  bool changed = false;    // A watched key has changed since its WATCH.
   std::vector<std::optional<std::string>> rows;
   std::vector<Page> pages;
   uint64_t script_time_us = 0;  // No script of the range has seen a later TIME.
-  // For a KeysRequest: the keys that match. `end.reached` is the last row that was looked at, or the end of the range.
-  // It is empty if the range does not have the position.
+  // The keys that match a KeysRequest. `end.reached` is the last row that the leader has examined, or the end of the
+  // range. `end.reached` is empty if KeysRequest::start_after lies outside of the range.
   std::optional<Page> keys;
 
   // Encodes the beginning of an answer. The evaluation appends the rest.
@@ -83,11 +86,13 @@ struct RowAnswer {
 
 // What a transaction does in one range. The views point into the encoded bytes.
 struct PrepareRequest {
-  bool decides = false;  // This range is the anchor, whose entry decides the transaction.
+  bool decides = false;  // This range is the anchor: its log entry decides whether the whole transaction commits.
   uint64_t writer = 0;   // The connection that has sent the transaction, if there is only one.
   uint64_t last_version = 0;
-  std::string_view keys = {};    // The transaction's keys in this range, encoded as words.
-  std::string_view others = {};  // Encoded as words: a key of the anchor, or in the anchor one key of each other range.
+  std::string_view keys = {};  // The transaction's keys in this range, encoded as words.
+  // Keys by which the transaction's other ranges are found, encoded as words. The deciding range (the anchor) gets one
+  // key of each other range, and the others get a key of the anchor.
+  std::string_view others = {};
   std::string_view effects = {};
   std::string_view notices = {};
 
@@ -99,7 +104,7 @@ uint64_t writer_of_step(Argv argv);
 
 // The words that follow the body of a kShareStep or kReleaseStep, in the place of keys. Each is a varint.
 enum class StepWord : uint8_t {
-  kCatalogVersion = 0,  // The version of the catalog of indexes that the origin knows.
+  kCatalogVersion = 0,  // The version of the catalog of indexes that the coordinator knows.
   kScriptTime = 1,      // The last TIME that a script has seen, in microseconds.
 };
 uint64_t step_word(const TransactionStep& step, StepWord word);  // Returns 0 if the step does not have this word.
@@ -112,21 +117,25 @@ extern const CommandSpec kTryStep;
 extern const CommandSpec kRowsStep;
 // Releases the locks. +OK says that they were held until now, and that the rows that were read are committed.
 extern const CommandSpec kReleaseStep;
-// Renews the lease of the locks. A body says that a long script runs. With the token kAwaitsLocks it keeps the place of
-// a kLockStep in its queue.
+// Renews the lease of a transaction's locks. A body that is not empty says that a long script runs. With the token
+// kAwaitsLocks, it keeps a waiting kLockStep in its queue instead.
 extern const CommandSpec kRenewStep;
 inline constexpr std::string_view kAwaitsLocks = "awaits";
-// Body: a PrepareRequest. The anchor applies it and records the decision. Any other range keeps it as an intent.
+// Brings a range its part of a transaction's writes, as a PrepareRequest. The deciding range (the anchor) applies them
+// and records the commit. Any other range stores them as an intent, until it learns the decision.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // A kShareStep that runs on a full disk too.
-extern const CommandSpec kResolveStep;        // Commits or aborts an intent. Its body is made by resolution().
-// Asks the anchor for its decision. The reply is kCommitted, or kAborted, which is final.
+// Commits or aborts a transaction's prepared writes (its intent). Its body is made by resolution().
+extern const CommandSpec kResolveStep;
+// Asks the range that decides a transaction (the anchor) for the outcome. The reply is kCommitted, or kAborted, which
+// is final.
 extern const CommandSpec kAskAnchorStep;
-// Lets the anchor forget decisions that every range has followed. Its keys are their ids.
+// Lets the deciding range forget the commit records that all other ranges have acted on. The step's keys are the ids of
+// those transactions.
 extern const CommandSpec kForgetStep;
-// The id names a blocked client, and the body has marks. The reply comes when one of these keys may have changed. After
-// the reply kKeyReserved, other commands of that key wait for the client's next attempt, or for this step without
-// marks.
+// Waits for a change of keys on behalf of a blocked client. The id names the client, and the body has the WatchMarks of
+// the keys. The reply comes when one of them may have changed. After the reply kKeyReserved, other commands of that key
+// wait for the client's next attempt, or for this step without WatchMarks.
 extern const CommandSpec kListenStep;
 
 inline constexpr std::string_view kStepDone = "+OK\r\n", kCommitted = ":1\r\n", kAborted = ":0\r\n";

@@ -35,11 +35,13 @@ class RespConnection {
   explicit RespConnection(Options options) : options_(std::move(options)) {}
 
   Result<void> dial(const std::string& address, const ServerAccess& access);  // All other calls require its success.
-  // Sends AUTH if there is a password, and behind it the `count` commands in `more`. Returns their verdict, which is
-  // empty if nothing was sent. A server that refuses and hangs up gets its refusal reported, not the hang-up.
+  // Sends AUTH if there is a password, and then the `count` commands in `more`. Returns the first error or else the
+  // last reply, which is empty if nothing was sent. A server that refuses and hangs up gets its refusal reported, not
+  // the hang-up.
   Result<std::string_view> log_in(const ServerAccess& access, std::string_view more = {}, size_t count = 0);
   Result<void> send(std::string_view bytes);
-  // Waits for the replies to `count` commands, and returns their verdict. The view is valid until the next call.
+  // Waits for the replies to `count` commands, and returns the first error among them, or else the last reply. The view
+  // is valid until the next call.
   Result<std::string_view> receive(size_t count = 1);
 
   // A stream that is not made of replies is read with these two. The caller erases what it has used.

@@ -14,7 +14,7 @@ inline bool is_passing(std::string_view reply) {
          reply.starts_with("-BUSY ") || reply.starts_with("-LOADING");
 }
 
-// Whether a request that got a passing error may have taken effect all the same.
+// Whether a request that got a transient error may have taken effect all the same.
 inline bool may_have_run(std::string_view reply) { return is_indeterminate(outcome_of(reply)); }
 
 }  // namespace cairn::server

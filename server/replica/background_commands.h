@@ -20,7 +20,7 @@ class BackgroundCommands {
 
   bool takes(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
   void detach(WaitingCommand& waiting);       // Begins the background evaluation, once all earlier effects are applied.
-  // Has a background thread evaluate the command, or make its next piece of bulk rows.
+  // Has a background thread evaluate the command, or prepare the next part of its large result for the log.
   void step(WaitingCommand& waiting);
   void discard(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
   void end(WaitingCommand& waiting);
@@ -38,8 +38,9 @@ class BackgroundCommands {
   struct Script {
     Instant began = 0;      // When the script first ran in the background.
     Instant run_began = 0;  // When the script's present run began.
-    uint64_t moment = 0;    // The value of moment_ when the present run began.
-    bool named = false;     // The server's log has a warning about this script.
+    // The value of the counter moment_ when the script's present run began. Later writes may conflict with it.
+    uint64_t moment = 0;
+    bool named = false;  // The server's log has a warning about this script.
   };
 
   void start(WaitingCommand& waiting);
@@ -55,8 +56,10 @@ class BackgroundCommands {
   CommandQueues& queues_;
   LazyQueue<uint64_t> ready_;           // The ids of the commands whose effects are to be proposed.
   std::map<uint64_t, Script> scripts_;  // The map's key is the id of the waiting command.
-  std::vector<uint64_t> written_;       // For each hash of a key, the value of moment_ at its last write.
-  uint64_t moment_ = 0;                 // Rises whenever a script begins a run.
+  // For each hash of a key, the value of the counter moment_ at its last write. It reveals conflicts with running
+  // scripts.
+  std::vector<uint64_t> written_;
+  uint64_t moment_ = 0;  // Rises whenever a script begins a run.
 };
 
 }  // namespace cairn::server

@@ -11,8 +11,8 @@ namespace cairn::server {
 class CommandRunner;
 struct WaitingCommand;
 
-// Invariant: what an attempt takes gets a receipt in the same log entry. So a repeated attempt gets the same reply, and
-// takes nothing twice.
+// Invariant: when a blocking command pops an element, its reply is recorded in the same log entry. So a repeated
+// attempt gets the same reply, and takes nothing twice.
 // Thread safety: on the range loop.
 class BlockingCommands {
  public:
@@ -20,9 +20,10 @@ class BlockingCommands {
 
   BlockedClientQueues& waiters() { return waiters_; }
   bool idle() const { return waiters_.empty() && !waiters_.has_work(); }
-  // Runs an attempt, or the wake command that looks at one key for a waiter. True: the reply was appended.
+  // Runs one try of a blocking command, or the internal command that checks one key for a woken client. Returns true if
+  // the reply was appended.
   bool evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  // Serves the woken waiters. It runs right behind the command that has changed their key, so that the push and the pop
+  // Serves the woken waiters. It runs right after the command that has changed their key, so that the push and the pop
   // share a log entry.
   void serve(CommandRunner& runner) {
     if (waiters_.has_work() && !serving_) serve_woken(runner);

@@ -35,9 +35,9 @@ class CommandRunner {
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
-  void reassure_peers();                 // Tells other nodes, once a second, that their commands still wait here.
-  void go_on();                          // Continues the work that has waited for the end of the turn.
-  void go_on_later();                    // Lets the ready commands run in a later turn.
+  void reassure_peers();  // Tells other nodes, once a second, that their commands still wait here.
+  void go_on();           // Continues the work that has waited for the end of the event loop's iteration.
+  void go_on_later();     // Lets the ready commands run in a later iteration of the event loop.
   void end(ReplyGate::Leftovers& left);  // Ends the runner, and adds the commands without effects to `left`.
   bool ended() const { return life_.over(); }
   bool leads() const;
@@ -48,23 +48,26 @@ class CommandRunner {
   // The functions from here to send_back() are in replica_evaluate.cc. Their `waiting` is null for a command that has
   // not had to wait.
   void begin_turn();
-  storage::WriteBatch& open_batch();  // Rows that are added here bypass the overlay, so no command sees them yet.
+  // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
+  storage::WriteBatch& open_batch();
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   // Lets the reply of an evaluation go, or makes the command wait for what it lacks. True: the reply is in `reply`.
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
-  // Counts the command for the planner if it would be a transaction across ranges once its sole range has split.
+  // Counts the command if a split of its keyspace's only range would turn it into a transaction across ranges. The
+  // planner of splits uses that count.
   void count_if_crossing(const CommandCall& call, bool crossed_slots, RowView::Effects written);
-  // Wakes the maintenance of indexes once the batch, whose effects are not in the overlay, is applied.
+  // Starts the maintenance of indexes once the batch is applied, because its writes cannot be read before that.
   void maintain_indexes_after(uint64_t batch);
-  // Sends a script back to its origin to run as a transaction, because it leaves its slot (leaving.h). `reply` already
-  // says so, and gets the command appended.
+  // Sends a script that uses keys outside of its slot back to the client's node, to run as a transaction (leaving.h).
+  // `reply` already says so, and gets the command appended.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
-  // True: a flush, a swap or another command has outdated what the waiting command has read or written so far.
+  // True: a FLUSHDB, a SWAPDB or another command has outdated what the waiting command has read or written so far.
   bool is_void(const WaitingCommand& waiting) const;
-  // Adds keys to a waiting command. False: others had or have them, so the command will run again in its turn.
+  // Adds keys to those that a waiting command holds. False: other commands had or have some of them, so the command
+  // must run again when it is next in their queues.
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
@@ -119,7 +122,7 @@ class CommandRunner {
   std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;
   bool running_ready_ = false;
-  bool later_ = false;       // The ready commands go on in a later turn.
+  bool later_ = false;       // The ready commands go on in a later iteration of the event loop.
   size_t page_fetches_ = 0;  // The number of fetches of pages that are under way.
   // The fetches of pages that wait because too many are under way, with the ids of their commands.
   LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;

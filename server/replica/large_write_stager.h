@@ -21,17 +21,20 @@ class LargeWriteStager {
 
   // Queues the long strings of the last evaluation. The command holds its keys and waits until they are applied.
   void add_chunks(WaitingCommand& waiting);
-  // Queues a piece of bulk rows. The long command makes its next piece when this one is applied.
+  // Queues the next part of a long command's large result for the log. The command makes another when this one is
+  // applied.
   void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
   void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
-  // Takes the prefixes of a long command off the list, in its `last` entry.
+  // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `last` log
+  // entry.
   void close(const WaitingCommand& waiting, storage::WriteBatch& last);
-  void abandon(const WaitingCommand& waiting);  // Leaves the bulk rows of a command that was given up to sweep().
+  // Lets sweep() delete the rows that a cancelled command has already written.
+  void abandon(const WaitingCommand& waiting);
   void serve();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
-  // Reads the list of unfinished bulk rows that earlier leaders have left. False: it has not come from disk yet.
+  // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
   bool load();
-  void sweep();  // Deletes the bulk rows of commands that were given up, here or by an earlier leader.
+  void sweep();  // Deletes the partial results of commands that were given up, here or by an earlier leader.
   Prefixes listed() const;
   void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list anew.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }

@@ -1,6 +1,6 @@
 // All that a replica has only while it leads, from its election to the end of that term. Within the term the
 // CommandRunner may be given up and replaced, as before a split. The ReplyGate, the blocking commands and the progress
-// of an order of group 0 belong to the Leadership itself.
+// of a planned move, split or merge belong to the Leadership itself.
 #pragma once
 
 #include "server/replica/blocking_commands.h"
@@ -22,7 +22,8 @@ class Leadership {
   CommandRunner& runner() { return *runner_; }
   ProposalBatcher& batches() { return runner_->batches(); }
   bool directs() const;  // True: this replica may propose, and knows the effects of all that its log holds.
-  // True: this replica takes commands. It does not during a transfer of leadership, a change of shape or a freeze.
+  // True: this replica takes commands. It does not during a transfer of leadership, a change of the range's descriptor
+  // (as for a split), or the freeze before a merge.
   bool leads() const {
     return !closing_ && !transfer_ && replica_.shape.order.kind != sharding::RangeOrder::Kind::kFreeze && directs();
   }
@@ -52,12 +53,16 @@ class Leadership {
   std::unique_ptr<CommandRunner> runner_;
   // Replaced runners live until the next tick, because their functions may be on the stack.
   std::vector<std::unique_ptr<CommandRunner>> given_up_;
-  LogIndex leads_from_;  // Commands wait until this entry is applied, because no overlay has the effects up to it.
+  // Commands wait until this entry is applied, because they could not see the writes up to it before then.
+  LogIndex leads_from_;
   // A transfer of leadership that waits for writes which still need copies. The next leader could not answer those.
   std::optional<consensus::Transfer> transfer_;
-  Instant transfer_by_ = 0;    // The transfer waits no longer than until this time.
-  bool closing_ = false;       // No commands are taken, because a shape entry such as a split is about to be proposed.
-  LogIndex shape_proposed_;    // The newest shape entry that this leadership has proposed.
+  Instant transfer_by_ = 0;  // The transfer waits no longer than until this time.
+  // No commands are taken, because an entry that changes the range's descriptor, such as a split, is about to be
+  // proposed.
+  bool closing_ = false;
+  // The newest entry that changes the range's descriptor, among those that this leadership has proposed.
+  LogIndex shape_proposed_;
   uint32_t preparations_ = 0;  // How many flushes were asked for to make the memtable small for the next split.
 };
 

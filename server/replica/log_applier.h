@@ -1,6 +1,6 @@
 // Writes the committed entries of a replica into its tablet. A small entry is applied at once. A larger one is applied
-// when the replies and the log write of its turn have left. A very large one is applied in parts, a few thousand
-// operations a turn, so that other work goes on in between.
+// when the replies and the log write of its event loop iteration have left. A very large one is applied in parts, a few
+// thousand operations an iteration, so that other work goes on in between.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
@@ -30,7 +30,8 @@ class LogApplier {
   bool sound() const { return !blank_ && !skipped_ && !replica_.core().damaged(); }
   // True: the tablet holds a prefix of the committed log and no entry in part, so it may serve follower reads.
   bool may_follow() const;
-  const Intents* intents();  // Null: the intents are not loaded yet. The call begins to load them.
+  // Returns the prepared writes of transactions. Null: they are not loaded yet, and the call begins to load them.
+  const Intents* intents();
 
   // True: a snapshot at this position may replace the tablet. Between begin_install() and end_install() the replica
   // drops the messages for its consensus core.
@@ -43,8 +44,9 @@ class LogApplier {
   void begin_reshape() { reshaping_ = true; }
   void end_reshape();
   bool changes_tablet() const { return installing_ || reshaping_; }
-  bool shape_flushed() const;  // True: the newest shape entry that this object has applied is flushed to disk.
-  void flush_for_split();      // Flushes the tablet ahead of time if the next entry is a split.
+  // True: the newest change of the range's descriptor that this object has applied is flushed to disk.
+  bool shape_flushed() const;
+  void flush_for_split();  // Flushes the tablet ahead of time if the next entry is a split.
 
  private:
   void apply_deferred();
@@ -57,13 +59,14 @@ class LogApplier {
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;
   LazyQueue<consensus::Entry> unapplied_;  // The committed entries that wait, the oldest first.
-  size_t deferred_ = 0;       // So many entries at the front of unapplied_ wait only for the end of a turn.
+  size_t deferred_ = 0;  // So many entries at the front of unapplied_ wait only for the end of an event loop iteration.
   size_t parts_applied_ = 0;  // How many operations of the first waiting entry are applied.
   size_t part_place_ = 0;     // How many bytes of that entry's operations are applied.
   bool applying_later_ = false;
   bool blank_, installing_ = false, reshaping_ = false;
-  bool skipped_ = false;    // An entry could not be applied.
-  LogIndex shape_index_;    // The newest shape entry that this object has applied.
+  bool skipped_ = false;  // An entry could not be applied.
+  // The newest entry that changes the range's descriptor, among those that this object has applied.
+  LogIndex shape_index_;
   Instant reshape_at_ = 0;  // A split that has failed is not tried again before this time.
 };
 

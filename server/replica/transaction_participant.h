@@ -29,19 +29,23 @@ class CommandRunner;
 // Thread safety: on the range loop.
 class TransactionParticipant {
  public:
-  // An intent or a commit decision whose origin has gone silent. IntentResolver finishes its transaction.
+  // An intent (prepared writes) or a commit decision whose coordinating node has gone silent. IntentResolver finishes
+  // its transaction.
   struct Overdue {
     std::string id;
-    bool decided = false;             // True: this range is the anchor, and has the decision. False: it has an intent.
-    std::string key;                  // A key of the transaction in this range.
-    std::vector<std::string> others;  // For an intent, a key of the anchor. For a decision, one of each other range.
+    // True: this range has decided that the transaction commits. False: it only has prepared writes.
+    bool decided = false;
+    std::string key;  // A key of the transaction in this range.
+    // For prepared writes, a key of the range that decides. For a decision, one key of each other range.
+    std::vector<std::string> others;
   };
 
   TransactionParticipant(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, Term term)
       : replica_(replica), runner_(runner), queues_(queues), term_(term) {}
 
-  void begin();                          // Takes over the intents and decisions that earlier leaders have left.
-  void end(ReplyGate::Leftovers& left);  // Hands the listen steps of blocked clients on to the next leader.
+  void begin();  // Takes over the prepared transactions and commit decisions that earlier leaders have left.
+  // Hands the requests of blocked clients that wait for a key to change on to the next leader.
+  void end(ReplyGate::Leftovers& left);
   bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
   bool idle() const { return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken(); }
 
@@ -55,31 +59,37 @@ class TransactionParticipant {
     return (!locks_.empty() && locks_.in_the_way(key, false) != nullptr) ||
            (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
-  // True: a cut has locked the range, so writes wait.
+  // True: a cluster-wide snapshot (a cut) has locked the range, so writes wait.
   bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
-  void note_write();  // Reports a write that could not wait. A cut that holds the range loses its lock.
-  // Makes the command wait for a lock. It gets an error instead if an intent or a decision has been in its way for
-  // cluster.wait_for_leader.
+  // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
+  void note_write();
+  // Makes the command wait for a lock. It gets an error instead if a prepared or decided transaction has blocked it for
+  // as long as the setting cluster.wait_for_leader.
   void hold(WaitingCommand& waiting);
 
-  // Runs one step of a transaction or of a cut. True: the reply was appended. False: it is delivered later.
+  // Runs one step of a transaction or of a cluster-wide snapshot. True: the reply was appended. False: it is delivered
+  // later.
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a cut.
+  // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a
+  // cluster-wide snapshot.
   void note_effects(const CommandCall& call, std::string_view operations);
 
-  void serve();  // Runs at the end of a turn, and tries the commands again whose locks may be free.
+  void serve();  // Runs at the end of an event loop iteration, and tries the commands again whose locks may be free.
   void tick();   // Ends the locks and waits whose time is over.
-  // Refuses new transactions for a while, and drops the locks that have no intent. True: no lock or decision is left. A
-  // split, a freeze or a flush calls this again and again until it is true.
+  // Refuses new transactions for a while, and drops the locks of those that have not prepared their writes. True: no
+  // lock or decision is left. A split, a freeze or a flush calls this again and again until it is true.
   bool drain();
-  // The node is lost: its locks without an intent end, and its intents and decisions become overdue.
+  // Reports that a node which coordinates transactions is lost. Its unprepared transactions lose their locks, and
+  // take_overdue() reports the prepared and the decided ones.
   void drop_origin(NodeId node);
   size_t kill_scripts();  // Marks the transactions that run a long script as killed, and returns their number.
-  std::vector<Overdue> take_overdue();  // An item is returned again each second until it is finished.
+  // Returns the transactions whose coordinator is silent. Each is returned again every second until it is finished.
+  std::vector<Overdue> take_overdue();
 
  private:
   using Holder = LockTable::Holder;
-  // The record in the anchor that a transaction has committed. It stays until all other ranges have followed it.
+  // The record, in the deciding range, that a transaction has committed. It stays until all other ranges have committed
+  // too.
   struct Decision {
     std::string key;
     std::vector<std::string> others;
@@ -131,7 +141,8 @@ class TransactionParticipant {
   LockTable locks_;
   KeyChangeWaiters change_waiters_;
   std::map<std::string, Decision, std::less<>> decisions_;  // The map's key is the id of the transaction.
-  // For each transaction that waits for its first locks here, when its origin last said that it still wants them.
+  // For each transaction that waits for its first locks here, when its coordinating node last said that it still wants
+  // them.
   std::map<std::string, Instant, std::less<>> awaiting_;
   uint64_t tokens_ = 0;  // The number of tokens that were given out.
   // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.

@@ -16,7 +16,8 @@ struct Account : Invocation {
 };
 
 // Times and counts the commands of one session, and writes their lines of the audit log. It also tells when the session
-// has used up its slice of a turn. One reading of the clock ends a command of a pipeline and begins the next.
+// has used up its time slice in an iteration of the event loop. One reading of the clock ends a command of a pipeline
+// and begins the next.
 // Thread safety: none; part of its session.
 class CommandAccounting final : public ReplyObserver {
  public:
@@ -29,10 +30,11 @@ class CommandAccounting final : public ReplyObserver {
   void begin_turn() { worked_ = 0; }
   void begin_work() { started_ = sink_.now(); }
   void note_time(Instant served_at = 0);  // Ends the timing of one command, and begins that of the next.
-  // Whether the session has worked for its whole slice in this turn.
+  // Whether the session has worked for its whole time slice in this iteration of the event loop.
   bool used_up() const { return worked_ >= slice_; }
 
-  // The time from the input to the reply's leaving counts for the family of `spec`, and for `keyspace`.
+  // Starts to time a command, from its arrival until its reply is sent. The time counts for the command family of
+  // `spec`, and for `keyspace`.
   void time_reply(const CommandSpec& spec, KeyspaceId keyspace, uint64_t sequence) {
     if (stats_ != nullptr) latency_.opened(sequence, CommandFamilies::of(spec), keyspace, last_input_);
   }
@@ -64,7 +66,7 @@ class CommandAccounting final : public ReplyObserver {
   const Invocation* dispatched_ = nullptr;
   Instant last_input_;
   Instant started_ = 0;  // When the current command began.
-  Duration worked_ = 0;  // How long the session has worked in this turn.
+  Duration worked_ = 0;  // How long the session has worked in this iteration of the event loop.
   LatencyTracker latency_;
   ReplyLatencies reply_times_;
   CommandTrace trace_;  // Reused for each command that is answered at once.

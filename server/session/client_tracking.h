@@ -20,7 +20,7 @@ class SessionHub;
 
 // Remembers which keys each tracking connection has read, and sends it an invalidation when one of them changes. While
 // this node has a tracking connection, the leaders tell it every key that is written.
-// Invariant: a read whose reply may carry the old value gets its invalidation behind that reply.
+// Invariant: a read whose reply may carry the old value gets its invalidation after that reply.
 // Thread safety: on the range loop.
 class ClientTracking {
  public:
@@ -43,7 +43,9 @@ class ClientTracking {
     std::unordered_map<size_t, uint64_t> reading = {};
     std::deque<std::pair<size_t, uint64_t>> reading_order = {};
     std::optional<uint64_t> flush = {};  // The sequence of the connection's last command that changes all keys.
-    size_t told_all = 0;  // The connection was told of so many flushes ahead of the others, and has read nothing since.
+    // How many flushes this connection was told of ahead of other connections, with no read since. They are not
+    // announced to it again.
+    size_t told_all = 0;
   };
   // The keys that one command, transaction or script has written, each named once.
   struct Change {
@@ -72,7 +74,7 @@ class ClientTracking {
   void take(const Notice& notice);
   void changed(const Change& change);
   // A connection hears of its own write before its next reply, so these two are called at once, also during a command.
-  // Returns false if the writer is left to hear of the change with the others, or not at all.
+  // tell_writer() returns false if it leaves the writing connection to the ordinary invalidation.
   bool tell_writer(const Change& change);
   void tell_flushers();
 

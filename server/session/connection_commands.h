@@ -36,7 +36,8 @@ struct ConnectionCall {
 
   // A transaction cannot wait. Inside one, answer_later() refuses the command, and answer_when_heard() answers at once.
   void answer_later(std::function<void(ReplyDone)> start) const;
-  void answer_when_heard(std::string text, bool alone) const;  // Answers once Peers::when_heard() says so.
+  // Answers with `text` once the reachable nodes have received what this node has sent them (Peers::when_heard()).
+  void answer_when_heard(std::string text, bool alone) const;
 
   // Whether the reply is to cover the whole cluster. A plain client sees the cluster as one server. A cluster client
   // adds up what the nodes say, so each node tells only its share.

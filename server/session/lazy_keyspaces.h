@@ -14,8 +14,9 @@
 namespace cairn::server {
 
 // A number from 1 to 15 gets its keyspace with the first write. Until then the number is called vacant. This class
-// holds a command on a vacant number back until group 0 has made the keyspace, or has confirmed that there was none
-// after the command arrived. So a read never misses a write that has just made the keyspace through another node.
+// holds a command on a vacant number back until the metadata range (group 0) has made the keyspace, or has confirmed
+// that there was none after the command arrived. So a read never misses a write that has just made the keyspace through
+// another node.
 // Thread safety: none; part of its session.
 class LazyKeyspaces {
  public:
@@ -34,8 +35,8 @@ class LazyKeyspaces {
     return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
            question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
   }
-  // Switches the connection over to keyspaces that its vacant numbers have got meanwhile. The commands of an open
-  // transaction were placed when they were queued, so they are passed to `queue` once more.
+  // Switches the connection over to keyspaces that were created meanwhile for its database numbers. The commands of an
+  // open transaction were routed when they were queued, so they are passed to `queue` once more.
   void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
   // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
   // Returns nothing if the command must wait until `resume` is called.
@@ -43,7 +44,8 @@ class LazyKeyspaces {
                                         const std::function<void()>& resume);
 
  private:
-  // A request to group 0: the number that is to get a keyspace, or 0 to learn only which keyspaces exist.
+  // A request to the metadata range: the database number that is to get a keyspace, or 0 to learn only which keyspaces
+  // exist.
   using Need = uint32_t;
   struct Question {
     Need need = 0;
@@ -61,8 +63,9 @@ class LazyKeyspaces {
 
   ClientState& client_;
   const KeyspaceChoices& choices_;
-  DatabaseSet in_transaction_ = 0;      // The vacant numbers under which the open transaction has queued commands.
-  std::shared_ptr<Question> question_;  // The newest question to group 0.
+  // The database numbers without a keyspace under which the open transaction has queued commands.
+  DatabaseSet in_transaction_ = 0;
+  std::shared_ptr<Question> question_;  // The connection's newest request to the metadata range.
 };
 
 }  // namespace cairn::server

@@ -39,8 +39,8 @@ class Listeners {
   // Shows a command to the monitors. `client` is the address of its sender, or "lua".
   void show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
 
-  // Queues a notice for deliver(), which the node calls between commands. `foreign` means that the notice is about a
-  // slot that cluster clients expect on another node, so they do not get it here.
+  // Queues a notice, such as a pub/sub message, for deliver(), which the node calls between commands. `foreign` means
+  // that the notice is about a slot that cluster clients expect on another node, so they do not get it here.
   void post(Notice notice, bool foreign = false);
   void post(ClientTracking::Change change);
   void deliver();

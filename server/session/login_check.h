@@ -23,10 +23,11 @@ class LoginCheck {
   // New input may have been sent after a revocation, so the table must be checked again.
   void new_input() { checked_ = false; }
   bool default_is_open() const;
-  // Moves the login to the newest table. Returns false if its user was deleted; commands that are under way then get
-  // their replies, and the connection ends.
+  // Looks up the connection's user in the newest table of users. Returns false if its user was deleted; commands that
+  // are under way then get their replies, and the connection ends.
   bool follow_table();
-  // Sets `postponed` until the node knows its users. Returns why the command is refused, or nothing.
+  // Sets `postponed`, which makes the command wait, until the node knows its users. Returns why the command is refused,
+  // or nothing.
   std::string_view await_users(const Invocation& command, bool& postponed);
   // Returns the error that denies the command, or an empty text if the user may run it. Requires: the login is
   // restricted.

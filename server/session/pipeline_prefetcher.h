@@ -1,4 +1,5 @@
-// Looks at the commands of a pipeline before they run, so that memory brings their rows side by side.
+// Looks at the commands of a pipeline before they run, so that their rows are loaded into the processor's cache in
+// parallel.
 #pragma once
 
 #include "server/session/input_buffer.h"

@@ -8,7 +8,7 @@ namespace cairn::server {
 // Sends such a command as one transaction where that is possible, and otherwise as one part for each slot. The
 // ReplyQueue merges the replies of the parts.
 // Invariant: the command stays at the front of the session's input until its last part is sent, which may take several
-// turns.
+// iterations of the event loop.
 class ScatterGather {
  public:
   ScatterGather(CommandSender& sender, CommandSink& sink, ReplyQueue& replies, CommandAccounting& accounts)
@@ -32,15 +32,17 @@ class ScatterGather {
   ReplyQueue& replies_;
   CommandAccounting& accounts_;
   const CommandSpec* spec_ = nullptr;
-  std::optional<KeyPlace> held_;  // The place of a transaction that waits for earlier replies.
-  const char* input_ = nullptr;   // The address of the input at begin(). The buffer may have moved since.
+  // Set while the command waits for earlier replies before it runs as one transaction. It says where to send it.
+  std::optional<KeyPlace> held_;
+  const char* input_ = nullptr;  // The address of the input at begin(). The buffer may have moved since.
   uint64_t parent_ = 0;
   uint32_t part_ = 0;
   size_t next_ = 0;  // The index in `order_` of the next key to send.
   // For each key, its part in the upper 32 bits and its index in the lower ones; sorted.
   std::vector<uint64_t> order_;
   std::vector<uint16_t> slots_;
-  std::vector<KeyPlace> places_;  // The place of each part. If this is empty, the number of a part is its slot.
+  // The keyspace and slot of each part. If this is empty, the number of a part is its slot.
+  std::vector<KeyPlace> places_;
   std::vector<uint32_t> part_of_key_;
   std::vector<std::string_view> part_argv_;
   std::string now_;  // All parts of TS.MADD get this time for `*`.

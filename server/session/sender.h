@@ -77,22 +77,23 @@ class CommandSender {
   void write_answer(const Invocation& command, std::string& target, LateAnswer* late = nullptr);
   // Answers MOVED if the client is to go elsewhere, and returns whether it did.
   bool redirected(const CommandSpec& spec, KeyPlace place);
-  // Raises the barrier for a command. Returns false if the command is held until the earlier replies have come.
+  // Makes later commands of the connection wait for this one. Returns false if the command is held until the earlier
+  // replies have come.
   bool run_alone(const CommandSpec& spec, Argv argv);
   // Does what run_alone() does, but lets further transactions across ranges follow at once.
   bool run_across(const CommandSpec& spec, Argv argv);
-  // Call this for a command that may use keys of any slot. If the keyspace has a sole range, which keeps the order by
-  // itself, it points `place` at that range and returns true.
+  // Call this for a command that may use keys of any slot. If the keyspace has only one range, which keeps the commands
+  // in order by itself, this points `place` at that range and returns true.
   bool choose_sole_range(KeyPlace& place, std::string_view key) const;
   // Whether the command may begin while transactions across ranges are under way.
   bool may_follow_across(const Invocation& command) const;
-  // Returns the place at which a command like MGET runs as one transaction across ranges. Returns nothing if one range
-  // has all its keys, or if it must go in parts.
+  // Returns the KeyPlace with which a command like MGET runs as one transaction across ranges. Returns nothing if one
+  // range has all its keys, or if it must go in parts.
   std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
   void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
   void send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
                       Barrier::Rewrite rewrite);
-  // The sink gets one command under `sequence`, which was just opened.
+  // Passes a command to the CommandSink. Its reply goes into the slot `sequence`, which was just opened.
   void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
   std::string queued_script(const QueuedCommand& command, KeyPlace place);
   bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
@@ -120,8 +121,8 @@ class CommandSender {
   Barrier barrier_;
   std::optional<Consistency> with_;
   WrittenSlots written_;
-  // Scripts that have left their slot and must run again across ranges, by sequence. Each has what followed kLeavesSlot
-  // in its reply, and waits until the earlier replies have come.
+  // Scripts that have used keys outside of their slot and must run again as transactions, by sequence. The value is the
+  // call as the leader has returned it. Each waits until the earlier replies have come.
   std::map<uint64_t, std::string> leaving_;
   std::string moved_to_;  // Reused for the address in a MOVED reply.
 };

@@ -20,7 +20,8 @@ class TransactionCommands {
   void run_once(const Invocation& sent, const Invocation& command);
   // Runs CAIRN.IMPORT. APPLY and FLUSH go to the ranges; the connection answers the other forms itself.
   void run_import(const Invocation& command);
-  // Sends a write outside MULTI for a client that has ClientState::import, so that the range checks the import first.
+  // Sends a single write of an import's or restore's own session, so that the range first checks that the keyspace is
+  // still assigned to that import (ClientState::import).
   void send_fenced(const Invocation& command);
 
  private:

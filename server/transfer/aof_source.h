@@ -8,7 +8,7 @@ namespace cairn::server::transfer {
 
 // How far the commands of a source have been read.
 struct CommandsRead {
-  uint64_t offset = 0;    // The offset behind the last whole command or transaction.
+  uint64_t offset = 0;    // The offset just after the last whole command or transaction.
   uint64_t database = 0;  // The database that is selected at `offset`.
 };
 

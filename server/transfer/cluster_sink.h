@@ -15,14 +15,15 @@ std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan);
 // The second pass of an import without commands, and the writer of a restore. A small key goes as one pipelined
 // RESTORE. A large key goes piece by piece, and each piece waits for the one before. A piece is a transaction with a
 // CAIRN.ONCE token, so that a repeated piece is applied once.
-// Invariant: from its first piece to its last, a large key has the expiry kUnfinished.
+// Invariant: from its first piece to its last, a large key has the special expiry time kUnfinished, by which a later
+// import knows that it is incomplete.
 class ClusterSink final : public Sink {
  public:
   // The numbers of keys that were written, that were kept because they existed, and that had expired.
   struct Counts {
     uint64_t written = 0, kept = 0, due = 0;
   };
-  // `run` is the prefix of this sink's tokens. No other import may use it.
+  // `run` is the prefix of this sink's idempotency tokens (CAIRN.ONCE). No other import may use it.
   ClusterSink(Target& target, const Plan& plan, Existing existing, const Clock& clock, std::string run)
       : target_(target), plan_(plan), existing_(existing), clock_(clock), run_(std::move(run)) {}
 

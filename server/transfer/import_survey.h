@@ -36,7 +36,7 @@ struct Plan {
   // The keys of `left_out` by their names, as they are before any command of the source has run.
   LeftOutKeys left_out_keys;
   // The consumer groups of each large stream as rdb::groups_payload(), by the stream's Key::offset. They are written
-  // before the entries. A large stream that is not listed gets rdb::stream_end_payloads() behind its entries.
+  // before the entries. A large stream that is not listed gets rdb::stream_end_payloads() after its entries.
   std::map<uint64_t, std::string> groups;
   // Maps the name of each function library to its source text.
   std::map<std::string, std::string> libraries;
@@ -52,11 +52,13 @@ struct Plan {
   // The largest piece, argument and command that the cluster takes.
   size_t piece_bytes = kPieceBytesMax, argument_bytes = SIZE_MAX, command_bytes = SIZE_MAX;
   bool skips_unsupported = false;
-  bool writes_due_keys = false;  // The source has decided what is due, and the clock of the writer does not matter.
+  // Keys are written even if they have expired by the writer's clock, because the source has decided what is expired.
+  bool writes_due_keys = false;
 
   // Returns the database of the cluster to which `key` goes, or null if the key is left out.
   const uint64_t* database_of(const Key& key) const;
-  // Describes the value of a command that the target cannot take, as far as the words tell. Empty: the target takes it.
+  // Says which value in the command the cluster cannot store, as far as the arguments show. Empty: the cluster accepts
+  // the command.
   std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
 };
 

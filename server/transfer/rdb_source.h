@@ -1,5 +1,5 @@
-// An RDB file as a source of keys: versions 1 to 14 of Redis, and 80 of Valkey. An append-only file has commands
-// behind it, or nothing else.
+// An RDB file as a source of keys: versions 1 to 14 of Redis, and 80 of Valkey. An append-only file has commands after
+// such an RDB part, or only commands.
 #pragma once
 
 #include "server/commands/dump/rdb_input.h"

@@ -20,22 +20,22 @@ struct RowReading {
   uint64_t now_ms = 0;        // Keys, fields and samples that have expired by this time are left out.
   uint64_t retention_ms = 0;  // The retention that the keyspace sets for time series.
   size_t piece_bytes = kPieceBytesMax;
-  // Unreadable keys are skipped, and named in the census. That costs a second reading of every large key.
+  // Unreadable keys are skipped, and named in the returned Census. That costs a second reading of every large key.
   bool skips_unreadable = true;
 };
 
-// Hands the keys of a range to the sink, and returns their census. It fails unless the sink has got every key that the
-// census counts. It waits for the disk, and may run on any thread.
+// Hands the keys of a range to the sink, and returns their census (count and digest). It fails unless the sink has got
+// every key that the census counts. It waits for the disk, and may run on any thread.
 // `copies` has one copy of the range; for a convergent range it has the copies of all holders, which are merged.
 // Key::database is the number that SELECT takes, and Key::offset is equal in every reading of these rows.
 // Each piece of a series has the options, all settings and some of the blocks in `value.series`, and Piece::before
-// counts blocks. Piece::whole lacks the rules of a series, as DUMP does. A string with siblings yields only the newest
-// sibling, with a warning.
+// counts blocks. Piece::whole lacks the rules of a series, as DUMP does. A string with concurrent values (siblings)
+// yields only the newest one, with a warning.
 Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
                          const RowReading& reading, Sink& sink);
 
-// Returns the census that read_rows() would, but ignores the keyspace's retention and needs no sink. An error of
-// `go_on` ends the counting.
+// Returns the key count and digest that read_rows() would, but ignores the keyspace's retention and needs no sink. An
+// error of `go_on` ends the counting.
 Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
                           const std::function<Result<void>()>& go_on);
 

@@ -24,12 +24,12 @@ struct Request {
   bool repeated = false;  // An earlier try may have run. The Target sets this.
 
   Request& add(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
-  // Takes note of the reply to a try. Returns whether the reply is a passing error, which `done` does not get.
+  // Takes note of the reply to a try. Returns whether the reply is a transient error, which `done` does not get.
   bool must_repeat(std::string_view reply);
 };
 
-// The cluster that an import, a comparison or a restore talks to. A Target repeats a request after a passing error, so
-// `done` sees only the final reply. After an error, call abandon() before sending more.
+// The cluster that an import, a comparison or a restore talks to. A Target repeats a request after a transient error,
+// so `done` sees only the final reply. After an error, call abandon() before sending more.
 class Target {
  public:
   virtual ~Target() = default;

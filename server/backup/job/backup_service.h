@@ -13,9 +13,10 @@ class BackgroundPool;
 
 namespace cairn::server::backup {
 
-// Watches the BackupCatalog in group 0. When the job there has a step for this node, it runs the step as a BackupTask
-// on a worker thread, and writes the outcome back. On the leader of group 0 it also keeps the job's cut alive, and
-// takes shares away from nodes that have gone silent.
+// Watches the BackupCatalog in group 0, the cluster's metadata range. When the backup or restore job there has a step
+// for this node, it runs the step as a BackupTask on a worker thread, and writes the outcome back. On the leader of
+// group 0 it also renews the lease of the job's cut (a cluster-wide snapshot), and takes work away from nodes that have
+// gone silent.
 // Invariants: a node runs at most one task at a time. An outcome changes the catalog only if the job still waits for
 // that step.
 // Thread safety: on the range loop.
@@ -23,10 +24,10 @@ class BackupService final : public SaveCommands {
  public:
   explicit BackupService(NodeParts node);
   ~BackupService() override;
-  void stop();  // Calls the task off, and waits for the worker threads. Requires: the loop has ended.
+  void stop();  // Cancels the running task, and waits for the worker threads. Requires: the loop has ended.
 
   // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, kUnsupported if the
-  // cluster's level is too low, and otherwise kUnavailable.
+  // cluster's format level is too low, and otherwise kUnavailable.
   void begin(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
   void set_schedule(const std::string& store, const BackupSchedule& schedule, std::function<void(Result<void>)> done);
   // Lists the backups of a store. `done` may run on any thread.

@@ -1,4 +1,4 @@
-// One step of a job, as the thread that does it sees its node.
+// One step of a backup or restore job, and the parts of the node that its worker thread may use.
 #pragma once
 
 #include <atomic>
@@ -29,7 +29,7 @@ struct NodeParts {
   Executor& loop;
   const Clock& clock;
   const config::BackupSettings& settings;
-  std::function<bool()> leads;  // Tells whether this node leads group 0.
+  std::function<bool()> leads;  // Tells whether this node leads group 0, the cluster's metadata range.
 
   BackupCatalog catalog() const;  // Returns the backup catalog as this node knows it.
 };
@@ -51,17 +51,18 @@ class RestoreProgress {
   std::optional<std::string> trouble_;  // Has no value as long as there has never been any trouble.
 };
 
-// The error for a store that had backups of this cluster, and whose place is empty now.
+// The error for a store that had backups of this cluster, and whose directory or bucket is empty now.
 Error vanished_store(const std::string& name);
 
 // One step of a job on a worker thread, and all that this thread shares with the range loop. The loop makes and
-// destroys the task, renews its lease, and may call it off.
+// destroys the task, renews its lease, and may cancel it.
 // Invariant: go_on() lets the worker pass only while the lease holds, and until the lease ends no other node takes over
 // the step.
 struct BackupTask {
   const NodeParts& node;
   const BackupJob job;
-  const size_t share;  // The index of this node's share, if the stage is divided among the nodes.
+  // Which of the job's shares (parts of the work) this node does, if the stage is divided among the nodes.
+  const size_t share;
   const config::BackupSettings settings;
   const std::string cluster, data_dir;
   const uint32_t level;          // The cluster has this format level.
@@ -74,7 +75,7 @@ struct BackupTask {
   // RestoreClient sends its commands through this session. The session must end on the loop, as the task does.
   std::shared_ptr<LocalSession> session = {};
 
-  // Waits while the task has no lease. Fails once the task is called off.
+  // Waits while the task has no lease. Fails once the task is cancelled.
   Result<void> go_on() const {
     constexpr uint64_t kLookMs = 5;
     while (!called_off && node.clock.now() >= lease_end) (void)rest(kLookMs, [] { return Result<void>(); });
@@ -120,8 +121,8 @@ inline CatalogEdit end_of_share(const BackupTask& backup_task) {
   };
 }
 
-// The steps block their thread. If a share fails with kUnavailable, other nodes take it over; any other error ends the
-// job.
+// These steps of a job block their thread. If a node's part of the work fails with kUnavailable, other nodes take it
+// over. Any other error ends the job.
 class BackupUploader;
 Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader);
 Result<CatalogEdit> delete_step(BackupTask& backup_task);

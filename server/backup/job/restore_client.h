@@ -8,8 +8,9 @@
 namespace cairn::server::backup {
 
 // Sends the requests of a restore in batches through a LocalSession. One batch runs while the next is made, and a
-// request that meets a passing error is repeated.
-// Invariant: every write carries the fence of the job, so the ranges refuse it once this worker has lost its share.
+// request that meets a transient error is repeated.
+// Invariant: every write carries the job's fencing token, so the ranges refuse the write once this worker's part of the
+// restore has gone to another node.
 // Thread safety: on the thread of the BackupTask.
 class RestoreClient final : public transfer::Target {
  public:

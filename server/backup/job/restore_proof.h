@@ -5,8 +5,9 @@
 
 namespace cairn::server::backup {
 
-// Takes a cut, and compares its census at `now_ms` with that of the job. kCorruption: they differ. Requires: the fence
-// of the job stands, so nobody writes to its databases and nothing expires there.
+// Takes a snapshot of the cluster, and compares its key counts and digests at `now_ms` with those that the restore has
+// read. Fails with kCorruption if they differ. Requires: the restored databases are still closed to other writers and
+// to expiry.
 Result<void> prove_restore(const BackupTask& backup_task, uint64_t now_ms);
 
 }  // namespace cairn::server::backup

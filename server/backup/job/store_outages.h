@@ -1,4 +1,4 @@
-// A restore that has begun to write waits for a store that is away.
+// A restore that has begun to write waits for a store that cannot be reached.
 #pragma once
 
 #include "server/backup/job/backup_task.h"
@@ -8,7 +8,7 @@ namespace cairn::server::backup {
 inline constexpr Duration kStoreOutageMax = 3600 * kSecond;
 
 // Repeats `ask`, which returns a Result, while it fails for a cause that may pass. The job shows that cause meanwhile.
-// An empty place counts as an outage, because a network file system that is not mounted looks empty.
+// A store that looks empty counts as an outage, because a network file system that is not mounted looks empty.
 template <class Ask>
 auto outlast_outage(BackupTask& backup_task, const Ask& ask) -> decltype(ask()) {
   constexpr uint64_t kPauseMs = 500;

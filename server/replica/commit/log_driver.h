@@ -86,7 +86,7 @@ class LogDriver {
     WriteSeq seq;
   };
   LazyQueue<HandedOut> handed_out_;
-  LazyQueue<consensus::GatedMessage> gated_;  // The messages that wait for a log write to be durable.
+  LazyQueue<consensus::GatedMessage> gated_;  // The messages that wait for a write of the local log to be durable.
   WriteSeq durable_seq_;
 };
 

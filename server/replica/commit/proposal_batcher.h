@@ -1,6 +1,6 @@
 // Brings the effects of a leader's commands into the log. Effects gather in the open batch, which becomes one log entry
-// and is then proposed, committed and applied. Batches also says what each reply waits for in the ReplyGate, and holds
-// notices (messages and invalidations) back until what they tell is committed.
+// and is then proposed, committed and applied. This class also says what each reply waits for in the ReplyGate, and
+// holds notices (messages and invalidations) back until what they tell is committed.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -23,23 +23,27 @@ class ProposalBatcher {
       : replica_(replica), evaluator_(evaluator), gate_(gate), life_(life), refused_(std::move(refused)) {}
 
   void begin_turn();
-  void end_turn();                               // Asks for the read round that the reads of this turn wait for.
-  uint64_t turn_ms() const { return turn_ms_; }  // The time by which the commands of this turn judge expiry.
+  // Asks a majority to confirm this leadership (a read round), if reads of this event loop iteration wait for that.
+  void end_turn();
+  // The time by which the commands of this event loop iteration decide what has expired.
+  uint64_t turn_ms() const { return turn_ms_; }
   // Sets the time of the range back to the wall clock.
   void go_back() { replica_.clock.go_back(turn_ms_ = replica_.loop.wall_ms(), replica_.loop.now()); }
   uint64_t next_order() { return next_order_++; }  // Numbers the commands in their order of arrival.
 
-  // Moves the reply of a write, which is `reply` from `reply_start` on, into the gate until the open batch commits.
+  // Moves the reply of a write, which is `reply` from `reply_start` on, into the ReplyGate until the open batch
+  // commits.
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
-  // Decides what the reply of a command without effects waits for. True: nothing, and it stays in `reply`. False: the
-  // bytes from `reply_start` on were moved into the gate.
+  // Decides whether the reply of a command that wrote nothing must wait. True: it need not, and stays in `reply`.
+  // False: the bytes from `reply_start` on were moved into the ReplyGate.
   bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
                    uint64_t seen_batch = 0, Notices notices = {});
-  // Answers a repeated blocking command with the reply in its receipt.
+  // Answers a repeated blocking command with the reply that was recorded at its first run.
   void repeat(const CommandCall& call, const Receipt& receipt);
   // Answers a kOutcomeCommand about a write that is applied. True: the answer waits for nothing, and is in `reply`.
   bool repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
-  // Queues the notices of a command whose operations are in the open batch, or become the next batch.
+  // Queues the pub/sub messages and cache invalidations of a command whose operations are in the open batch, or become
+  // the next batch.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);
 
   bool has_open() const { return !evaluator_.batch().empty(); }
@@ -75,12 +79,15 @@ class ProposalBatcher {
     LogIndex index;
     Instant at = 0;
     size_t bytes = 0;
-    uint64_t round = 0;  // The newest read round before the proposal. The commit confirms that round too.
+    // The newest check of leadership (read round) before the proposal. The commit confirms that check too.
+    uint64_t round = 0;
   };
-  // The notices of one command. Notices leave in the order of their evaluations, when what they tell is committed.
+  // The pub/sub messages and cache invalidations of one command. They are sent in the order in which their commands
+  // ran, once the writes that they report are committed.
   struct HeldNotices {
-    uint64_t batch = 0, round = 0;  // The commit and the read round that the notices wait for, or 0.
-    NodeId node;                    // The node of the client that sent the command. 0: this node.
+    // The batch that must commit, and the check of leadership that must succeed, before the notices are sent. 0: none.
+    uint64_t batch = 0, round = 0;
+    NodeId node;  // The node of the client that sent the command. 0: this node.
     Notices notices;
   };
 
@@ -90,7 +97,8 @@ class ProposalBatcher {
   bool append(std::string payload);  // False: the payload is certainly not in the log.
   void commit_oldest();
   uint64_t note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices);
-  const HeldNotices& add_notices(HeldNotices held);  // The new notices also wait for all that earlier ones wait for.
+  // Queues messages and invalidations. They are never sent before those that were queued earlier.
+  const HeldNotices& add_notices(HeldNotices held);
   void release_notices();
   void send_counts(const CommandCall& call, Notices& notices);
 
@@ -99,8 +107,9 @@ class ProposalBatcher {
   ReplyGate& gate_;
   const Lifetime& life_;
   Task refused_;
-  uint64_t turn_ms_ = 0;    // The evaluation time of this turn. 0: nothing was evaluated yet.
-  bool turn_over_ = false;  // turn_ms_ is the time of an earlier turn, whose effects are still in the open batch.
+  uint64_t turn_ms_ = 0;  // The Unix time that the commands of this event loop iteration see. 0: none has run yet.
+  // turn_ms_ is the time of an earlier iteration of the event loop, whose effects are still in the open batch.
+  bool turn_over_ = false;
   uint64_t next_order_ = 1;
   // The batches that wait for their commit, and the committed ones that wait to be applied.
   LazyQueue<Proposed> pending_, unapplied_;
@@ -109,10 +118,12 @@ class ProposalBatcher {
   std::multimap<uint64_t, Task> after_;
   uint64_t watched_batch_ = 0;  // The value of done_ when stalled() last saw progress.
   Instant watched_since_ = 0;
-  uint64_t round_ = 0;         // The read round to ask for at the end of this turn, or 0.
-  uint64_t closed_round_ = 0;  // The newest read round that a proposal has followed. Later reads need a new round.
+  // The check of leadership (read round) to ask for at the end of this event loop iteration, or 0.
+  uint64_t round_ = 0;
+  // The newest check of leadership (read round) after which a batch was proposed. Later reads need a new check.
+  uint64_t closed_round_ = 0;
   LazyQueue<HeldNotices> outbox_;
-  // For each connection (node, session) with a read in the gate, the batch that its latest read waits for.
+  // For each connection (node, session) with a read waiting in the ReplyGate, the batch that its latest read waits for.
   boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> parked_reads_;
 };
 

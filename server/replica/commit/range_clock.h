@@ -22,8 +22,8 @@ class RangeClock {
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > goes_on(now)) restart(stamp_ms, now);
   }
-  // A follower reports the stamp of an entry that it has applied. Its time goes on from that stamp, so that replicas do
-  // not add up their leads.
+  // A follower reports the stamp of an entry that it has applied. Its time goes on from that stamp, so that the amounts
+  // by which the replicas' clocks are ahead do not add up.
   void followed(uint64_t stamp_ms, Instant now) {
     ahead_since_ = kNever;
     if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;

@@ -44,8 +44,8 @@ struct ReplicaMetrics {
   Counter chunk_bytes;    // Bytes of long strings that were proposed in chunks.
   Counter leader_changes;
   Counter indeterminate;
-  Counter lock_waits;                 // Commands and transactions that have waited for a transaction across ranges.
-  LockContentionStats hot_locks;      // Only the range loop may read the hot locks.
+  Counter lock_waits;             // Commands and transactions that have waited for a transaction across ranges.
+  LockContentionStats hot_locks;  // The keys whose locks were waited for most often. Only the range loop may read this.
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
   uint64_t waiting_bytes = 0;  // The size of all commands that wait in replicas. Only the range loop may read it.
@@ -60,7 +60,8 @@ class ReplicaHost {
   virtual Duration wait_for_leader() const = 0;
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;
-  // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
+  // Asks the host to call end_turn() on the replica at the end of this event loop iteration, in the order of the
+  // ranges.
   virtual void touch(Replica& replica) = 0;
   // Asks for one call of Replica::log_durable(), when more of the log is durable.
   virtual void await_log(Replica& replica) = 0;
@@ -80,20 +81,21 @@ class ReplicaHost {
   // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
   // runs again otherwise. Calls come in the order of arrival, together with those of redispatch().
   virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
-  // Reports that a script goes back to its origin (leaving.h). Later commands of its connection must not run before it.
+  // Reports that a script returns to the client's node, to run as a transaction across ranges (leaving.h). Later
+  // commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
-  // Reports operations of group 0 that the tablet has applied, in the order of the log.
+  // Reports operations of the metadata range (group 0) that the tablet has applied, in the order of the log.
   virtual void applied(Replica& replica, std::string_view operations) = 0;
-  // Reports that the entry just applied is the mark of this cut.
+  // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
   virtual void marked(Replica& replica, uint64_t cut) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
-  // Passes the request of an operator to the leader of group 0 on this node.
+  // Passes the request of an operator to the leader of the metadata range (group 0) on this node.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;

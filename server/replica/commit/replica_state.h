@@ -32,7 +32,8 @@ struct ReplicaState {
   Replica& self;
   const RangeId range;
   const ReplicaId id;
-  sharding::RangeDescriptor shape;  // The bounds and the order of the range, as of the newest applied entry.
+  // The range's bounds and its planned move, split or merge, as of the newest applied entry.
+  sharding::RangeDescriptor shape;
   storage::Tablet& tablet;
   LogDriver& log;
   const ReplicaOptions options;
@@ -51,12 +52,14 @@ struct ReplicaState {
   LoadSample load = {};
   bool copies_full = false;  // So many other replicas have a full disk that no write would commit.
   Instant served_at = 0;     // When the lease was last checked for a read.
-  Instant next_move_at = 0;  // The leader takes no further step of a move before this time.
+  Instant next_move_at = 0;  // The leader takes no further step in moving the range's replicas before this time.
   size_t free_reads = 0;     // The long reads that run in the background without holding their keys.
   // The newest arrival time given to a blocked client, and the newest TIME given to a script.
   uint64_t arrival_us = 0, script_us = 0;
-  uint64_t leaderships = 0, evaluations = 1;  // These two counters date a WATCH (RowView::Moment).
-  uint64_t last_round = 0;                    // The newest read round that was given out.
+  // Count this replica's leaderships and evaluated commands. Together they tell when a WATCH began (RowView::Moment).
+  uint64_t leaderships = 0, evaluations = 1;
+  // The number of the newest read round, in which a majority confirms that this node still leads.
+  uint64_t last_round = 0;
 };
 
 }  // namespace cairn::server

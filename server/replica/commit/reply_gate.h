@@ -105,8 +105,8 @@ class ReplyGate {
 
     ReplyTarget target;
     std::string text;
-    uint64_t order = 0;  // The place of the command in the order of arrival.
-    uint64_t round = 0;  // The read round that the reply waits for, or 0.
+    uint64_t order = 0;  // The command's number in the order of arrival.
+    uint64_t round = 0;  // The check of leadership by a majority (read round) that the reply waits for, or 0.
     // The batch that was open when a command without effects ran. If that batch commits, the reply was right.
     uint64_t batch = 0;
     bool writes = false;     // The reply waits for the durability of a write.
@@ -129,7 +129,7 @@ class ReplyGate {
     std::vector<Reply> done;        // These replies are known to be right, and are delivered.
     // These clients get INDETERMINATE: their writes may still commit, or may never get their copies.
     std::vector<ReplyTarget> unknown;
-    // These commands had no effect. They get an error, because a second run would come behind later writes of their
+    // These commands had no effect. They get an error, because a second run would come after later writes of their
     // client.
     std::vector<ReplyTarget> overtaken;
   };
@@ -147,12 +147,13 @@ class ReplyGate {
   // Keeps the reply of a command without effects that has seen the effects of `batch`, which is open or proposed.
   // `open` is the number of the open batch.
   void add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch, uint64_t open);
-  // Keeps a reply until `batch`, which is open or proposed, commits. With batch 0 it waits only for its read round.
+  // Keeps a reply until `batch`, which is open or proposed, commits. With batch 0 it waits only until a majority
+  // confirms this leadership.
   void add(Reply reply, uint64_t batch);
   // Keeps a reply that tells of a write that is committed at `index` or before. open() lets the reply leave.
   void add_committed(Reply reply, LogIndex index);
-  // Keeps the reply of a long command whose batch was just proposed. Its effects are not in the overlay, so the reply
-  // also waits for applied().
+  // Keeps the reply of a long command whose batch was just proposed. Other commands cannot read its writes until they
+  // are applied, so the reply also waits for applied().
   void add_long(const CommandCall& call, Reply reply);
   // True: the durability is so weak that a read which has seen this uncommitted batch need not wait for its commit.
   bool may_show(uint64_t batch, Consistency level) const {
@@ -166,7 +167,7 @@ class ReplyGate {
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_rounds(Instant now = 0);  // Delivers the replies whose read rounds are confirmed.
+  void release_rounds(Instant now = 0);  // Delivers the replies for which a majority has confirmed this leadership.
 
   void open();    // Delivers the replies that have reached their durability.
   void expire();  // Answers with an error the writes that have not reached their durability in time.
@@ -216,7 +217,8 @@ class ReplyGate {
   const ReplicaState& replica_;
   AckGate rule_;
   bool watchful_ = false;
-  // How far each durability mode had come at the last look. It is kept because a core that no longer leads cannot tell.
+  // For each durability mode, the last log entry known to have reached it. It is kept here because the consensus core
+  // cannot tell once it no longer leads.
   AckGate::Reach reach_ = {};
   std::map<NodeId, LogIndex> in_memory_;  // How far each follower has the log in memory.
   uint64_t passed_batch_ = 0;             // The newest batch that has reached the durability of the keyspace.
@@ -228,9 +230,10 @@ class ReplyGate {
   RetryableCommands spare_;     // The emptied buffers of a committed batch, for the next batch.
   size_t last_replies_ = 0;     // How many replies the previous batch had. open_ reserves room for as many.
   LazyQueue<Batch> proposed_;
-  LazyQueue<Batch> unapplied_;                     // Committed batches whose reply waits for applied().
-  LazyQueue<Batch> short_;                         // Committed batches whose replies wait for more copies.
-  std::map<uint64_t, std::vector<Reply>> rounds_;  // The replies that wait only for a read round, by that round.
+  LazyQueue<Batch> unapplied_;  // Committed batches whose reply waits for applied().
+  LazyQueue<Batch> short_;      // Committed batches whose replies wait for more copies.
+  // The replies that wait only for a check of leadership (read round), by the number of that check.
+  std::map<uint64_t, std::vector<Reply>> rounds_;
 };
 
 }  // namespace cairn::server

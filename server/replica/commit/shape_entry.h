@@ -13,7 +13,7 @@ namespace cairn::server {
 struct ShapeEntry {
   enum class Step : uint8_t {
     kTakeOrder = 1,  // `range` becomes the descriptor that the tablet stores.
-    kSplit = 2,      // The range splits as the order in `range` says.
+    kSplit = 2,      // The range splits as planned in `range.order`.
   };
   Step step = Step::kTakeOrder;
   sharding::RangeDescriptor range;

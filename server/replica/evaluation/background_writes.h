@@ -1,5 +1,5 @@
-// Collects what one evaluation outside the leader's overlay writes: the last write of each row, and the copies of
-// collections that it asks for. Long commands and the origins of transactions use it.
+// Collects the writes of one command that is evaluated apart from the leader's pending writes: the last write of each
+// row, and the copies of collections that it asks for. Long commands and the coordinators of transactions use it.
 #pragma once
 
 #include <list>
@@ -17,7 +17,8 @@
 
 namespace cairn::server {
 
-// Returns the prefix that the row shares with all rows of the same version of its key. Empty: the row has no version.
+// Returns the prefix that the row shares with all rows of the same version (incarnation) of its collection or long
+// string. Empty: the row has no version.
 std::string_view version_prefix_of(std::string_view row_key);
 
 // Rows are sorted only when somebody reads, because most large results are written last. The rows under a deleted
@@ -47,21 +48,22 @@ class BackgroundWrites {
 
   bool is_fresh(std::string_view row_key) const;
   Effects written() const { return written_; }  // Counts every write, also those that were overwritten.
-  // True: the last writes of the rows that are not fresh stay within `most`.
+  // True: the writes stay within `most`, counting only the last write of each row, and no rows of versions that this
+  // command has created.
   bool leaves_at_most(Effects most);
   Effects written_under(std::string_view version_prefix) const;
   size_t held_bytes() const { return sorted_bytes_ + overwritten_bytes_ + unsorted_.bytes().size(); }
 
-  // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. A row stands at the place
-  // of its first write, which decides the order in which blocked clients are woken. But it always follows the chunks
-  // that it may name (OpenChunks).
+  // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. Rows are ordered by their
+  // first write, which decides the order in which blocked clients are woken. But a row always follows the chunks of
+  // long strings that it may refer to (OpenChunks).
   void take(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
 
  private:
   struct Write : Overlay::Row {
     bool is_prefix = false;
-    bool is_void = false;  // A later deletion of a prefix, or a write in a later place, has replaced this write.
-    size_t place = 0;      // The places rise along writes_.
+    bool is_void = false;  // A later deletion of a prefix, or a write further on in writes_, has replaced this write.
+    size_t place = 0;      // A sequence number that rises along writes_.
     std::unique_ptr<char[]> bytes;
   };
   struct Copy {
@@ -84,15 +86,18 @@ class BackgroundWrites {
   Overlay::SortedRows sorted_;
   storage::WriteBatch unsorted_;  // The newest writes, which are not in writes_ and sorted_ yet.
   std::set<std::string_view> removed_prefixes_;
-  std::map<std::string, Copy, std::less<>> copies_;         // The map's key is the prefix that is copied to.
-  std::map<std::string, Effects, std::less<>> by_version_;  // What was written under each version that is not fresh.
+  std::map<std::string, Copy, std::less<>> copies_;  // The map's key is the prefix that is copied to.
+  // What was written under each version that existed before this command.
+  std::map<std::string, Effects, std::less<>> by_version_;
   std::vector<std::unique_ptr<char[]>> overwritten_;
   size_t next_place_ = 0;
-  size_t chunks_end_ = 0;  // The place behind the last chunk row.
-  size_t void_bytes_ = 0;  // The part of sorted_bytes_ that void writes take.
+  size_t chunks_end_ = 0;  // The sequence number (Write::place) that follows the last chunk row.
+  size_t void_bytes_ = 0;  // The part of sorted_bytes_ that replaced writes take.
   size_t sorted_bytes_ = 0, overwritten_bytes_ = 0;
   Effects written_;
-  Effects left_;  // The last writes of rows that are not fresh. Each write in unsorted_ counts as a new row.
+  // Counts the last write of each row, without versions that this command has created. Each write in unsorted_ counts
+  // as a new row.
+  Effects left_;
 };
 
 }  // namespace cairn::server

@@ -18,7 +18,8 @@ class DatabaseChangeTracker {
 
   DatabaseChangeTracker() { changed(kAll, 1); }
 
-  // An empty set of databases says that only the row that maps their numbers was written.
+  // Notes that these databases were flushed or swapped in the evaluation number `moment`. An empty set says that only
+  // the row that maps the database numbers was written.
   void changed(DatabaseSet databases, uint64_t moment) {
     CAIRN_ASSERT(moment >= last_);
     last_ = moment;

@@ -2,7 +2,7 @@
 //
 // Invariant: all earlier writes to its keys are applied before it begins, and it reads a pinned state of the tablet. If
 // it writes, no other command uses the keys that it names until it is done. Its effects become visible with one log
-// entry, which follows its bulk rows.
+// entry, after any large result has entered the log in invisible parts (BulkRows).
 #pragma once
 
 #include <atomic>
@@ -74,28 +74,31 @@ class DetachedCommand final : private ReplicaView {
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                   std::shared_ptr<storage::PinnedRows> rows);
 
-  // The first call evaluates the command. Every call makes the next piece of bulk rows.
+  // The first call evaluates the command. Every call prepares the next part of its large result (BulkRows) for the log.
   void step();
   void cancel() { cancelled_ = true; }  // Stops the evaluation early, because nobody will ask for its result.
 
   // Lets TIME advance in a script, which may be waiting for the clock.
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
-  // If the pinned rows have an error, the command has no result.
+  // The snapshot of the tablet that the command reads. If it reports an error, the command has no result.
   const storage::PinnedRows& pinned() const { return *pinned_; }
   // True: the command cannot run in the background, and the leader has to evaluate it on the loop.
   bool leader_wanted() const { return leader_wanted_; }
-  const storage::WriteBatch& piece() const { return piece_; }  // Empty: only effects() are left to propose.
+  // The next part of the large result to propose. Empty: only effects() are left to propose.
+  const storage::WriteBatch& piece() const { return piece_; }
   const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
   std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
-  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // The keys that scripts and rules have used.
+  // The keys that scripts and compaction rules of time series have used.
+  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
   bool take_index_work() { return index_updater_.take_left_work(); }
   uint64_t last_version() const { return last_version_; }
-  storage::WriteBatch& effects() { return effects_; }  // The operations of the last entry, behind room for its header.
+  // The operations of the command's last log entry, preceded by room for the entry's header.
+  storage::WriteBatch& effects() { return effects_; }
 
  private:
   void evaluate();

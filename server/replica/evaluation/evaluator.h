@@ -63,7 +63,8 @@ struct Evaluation {
 };
 
 // Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
-// Invariant: an evaluation that does not finish leaves nothing in the open batch or the overlay.
+// Invariant: an evaluation that does not finish leaves nothing in the open batch or among the pending writes that later
+// commands see.
 // Thread safety: on the loop of the tablet.
 class Evaluator final : private ReplicaView {
  public:
@@ -100,7 +101,8 @@ class Evaluator final : private ReplicaView {
   uint64_t take_chunks(EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
-  KeyNames take_used_keys();  // The keys that scripts and rules have used in the last evaluation.
+  // The keys that scripts and compaction rules of time series have used in the last evaluation.
+  KeyNames take_used_keys();
   // True: the last command, which had a reply, has used keys of several slots.
   bool has_crossed_slots() const { return crossed_slots; }
   Notices take_notices() { return std::exchange(notices, {}); }
@@ -112,14 +114,15 @@ class Evaluator final : private ReplicaView {
   void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
   const storage::WriteBatch& batch() const { return batch_; }
-  // Operations that are added here bypass the overlay. That is for rows which no command may see yet.
+  // Returns the batch for the next log entry. Commands do not see the operations that are added to it directly, so this
+  // is for rows that must stay invisible for now.
   storage::WriteBatch& open_batch();
   uint64_t batch_number() const { return batch_number_; }
   std::string take_batch();  // Returns the payload of the open batch, with only the last write of each row.
   // Reports that the log has taken a payload, and returns the number of its batch.
   uint64_t proposed() { return batch_number_++; }
-  // Reports that the tablet has every operation up to `position`. It has some more if take_batch() has shrunk the
-  // batch.
+  // Reports that the tablet has every operation up to `position`. The tablet has some later ones too if take_batch()
+  // has removed overwritten rows from the batch.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   using ReplicaView::set_retention;
@@ -144,7 +147,8 @@ class Evaluator final : private ReplicaView {
   void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override;
   void clear_all() override;
-  // Only exploded collections and long strings get versions. A range without a version never had one of them.
+  // Only collections with one row per element ("exploded") and long strings get version numbers. So a range that has
+  // never given out a version has none of them.
   bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
   bool has_marks(std::string_view) const override { return version_counter_ >= kMarkedVersions; }
   bool defer_expiry(std::string_view meta_key) override {
@@ -190,7 +194,8 @@ class Evaluator final : private ReplicaView {
   size_t batch_bytes_expected_ = 0;
   uint64_t batch_number_ = 1;  // The number of the open batch.
   uint64_t version_counter_ = 0;
-  DatabaseChangeTracker epochs_;          // Its moments are the numbers of evaluations.
+  // Records each flush or swap of a database by the number of the evaluation that made it.
+  DatabaseChangeTracker epochs_;
   std::optional<Instant> scripts_began_;  // When the scripts of the present evaluation began.
 
   // The number of the present evaluation. All members below belong to that evaluation.
@@ -204,7 +209,7 @@ class Evaluator final : private ReplicaView {
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;
   uint64_t seen_batch_ = 0;
-  std::string used_keys_;  // Each key stands behind its length.
+  std::string used_keys_;  // The keys that the command has used, each preceded by its length.
 };
 
 }  // namespace cairn::server

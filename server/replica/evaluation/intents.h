@@ -1,5 +1,5 @@
-// An index in memory of the intents and commit decisions among the applied rows of a replica. A new leader rebuilds its
-// locks from it, and a follower learns from it which keys it must not serve
+// An index in memory of the intents (prepared writes of transactions) and commit decisions among the applied rows of a
+// replica. A new leader rebuilds its locks from it, and a follower learns from it which keys it must not serve
 // (docs/internals/decisions/across-ranges.md). Pure.
 #pragma once
 
@@ -17,7 +17,8 @@ namespace cairn::server {
 class Intents {
  public:
   struct Record {
-    bool decides = false;                   // True: the record is the decision of an anchor. False: it is an intent.
+    // True: the record is the commit decision of a transaction. False: it is an intent, which holds prepared writes.
+    bool decides = false;
     std::vector<std::string> keys, others;  // PrepareRequest::keys and PrepareRequest::others, decoded.
   };
   using Records = std::map<std::string, Record, std::less<>>;  // The map's key is the id of the transaction.
@@ -33,7 +34,7 @@ class Intents {
   void applied(std::string_view operations);
 
   const Records& records() const { return records_; }
-  // True: an intent may change this row, or a row with this prefix.
+  // True: a prepared transaction may change this row, or a row with this prefix.
   bool concern(std::string_view row_key) const { return !prefixes_.empty() && has_key_of(row_key); }
 
  private:

@@ -19,13 +19,16 @@ struct ReplicaOptions : RowLimits {
   uint32_t chunk_bytes = 64u << 10;
   size_t bulk_piece_bytes = 64u << 10;  // The size of the pieces in which BulkRows enter the log.
   size_t arguments_here_max = 8192;     // Commands with more arguments are evaluated in the background.
-  uint64_t work_here_max = 16384;      // Commands that need more units of a WorkBudget are evaluated in the background.
-  uint64_t applied_at_once_max = 512;  // Entries with more bytes are applied after the turn of their commit.
+  uint64_t work_here_max = 16384;  // Commands that need more units of a WorkBudget are evaluated in the background.
+  // Entries with more bytes are applied after the event loop iteration that commits them.
+  uint64_t applied_at_once_max = 512;
   uint64_t applied_whole_max = 2u << 20;  // Entries with more bytes are applied in parts.
-  size_t operations_at_once = 4096;       // One turn applies so many operations of an entry that is applied in parts.
+  // One event loop iteration applies this many operations of an entry that is applied in parts.
+  size_t operations_at_once = 4096;
   // The rows of a collection with fewer members are not prefetched, because they stay in the processor's caches.
   uint64_t hinted_members_min = 4096;
-  uint32_t origin_rows_max = UINT32_MAX;  // Caps the rows and pages in one request of a transaction's origin.
+  // The most rows and pages that the coordinator of a transaction asks for in one request.
+  uint32_t origin_rows_max = UINT32_MAX;
   // A script across ranges runs so many times with guesses for missing rows. Its later runs wait for them.
   uint32_t guessing_runs = 3;
 };

@@ -7,11 +7,13 @@
 namespace cairn::server {
 
 struct Retention {
-  static constexpr uint64_t kShares = 16;  // A window, and at most a block, spans the retention divided by this number.
+  // A time window of files spans the retention divided by this number, and a block of samples spans at most that.
+  static constexpr uint64_t kShares = 16;
   static constexpr uint64_t kBlockPeriodMsMax = uint64_t{2} * 60 * 60 * 1000;
 
-  uint64_t ms = 0;      // How long samples are kept. 0: for ever.
-  uint64_t import = 0;  // Not 0 while the keyspace follows an import (see RowView). It then keeps what has expired.
+  uint64_t ms = 0;  // How long samples are kept. 0: for ever.
+  // Not 0 while an import writes into the keyspace (see RowView). The keyspace then keeps what has expired.
+  uint64_t import = 0;
 
   uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
   uint64_t usual_window_ms() const { return ms / kShares; }

@@ -22,15 +22,16 @@ struct Waiter {
   };
   BlockingTicket ticket;
   OwnedCommand command;
-  // Clients with the same key and the same line compete for the same elements. It is empty for a command that takes
-  // nothing, such as XREAD.
+  // Names the queue in which the client waits: clients with the same key and the same `line` compete for the same
+  // elements. It is empty for a command that takes nothing, such as XREAD.
   std::string line;
   std::map<std::string, Key, std::less<>> keys;
   Instant lease_end = 0;
 };
 
-// A change of a key wakes the first client in each of its lines, and all clients that take nothing. A woken client that
-// leaves wakes the next one in its line.
+// Clients that compete for the same elements of a key wait in one queue (a line). A change of a key wakes the first
+// client in each of its queues, and all clients that take nothing. A woken client that leaves wakes the next one in its
+// queue.
 // Invariant: a client has at most one waiter.
 class BlockedClientQueues {
  public:
@@ -61,7 +62,8 @@ class BlockedClientQueues {
   std::vector<std::pair<ReplyTarget, std::string>> take_dismissed() { return std::exchange(dismissed_, {}); }
 
  private:
-  using Line = std::set<std::pair<uint64_t, ClientId>>;  // The clients of a line, by their time of arrival.
+  // The clients that compete for the same elements, by their time of arrival.
+  using Line = std::set<std::pair<uint64_t, ClientId>>;
   struct Lines {
     std::string key;
     std::map<std::string, Line> by_name;

@@ -33,7 +33,7 @@ class BlockingReceipts {
   explicit BlockingReceipts(LogIndex applied) : missed_to_(applied) {}
 
   const Receipt* find(const ClientId& client) const;
-  // True: a missing receipt proves that the command of this ticket was not served.
+  // True: if no reply is recorded for the command of this ticket, then the command has certainly taken no element.
   bool complete_for(const BlockingTicket& ticket) const { return ticket.unserved_to >= missed_to_.value; }
 
   // The leader adds a receipt to its open batch, whose number is `batch`.

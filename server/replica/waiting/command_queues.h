@@ -22,32 +22,33 @@ enum class WaitsFor : uint8_t {
   kMemory,  // Flushes lag, so memory is short.
   kLog,     // Too much is proposed and not committed.
   kChunks,  // The command's long strings are on their way into the log.
-  kLock,    // A transaction across ranges or a cut holds a key of the command.
+  kLock,    // A transaction across ranges or a cluster-wide snapshot holds a key of the command.
 };
 
 struct WaitingCommand {
   uint64_t id = 0;
-  uint64_t order = 0;  // The place of the command in the order of arrival, among all commands of the leader.
+  uint64_t order = 0;  // The command's number in the order of arrival, among all commands of the leader.
   Instant arrived = 0;
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
   uint64_t data_epoch =
       0;  // DatabaseChangeTracker::last() when `state` was gathered. 0: `state` is outdated in any case.
-  DatabaseSet databases = 0;                  // The databases that the command is known to use.
-  uint32_t voided = 0;                        // How often a flush or a swap has made the command begin again.
+  DatabaseSet databases = 0;  // The databases that the command is known to use.
+  uint32_t voided = 0;        // How often a flush or a swap of databases has made the command begin again.
   std::shared_ptr<DetachedCommand> detached;  // The command's evaluation in the background, or null.
   bool proposed = false;                      // The effects of the background evaluation are in the log.
   bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.
   bool only_reads = false;      // The evaluation on the loop has written nothing, not even for an expired key.
   bool met_lock = false;        // The command is already counted in the metric of lock waits.
-  // Keys that rules of time series have led the command to. It holds them beside the keys that it names.
+  // Further keys that the command needs because of compaction rules of time series. It holds them beside the keys that
+  // it names.
   KeyNames partners;
   uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
 };
 
-// Invariant: a command is in at most one of the lines for memory, the log and locks, and its `waits_for` names that
-// line.
+// Invariant: a command is in at most one of the queues for memory, the log and locks, and its `waits_for` names that
+// queue.
 // Invariant: an id is never used again. So a list of ids may safely name commands that have left.
 class CommandQueues {
  public:
@@ -84,16 +85,18 @@ class CommandQueues {
   // Lists a command as one that may be able to run. take_ready() checks whether it can.
   void make_ready(uint64_t id) { ready_.push_back(id); }
   bool any_ready() const { return !ready_.empty(); }
-  // Takes the first ready command. Null: it has left, or it still waits for something. Requires any_ready().
+  // Takes the first ready command. Null: that command was removed meanwhile, or it still waits for something. Requires
+  // any_ready().
   WaitingCommand* take_ready();
 
-  // Puts the command at the end of the line for `reason`, which is kMemory, kLog or kLock. Requires: the command waits
+  // Puts the command at the end of the queue for `reason`, which is kMemory, kLog or kLock. Requires: the command waits
   // for nothing else.
   void hold(WaitingCommand& waiting, WaitsFor reason);
   size_t held(WaitsFor reason) const {
     return (reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_).size();
   }
-  // Ends the wait of the first command in the line for `reason`. Null: it has left. Requires held(reason) > 0.
+  // Ends the wait of the first command in the queue for `reason`. Null: that command was removed meanwhile. Requires
+  // held(reason) > 0.
   WaitingCommand* release(WaitsFor reason);
   // Moves the first `count` writes that wait for memory behind the others.
   void rotate_held(size_t count);
@@ -106,7 +109,7 @@ class CommandQueues {
   // only closed its side, these are its commands that wait for memory or the log, or behind one that does. If it is
   // gone, they are all its commands that have written nothing.
   std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
-  // Takes commands that have left out of the lines for memory and the log. Until then held() counts them.
+  // Drops the ids of removed commands from the queues for memory and the log. Until then held() counts them.
   void forget_removed();
 
  private:

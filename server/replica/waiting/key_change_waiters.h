@@ -15,7 +15,8 @@ namespace cairn::server {
 // A reservation only orders commands, and protects no data. So it may end at any time.
 class KeyChangeWaiters {
  public:
-  // The listen step of a client that is to be answered. `reserved` says that a key is reserved for the client.
+  // The waiting request (kListenStep) of a blocked client that is to be answered now. `reserved` says that a key is
+  // reserved for the client.
   struct Woken {
     OwnedCommand command;
     bool reserved = false;

@@ -25,20 +25,24 @@ namespace cairn::server {
 
 class LockTable {
  public:
-  // One attempt of a transaction, or one cut, with the locks that it has in this range.
+  // One attempt of a transaction, or one cluster-wide snapshot, with the locks that it has in this range.
   struct Holder {
-    std::string id, token;  // The origin chooses the id. This leader makes the token, which later steps show.
+    // The transaction's coordinator chooses the id. This leader makes the token, which later requests must present.
+    std::string id, token;
     LockMode mode = LockMode::kShared;
-    // When the lease ends, a holder without an intent loses its locks, and one with an intent asks its anchor range.
+    // When the lease ends, an unprepared transaction loses its locks, and a prepared one asks the deciding range for
+    // its outcome.
     Instant lease_end = 0;
     std::vector<std::string> keys = {};
     uint64_t seen_batch = 0;                   // The newest batch whose uncommitted effects the transaction has read.
-    bool runs_script = false, killed = false;  // `killed`: SCRIPT KILL came while the origin ran a long script.
-    bool of_cut = false;  // The holder is a cut. It locks the whole range against writes, and lets reads pass.
-    // The place of the intent in the order in which commands reached this leader. 0: the holder has no intent.
+    bool runs_script = false, killed = false;  // `killed`: SCRIPT KILL came while the coordinator ran a long script.
+    // The holder is a cluster-wide snapshot. It locks the whole range against writes, and lets reads pass.
+    bool of_cut = false;
+    // When the transaction prepared its writes, as a number in this leader's order of arrival. 0: it has not prepared.
     uint64_t intent_order = 0;
-    Instant intent_since = kNever;  // When this leader wrote the intent, or took it over from an earlier leader.
-    std::string anchor = {};        // A key of the anchor range, which decides whether the intent commits.
+    // When this leader stored the prepared writes, or took them over from an earlier leader.
+    Instant intent_since = kNever;
+    std::string anchor = {};  // A key of the range that decides whether the transaction commits (the anchor).
   };
   using Holders = std::map<std::string, Holder, std::less<>>;  // The map's key is Holder::id.
 

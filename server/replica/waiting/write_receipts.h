@@ -4,7 +4,8 @@
 //
 // Invariant: the answer kNotApplied is final. A request that was asked about is never admitted afterwards, and a
 // replica that may have dropped or missed the receipt answers kCannotTell.
-// Invariant: the floor and the fence of an origin never fall.
+// Invariant: an origin's floor (the lowest request whose reply it needs) and fence (the highest request that is
+// refused) never fall.
 //
 // Example: node 2 forwards INCR hits as request 41 to node 1, which leads in term 3.
 // 1. Node 1 admits it, and proposes entry 100 with hits = 8 and the receipt (node 2, request 41, ":8").
@@ -28,7 +29,8 @@ namespace cairn::server {
 
 class WriteReceipts {
  public:
-  // A receipt stays for so long, unless its origin confirms sooner that it has the reply.
+  // The recorded reply of a forwarded write is kept this long, unless the forwarding node confirms sooner that it has
+  // the reply.
   static constexpr uint64_t kKeptMs = 60'000;
   static constexpr size_t kBytesMax = 16U << 20U;  // Above this size the oldest receipts are dropped.
   // For a longer reply, the receipt says only that the write was applied.
@@ -55,8 +57,8 @@ class WriteReceipts {
   std::string take_open(Term term);                     // Encodes the term and the waiting receipts for the next entry.
   void proposed(LogIndex index, std::string receipts);  // The log has taken the result of take_open() at `index`.
   void forget_pending();  // Drops the receipts that are not applied, when the leader gives up its pending writes.
-  // Tells what became of a write, and raises the fence so that its request is never admitted from now on. Requires: all
-  // entries of earlier terms are applied.
+  // Tells what became of a write, and makes sure that its request is never admitted from now on. Requires: all entries
+  // of earlier terms are applied.
   Answer settle(NodeId origin, const InDoubtWrite& write);
 
   // Every replica calls this for each entry that it applies.
@@ -66,14 +68,14 @@ class WriteReceipts {
   size_t bytes() const { return bytes_; }
 
  private:
-  // The receipts of one origin in one log entry.
+  // The recorded replies (receipts) for one forwarding node in one log entry.
   struct Group {
     uint64_t highest = 0;  // The highest request that has a receipt in the group.
     uint64_t time_ms = 0;
     std::string receipts;
   };
   struct Origin {
-    uint64_t floor = 0;      // The origin needs no reply of a lower request.
+    uint64_t floor = 0;      // The forwarding node needs no reply of a request below this number.
     uint64_t fence = 0;      // Requests up to this number are refused.
     uint64_t forgotten = 0;  // The highest request whose receipt was dropped.
     uint64_t last = 0;       // The request of the newest receipt in `open`.

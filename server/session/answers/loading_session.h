@@ -21,7 +21,7 @@ class LoadingSink final : public CommandSink {
  public:
   // Returns how many bytes of the data have been read, and how many there are.
   using Progress = std::function<std::pair<uint64_t, uint64_t>()>;
-  // `second_password`: see SharedSettings.
+  // `second_password` is accepted beside `requirepass`; see SharedSettings.
   LoadingSink(const Clock& clock, std::string requirepass, std::map<std::string, std::string> parameters,
               Progress progress, std::string second_password = {})
       : clock_(clock),
@@ -69,7 +69,8 @@ class LoadingSession {
 
   // What the next Session needs to take the connection over.
   struct Rest {
-    ClientState client;      // The client's transaction is without its commands here.
+    // The state of the connection. The commands of its open MULTI are not in here, but in `queued`.
+    ClientState client;
     Session::Queued queued;  // The commands of the open transaction. The client has had their replies.
     std::string input;       // Requests that are not answered yet.
     std::string output;      // Replies that are not sent yet.

@@ -22,7 +22,8 @@ struct Dialect;
 // What REPLCONF has chosen for SYNC.
 struct ExportOptions {
   bool only_file = false, takes_end_mark = false, lossy = false;
-  const rdb::Dialect* dialect = nullptr;  // `cairnd export` names one, and gets the file in frames
+  // The RDB dialect that `cairnd export` has asked for, or null. With a dialect the file is sent in frames.
+  const rdb::Dialect* dialect = nullptr;
 };
 
 // Who the client is. AccessGuard keeps this current.
@@ -30,7 +31,8 @@ struct Login {
   std::shared_ptr<const acl::User> user;  // This is the user `default` until the client has authenticated.
   uint64_t generation = 0;                // The Users::generation() of the table from which `user` is taken.
   bool restricted = false;                // The user lacks some rights, so each command must be checked.
-  bool provisional = false;      // The login was made under a table that may have been old, and must be confirmed.
+  // The login was made under a table of users that may have been outdated, and must be confirmed.
+  bool provisional = false;
   std::string password_hash;     // Empty if the client has given no password.
   std::string certificate_name;  // Empty if the client has no certificate that logs it in.
 };
@@ -47,7 +49,8 @@ struct ClientState {
   Login login;
   bool authenticated = false;
   bool of_node = false;  // The session does the node's own work. Its user is in no table, and it is never redirected.
-  // If this is not 0, the writes of the node's own session run only while their keyspace follows this import.
+  // If this is not 0, the session belongs to this import or restore, and its writes run only while their keyspace is
+  // still assigned to it.
   uint64_t import = 0;
   bool closing = false;  // The connection ends after the replies so far. Nothing more is read.
   bool killed = false;   // The connection ends now, whatever is unsent.

@@ -17,15 +17,15 @@ class KeyLocator {
   KeyPlace of(std::string_view key) const {
     return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
   }
-  // Returns the common place of a command's keys, or nothing if they cannot be used together. The slot is kAcrossRanges
-  // if the command needs a transaction across ranges.
+  // Returns the common keyspace and slot of a command's keys, or nothing if they cannot be used together. The slot is
+  // kAcrossRanges if the command needs a transaction across ranges.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
     const bool one_key =
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
     return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
   }
-  // Whether the leader may send this write back because it sets a UNIQUE field. Its outcome then depends on other keys
-  // than its own.
+  // Whether the leader may return this write, to be run as a transaction across ranges, because it sets a UNIQUE field.
+  // Its outcome then depends on other keys than its own.
   bool may_claim_unique(const CommandSpec& spec, Argv argv, KeyPlace place) const {
     return !choices_.published.empty() && makes_unique_hash(spec, argv, place);
   }

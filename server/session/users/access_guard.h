@@ -31,8 +31,8 @@ class AccessGuard {
   bool log_in(std::string_view name, std::string_view password);
   // Takes the connection's user from the newest table. Returns false if the user was deleted.
   bool follow_table();
-  // Call this once the table is known to be current. It repeats a provisional login, and resets the connection's user
-  // if that fails.
+  // Call this once the table is known to be current. It checks again a login that was made under a possibly outdated
+  // table of users, and resets the connection's user if that fails.
   void confirm();
 
   std::optional<acl::Denial> authorize(const acl::User& user, const Invocation& command,

@@ -1,4 +1,4 @@
-// What one master has sent, on disk: its full copy, and behind that its commands (docs/internals/decisions/imports.md).
+// What one master has sent, on disk: its full copy, and after that its commands (docs/internals/decisions/imports.md).
 #pragma once
 
 #include <atomic>
@@ -15,7 +15,8 @@ namespace cairn::server::transfer {
 Result<void> make_spool_directory(const std::string& path);  // Makes a directory that only its owner may read.
 Error file_error(const std::string& path);  // Returns an error that names `path` and the present errno.
 
-// The position of a command is this number plus its offset in the spool. The positions of the full copy lie below.
+// An import numbers its writes with positions. A command's position is this number plus its offset in the spool file,
+// and the writes of the initial full copy have lower positions.
 inline constexpr uint64_t kCommandPositions = uint64_t{1} << 48;
 
 // An append-only file, with a small state file beside it from which an interrupted import resumes.
@@ -24,7 +25,7 @@ inline constexpr uint64_t kCommandPositions = uint64_t{1} << 48;
 class ReplicationSpool {
  public:
   struct State {
-    std::string run = {};        // The run of the import to which the spool belongs.
+    std::string run = {};        // Identifies the attempt at the import to which the spool belongs.
     std::string history = {};    // The source's replication id. It is empty while the full copy is incomplete.
     uint64_t copy_bytes = 0;     // The size of the full copy, which begins the spool.
     uint64_t source_offset = 0;  // The source's replication offset at the time of the full copy.
@@ -53,7 +54,8 @@ class ReplicationSpool {
   // left out at that point. An interrupted import resumes there.
   Result<void> checkpoint(const LeftOutKeys& left_out);
   LeftOutKeys rewind_to_checkpoint();
-  // Every replay from the checkpoint must decide as the first one did. So a refusal is on disk before it takes effect.
+  // Records on disk that the cluster has refused a write, before the import acts on that. So every replay from the
+  // checkpoint leaves out the same keys as the first one did.
   Result<void> note_refused(WriteId write);
   std::set<WriteId> refused() const;
   void remove() const;

@@ -7,7 +7,8 @@
 
 namespace cairn::server::transfer {
 
-// A switch either ends with keep(), or the source takes writes again. Any thread may call these functions.
+// Pauses the writes of an import's source while clients switch over. Either keep() confirms the switch, or the source
+// takes writes again. Any thread may call these functions.
 class SourcePause {
  public:
   explicit SourcePause(const SourceAccess& access) : access_(access) {}

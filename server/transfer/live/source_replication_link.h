@@ -1,4 +1,5 @@
-// A thread that is a replica of one master. It only fills the spool, so a slow cluster never holds up the source.
+// A thread that is a replica of one master. It only fills a file on disk (the spool), so a slow cluster never holds up
+// the source.
 #pragma once
 
 #include <thread>
@@ -8,9 +9,9 @@
 
 namespace cairn::server::transfer {
 
-// Receives the full copy and then the commands of one master, and reconnects after a failure until the patience is used
-// up. It acknowledges only what the cluster has applied, so INFO and WAIT of the source tell the truth about the
-// import.
+// Receives the full copy and then the commands of one master, and reconnects after a failure until the time limit
+// `patience_s` is over. It acknowledges only what the cluster has applied, so INFO and WAIT of the source tell the
+// truth about the import.
 class SourceReplicationLink {
  public:
   // The link tries the next of `addresses` when one does not answer.

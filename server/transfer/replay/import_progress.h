@@ -21,10 +21,11 @@ struct WriteId {
 // before.
 class ImportProgress {
  public:
-  static constexpr uint64_t kFirstPosition = 2;  // Position 1 is the flush with which an import begins again.
+  // An import numbers its writes from here on. Number 1 is the flush with which an import starts over.
+  static constexpr uint64_t kFirstPosition = 2;
   struct Database {
     uint64_t keyspace = 0;
-    std::string import;  // The id of the import that the database follows, or empty.
+    std::string import;  // The id of the import that writes into the database, or empty.
   };
   static Result<std::map<uint64_t, Database>> databases_of(Target& target);
   // Ends every import of the cluster, and returns how many there were.
@@ -36,9 +37,9 @@ class ImportProgress {
   // The run identifies this attempt at the import. begin_again() changes it.
   const std::string& run() const { return run_; }
 
-  // Fails unless the database follows this import already, or is empty and follows none.
+  // Fails unless the database is assigned to this import already, or is empty and assigned to no import.
   Result<void> check(uint64_t database);
-  // Makes the database follow this import. apply() and look() call this themselves.
+  // Assigns the database to this import. apply() and look() call this themselves.
   Result<void> attach(uint64_t database);
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
@@ -47,13 +48,13 @@ class ImportProgress {
                      std::function<std::string()> what);
   // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
   Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);
-  // Empties one database, or all that follow this import if `database` has no value.
+  // Empties one database, or all that are assigned to this import if `database` has no value.
   Result<void> flush(std::optional<uint64_t> database, uint64_t position);
   Result<void> begin_again();
   Result<void> check_still_followed();
   Result<void> end();
 
-  // After an error, this names the write that the cluster has refused for its words or its keys.
+  // After an error, this names the write that the cluster has refused because of its arguments or its keys.
   std::optional<WriteId> refused() const { return refused_; }
   // After an error, this lets the importer send again from an earlier position.
   void rewind();
@@ -66,7 +67,8 @@ class ImportProgress {
 
   Target* target_;
   std::string name_, run_, id_;
-  uint64_t passed_ = 1;  // Every write up to this position is applied, whatever the slots remember.
+  // Every write of the import up to this position is applied, whatever position the cluster has stored for its slot.
+  uint64_t passed_ = 1;
   bool resumes_ = false;
   std::optional<WriteId> refused_;
   std::map<uint64_t, Database> databases_;

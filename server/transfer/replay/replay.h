@@ -1,4 +1,4 @@
-// Writes the keys of a source, and then its commands, into keyspaces that follow the import.
+// Writes the keys of a source, and then its commands, into keyspaces that are assigned to the import.
 #pragma once
 
 #include <bitset>
@@ -32,7 +32,7 @@ class Replay final : public Sink {
         refused_(std::move(refused)) {}
 
   Result<void> take(const Piece& piece) override;
-  // Ignores commands beyond the number that the survey has seen.
+  // Ignores commands beyond the number that the first pass over the source has seen.
   Result<void> take_command(const Command& command) override;
   Result<void> apply(const Command& command, const ReplayAction& replay_action, uint64_t position);
 
