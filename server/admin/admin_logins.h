@@ -15,8 +15,9 @@ class UserTable;
 }
 struct AdminSources;
 
-// With stored users a request waits on the range loop until the node knows that they are current, as a command does.
-// Thread safety: admit() on the admin thread, adopt() on any.
+// Authenticates and authorizes requests to the admin API. If the cluster stores users, a request waits on the range
+// loop until the node knows that its copy of them is current, as a Redis command does. Thread safety: call admit() on
+// the admin thread, and adopt() on any thread.
 class AdminLogins {
  public:
   using Table = std::shared_ptr<const acl::UserTable>;

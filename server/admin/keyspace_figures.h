@@ -21,7 +21,7 @@ struct KeyspaceFigures {
   uint64_t lag_entries = 0;  // How far the slowest follower is behind, among the ranges that this node leads.
 };
 
-// `default` comes first, then the others by age. On the range loop.
+// Returns the figures of each keyspace: `default` first, then the others by age. Call it on the range loop.
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node);
 void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node);
 

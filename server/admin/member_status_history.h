@@ -18,7 +18,7 @@ class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHist
   static constexpr Duration kPeriod = 2 * kSecond;
 
   explicit MemberStatusHistory(const AdminSources& sources) : s_(sources) {}
-  // From now on the watch looks every kPeriod. Call this before the loops run, or on the admin thread.
+  // Starts checking the members' status every kPeriod. Call this before the event loops run, or on the admin thread.
   void start();
 
   void look(const HostFacts& host);

@@ -1,4 +1,4 @@
-// The OpenAPI 3.1 document of the admin API, made from the table that dispatches.
+// The OpenAPI 3.1 document of the admin API, generated from the route table that also dispatches requests.
 #pragma once
 
 #include "server/http/route.h"

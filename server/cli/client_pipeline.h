@@ -48,7 +48,7 @@ class ClientPipeline final : public transfer::Target {
   std::deque<transfer::Request> open_, again_;  // Requests that are in flight, and requests that wait to be sent.
   size_t open_bytes_ = 0;                       // The size of the requests in both queues, with their expected replies.
   std::string unsent_;
-  std::string trouble_;        // The newest passing failure. It is reported if the pipeline gives up.
+  std::string trouble_;        // The latest transient failure. It is reported if the pipeline gives up.
   uint64_t failed_tries_ = 0;  // So many tries have failed since the last good reply.
   Instant first_failure_ = 0;
 };

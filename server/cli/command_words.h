@@ -1,5 +1,5 @@
-// A first look at the words of a command line: it names a slip with the nearest right word, and sets the keys of the
-// configuration aside. Pure.
+// A first pass over a command line. It reports a mistyped word with the nearest valid one, and separates the
+// configuration settings from the other words. Pure.
 #pragma once
 
 #include <string>

@@ -5,8 +5,8 @@
 
 namespace cairn::server {
 
-// Exit code 0: all is well, or the node is ready. 1: not, or no answer, and standard output says why. 2: the
-// configuration is wrong, or the node wants another token.
+// Adds `status` and `health`. They exit with 0 if all is well or the node is ready. They exit with 1 if not, or if no
+// node answers, and print why. They exit with 2 if the configuration or the token is wrong.
 void add_status_commands(CliTable& table);
 
 }  // namespace cairn::server

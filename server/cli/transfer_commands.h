@@ -8,7 +8,8 @@ namespace cairn::server {
 
 struct ClientAccess;
 
-// For all commands that connect to a client port. `option` names the addresses.
+// Adds the options shared by all commands that connect to a client port. Below, `option` is the name of the option that
+// gives the addresses.
 void add_client_access_arguments(std::vector<CliArgument>& arguments);
 Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option);
 

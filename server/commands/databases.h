@@ -1,5 +1,5 @@
-// The 16 databases of `default` where its sharding is whole, and the keys that a range must not serve
-// (docs/using/keyspaces.md).
+// The 16 numbered databases that the keyspace `default` has if it is not sharded, and the check for keys that belong to
+// another keyspace (docs/using/keyspaces.md).
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,8 @@ struct RangeDescriptor;
 namespace cairn::server {
 
 inline constexpr uint8_t kDatabases = 16;
-// Says under which id the rows of each database lie. Absent: only database 0 has been written, under the id 0.
+// The row that maps each numbered database to the keyspace id under which its rows are stored. If it is absent, only
+// database 0 has been written, under the id 0.
 inline constexpr std::string_view kDatabasesRow =
     "\xff\xff\xff\xff\x03"
     "databases";
@@ -34,12 +35,13 @@ Answered enter_database(EvalContext& ctx, uint8_t database);
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
 // Whether a prefix rule gives the key to another keyspace.
 bool is_fenced(const EvalContext& ctx, std::string_view key);
-// Checks a client's command before it runs, also in a script or transaction. It is refused if a key is fenced.
+// Checks a client's command before it runs, also in a script or transaction. The command is refused if a prefix rule
+// assigns one of its keys to another keyspace.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
 Answered admit_write(EvalContext& ctx, std::string_view key);  // Does what admit() does, for the write of one key.
 
 Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
-// Evaluates a command at its place. Every evaluation of a replica begins here.
+// Evaluates a command in the keyspace and slot that `place` names. Every evaluation on a replica begins here.
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups);
 

@@ -34,7 +34,7 @@ void send_event(EvalContext& ctx, std::string_view event, std::string_view key);
 // Whether one of these classes is on, and somebody may listen.
 inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.rows.events & classes) != 0; }
 
-// The notification leaves when the evaluation's effects are committed, and never if it is undone.
+// Queues a keyspace notification. It is sent when the evaluation's writes are committed, and never if they are undone.
 inline void notify(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
   if (notifies(ctx, of)) [[unlikely]]
     send_event(ctx, event, key);

@@ -1,4 +1,5 @@
-// The rows that say when the fields of an exploded hash expire (docs/internals/formats/collections.md).
+// The rows that say when the fields of a hash expire. Only a hash that has a row for each field has them
+// (docs/internals/formats/collections.md).
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// CAIRN.IMPORT, and a keyspace that follows an import (docs/internals/decisions/imports.md).
+// CAIRN.IMPORT, and the state of a keyspace that is receiving an import (docs/internals/decisions/imports.md).
 #pragma once
 
 #include <array>
@@ -25,14 +25,14 @@ inline constexpr auto kImportCommands = std::to_array<CommandSpec>({
 });
 // clang-format on
 
-// A row of the system range: the id of the import that each keyspace follows.
+// The id of the import that each keyspace is receiving. The map is stored as one row of the cluster's metadata.
 using Imports = std::map<KeyspaceId, std::string>;
 std::string encode_imports(const Imports& imports);
 Imports decode_imports(std::string_view row);
 // The number that stands for an import's id in steps and rows. It is never 0.
 uint64_t import_number(std::string_view id);
-// In RowView::import: the keyspace follows an import, but this node cannot be sure which. No import has an even number,
-// so all writes are refused.
+// A value of RowView::import: the keyspace is receiving an import, but this node cannot be sure which. No import has an
+// even number, so all writes are refused.
 inline constexpr uint64_t kUnconfirmedImport = 2;
 inline constexpr std::string_view kRestoreIdPrefix = "restore:";  // No import of `cairnd import` has such an id.
 
@@ -41,7 +41,8 @@ extern const CommandSpec kImportStepCommand;
 
 // Marks a write as part of an import. It stands before the one command of an EXEC, or before its token.
 struct ImportStep {
-  std::string_view key;  // With an offset it is key_of_slot(): the slot's offset lies among its rows.
+  // If `offset` is set, this is key_of_slot(), among whose rows the slot's last applied offset is stored.
+  std::string_view key;
   uint64_t import = 0;
   uint64_t previous = 0, offset = 0;  // Offset 0: no row notes the command, so it runs as often as it is sent.
 

@@ -7,11 +7,12 @@
 
 namespace cairn::server {
 
-// Arguments: keys. Those that are due go, the others stay. Never sent to another node.
+// Deletes those of its argument keys that have expired. It is never sent to another node.
 extern const CommandSpec kExpireDueCommand;
-// argv: name, key. Replies bytes of all rows of the key, or null.
+// Takes a key, and replies with the size in bytes of all its rows, or with null.
 extern const CommandSpec kMemoryUsageCommand;
-// argv: name, most keys to answer. Replies keys of the call's slot; with an empty second argument their number.
+// Takes a limit, and replies with at most so many keys of the call's slot. With an empty limit it replies with their
+// number.
 extern const CommandSpec kSlotKeysCommand;
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
-// A script that meets a key of another slot changes nothing, and its leader sends it back. So does a write that brings
-// a new term for a global index. Either then runs as a transaction across ranges
-// (docs/internals/decisions/across-ranges.md). A command for a sole range comes back in the same way if that has split.
+// Commands that a leader sends back, to be run again as a transaction across ranges
+// (docs/internals/decisions/across-ranges.md). That happens to a script that meets a key of another slot, and to a
+// write that brings a new term for a global index; neither has changed anything by then. It also happens to a command
+// that was sent to the only range of a keyspace, if that range has split since.
 #pragma once
 
 #include <string>
@@ -20,7 +21,8 @@ inline void write_leaving(std::string& reply, uint64_t script = 0) {
   put_u64(reply, script);
 }
 
-// Whether the spec is a whole write of a client, which may create a hash.
+// Whether this is a client's write that runs as a whole on one range, and so may create a hash. That includes EXEC and
+// scripts, but no blocking command.
 inline bool writes_for_client(const CommandSpec& spec) {
   const bool whole = is_internal(spec.name) ? is_exec(spec) || (spec.flags & kRunsScripts) != 0
                                             : spec.place == CommandPlace::kRange && (spec.flags & kBlocking) == 0;

@@ -18,8 +18,8 @@ inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
 // CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
 
-// From kSoleRangeLevel on, CAIRN.SETTLE travels as this command. Its last argument is the token_owner() of a restricted
-// user, or empty.
+// The internal form of CAIRN.SETTLE, used from the cluster feature level kSoleRangeLevel on. Its last argument is the
+// token_owner() of a restricted user, or empty.
 extern const CommandSpec kSettleForUserCommand;
 uint64_t token_owner(std::string_view user);  // A number for the user's name, which is never 0.
 
@@ -62,8 +62,8 @@ std::string token_name_objection(std::string_view name);
 // The token among the arguments of an EXEC as it travels, if it has one.
 std::optional<Token> token_of_exec(Argv argv);
 
-// Checks the token before its commands run. It answers if they have run before, or if other commands have run under
-// this token.
+// Checks an idempotency token before its commands run. It writes the reply itself if they have run before, or if other
+// commands have run under this token.
 std::optional<EvalStatus> recall(EvalContext ctx, const Token& token);
 // Stores the reply that begins at `start`, after the token's commands have run. `ctx` is in the database in which they
 // began.

@@ -14,8 +14,8 @@
 
 namespace cairn::server {
 
-// Rows lie by the hash of their key or field. Half a million in the order of a request would each be looked up far from
-// the one before; in their own order it takes a third of the time. Items of the same number keep their order.
+// Sorts the items of a large command into the order of their rows, which are stored by the hash of their key or field.
+// For half a million items, lookups in that order take a third of the time. Items with the same hash keep their order.
 class RowOrder {
  public:
   // `number_of(i)` gives a number for item i that sorts as its row does.

@@ -14,7 +14,8 @@
 
 namespace cairn::server {
 
-// Nobody waits for the disk: a thread writes, and what finds no room is counted. Thread safety: any thread.
+// Writes the audit log on a thread of its own, so that no caller waits for the disk. Events that do not fit into the
+// queue are dropped and counted. Thread safety: any thread.
 class AuditLog {
  public:
   static constexpr size_t kWaitingMax = 8192, kRepeatedMax = 1024, kTextBytesMax = 1024;
@@ -24,7 +25,8 @@ class AuditLog {
 
   Result<void> start(const std::string& path);
   void set_node(NodeId node) { node_ = node.value; }
-  // Of equal failures, or events that come `often`, the first is written at once, and the others of its minute as one.
+  // Logs an event. Of equal failures, or of equal events with `often`, the first is written at once, and the repeats
+  // within a minute as one line.
   void note(const AuditEvent& event, bool often = false);
   void reopen();
   const Counter& lost() const { return lost_; }
@@ -36,7 +38,7 @@ class AuditLog {
   };
   struct Repeated {
     Instant since = 0;
-    Line line;  // its count is that of the unwritten ones
+    Line line;  // Its count is the number of repeats that are not written yet.
   };
   void work(const std::stop_token& stop);
   void take_repeated(std::vector<Line>& lines, bool all);
@@ -48,16 +50,16 @@ class AuditLog {
   std::atomic<uint64_t> node_ = 0;
   Counter lost_;
 
-  std::mutex mutex_;  // guards the next four
+  std::mutex mutex_;  // Guards the next four members.
   std::vector<Line> waiting_;
   std::map<std::string, Repeated> repeated_;
   bool reopens_ = false;
   std::condition_variable_any changed_;
 
-  int fd_ = -1;  // These four belong to the thread.
+  int fd_ = -1;  // Only the writer thread uses these four members.
   uint64_t lost_told_ = 0;
   bool failing_ = false, torn_ = false;
-  std::jthread thread_;  // It is the last member, and writes what is left before the others end.
+  std::jthread thread_;  // Declared last, so that it writes the remaining lines before the other members are destroyed.
 };
 
 }  // namespace cairn::server

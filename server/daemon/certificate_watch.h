@@ -21,7 +21,7 @@ class CertificateWatch {
  public:
   CertificateWatch(const NodeTls& tls, const Clock& clock) : tls_(tls), clock_(clock) {}
 
-  // Is called a few times a second. Each call begins at most one handshake, so a large cluster costs no more.
+  // Call this a few times a second. Each call begins at most one trial handshake, so a large cluster costs no more.
   void look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport);
   TlsFindings findings() const;
 
@@ -30,7 +30,7 @@ class CertificateWatch {
 
   struct Peer {
     Instant due = 0;
-    std::string refusal;  // of the last handshake that came to a verdict; empty: it succeeded
+    std::string refusal;  // Why the last conclusive handshake was refused. Empty: it succeeded.
   };
 
   void look_at_own(const config::NodeConfig& config);

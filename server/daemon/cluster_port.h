@@ -14,10 +14,10 @@ namespace cairn::server {
 
 class Directory;
 
-// Pure: its owner has the sockets.
+// Chooses the port on which a node serves Redis Cluster clients. It does no I/O: the caller owns the sockets.
 class ClusterPort {
  public:
-  static constexpr unsigned kOffset = 3000;  // above the client port
+  static constexpr unsigned kOffset = 3000;  // The default distance of the cluster port above the client port.
 
   using Listen = std::function<Result<void>(const std::string& address)>;
   using Log = std::function<void(LogLevel level, std::string_view line)>;
@@ -25,8 +25,9 @@ class ClusterPort {
   // `own_host`: the host of client.advertise is an address of this machine beyond loopback.
   ClusterPort(const config::NodeConfig& config, bool own_host);
 
-  // The node names this address when it founds or joins a cluster. Empty: none. `probe` lets its port go at once, for a
-  // neighbour may start with that very port. Only a port that the configuration names can be an error.
+  // Returns the address for cluster clients that the node announces when it founds or joins a cluster, or an empty
+  // text. `probe` must release its port at once, because another local node may start with that very port. Only a port
+  // that the configuration names can cause an error.
   Result<std::string> offer(const Listen& probe) const;
   // This returns the address to advertise for the port that `listen` has taken. Empty: the node has no cluster port.
   std::string open(const Directory& directory, NodeId self, const Listen& listen, const Log& log) const;
@@ -38,7 +39,8 @@ class ClusterPort {
   std::string first_open(const std::vector<uint16_t>& ports, const Listen& listen) const;
 
   Mode mode_ = Mode::kOff;
-  std::string listen_, advertise_;  // of the cluster port if it is named, or else of the client port
+  // The addresses of the cluster port if it is configured, or else of the client port.
+  std::string listen_, advertise_;
 };
 
 }  // namespace cairn::server

@@ -31,8 +31,8 @@ class Credentials {
   CertificateWatch& watch() { return watch_; }
 
   Result<void> start(const config::NodeConfig& config);
-  // Puts the TLS of `next` in effect, unless its files are bad or the cluster is not ready for its step of peer.tls.
-  // `plain_connections`: that other nodes have open to this one.
+  // Puts the TLS settings of `next` in effect, unless their files are bad or the cluster is not ready for their value
+  // of peer.tls. `plain_connections` counts the connections without TLS that other nodes have open to this one.
   Result<void> change(const config::NodeConfig& next, const NodeAdmin& node, uint64_t plain_connections);
   void look_at_files();
   void report_to(NodeAdmin& node) const;
@@ -48,7 +48,7 @@ class Credentials {
 
 // Why clients will refuse a certificate: it does not name a host that they are told, or is not made for servers.
 std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls);
-// The same, and the ends that are near.
+// Returns the warnings of doubts_of_clients(), and warnings about certificates that expire soon.
 std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls);
 
 }  // namespace cairn::server

@@ -6,8 +6,8 @@
 
 namespace cairn::server {
 
-// Begins with its construction. By what the process reads, since hardly anything else is read then.
-// Thread safety: any thread.
+// Estimates how much of the log a starting node has loaded. It counts the bytes that the process has read since this
+// object was made, because hardly anything else is read then. Thread safety: any thread.
 class LoadProgress {
  public:
   explicit LoadProgress(const std::string& data_dir);

@@ -1,4 +1,5 @@
-// DATA/USERS: the users as last known, for the time before the node has read group 0 (docs/internals/formats/users.md).
+// The file DATA/USERS caches the last known users, for the time after a start before the node has read the cluster's
+// metadata (docs/internals/formats/users.md).
 #pragma once
 
 #include <condition_variable>
@@ -10,7 +11,8 @@
 
 namespace cairn::server {
 
-// Thread safety: one thread at a time. Another one writes.
+// Loads and saves the node's cached copy of the users. Thread safety: one caller at a time. A thread of its own writes
+// the file.
 class UserFile {
  public:
   explicit UserFile(const std::string& data_dir) : dir_(data_dir), path_(data_dir + "/USERS") {}
@@ -24,12 +26,12 @@ class UserFile {
   Result<void> write(const acl::UserTable& table);
 
   const std::string dir_, path_;
-  std::string written_;  // as the file has it
+  std::string written_;  // The encoded users that the file has now.
   bool exists_ = false;
   std::mutex mutex_;
   std::condition_variable_any changed_;
   Users::Table next_;    // guarded by mutex_
-  std::jthread thread_;  // It is the last member, and writes what is left before the others end.
+  std::jthread thread_;  // Declared last, so that it finishes writing before the other members are destroyed.
 };
 
 }  // namespace cairn::server

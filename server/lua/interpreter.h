@@ -37,8 +37,9 @@ class Interpreter {
 
  private:
   struct Compiled {
-    int number = 0;      // in the table of its cache
-    uint64_t steps = 0;  // that loading took. Every run spends them, so that it does not matter what the cache has.
+    int number = 0;  // The index of the compiled code in its cache's Lua table.
+    // The steps that loading took. Every run is charged them, so its cost does not depend on the cache.
+    uint64_t steps = 0;
     std::vector<Function> functions;
   };
   struct Cache {
@@ -50,7 +51,7 @@ class Interpreter {
   Halt perform(Host& host, void (*call)(void*), void* work);
   void enter(Scope scope);
   Result<const Compiled*> find_or_load(const Program& program, Cache& cache);
-  // Pushes what is to be called.
+  // Pushes the Lua function of the script or library function onto the stack.
   Result<void> push_program(const Program& program);
 
   lua_State* state_;

@@ -5,7 +5,7 @@
 
 namespace cairn::server::lua {
 
-// Once, for a new state.
+// Builds the globals that scripts see. Call it once for each new Lua state.
 void build_sandbox(lua_State* state);
 void enter_scope(lua_State* state, Scope scope);
 

@@ -66,7 +66,7 @@ class LoadingServer {
   Options options_;
   Instant patient_until_ = 0;  // No request is read before this time.
   LoadingSink sink_;
-  EventLoop loop_;  // Its last tasks may still hold sessions.
+  EventLoop loop_;  // The loop's last tasks may still hold sessions, so the order of the members matters.
   boost::asio::ip::tcp::acceptor acceptor_;
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;

@@ -1,4 +1,4 @@
-// Addresses behind host names, without holding up an event loop: a silent name server takes half a minute to fail.
+// Resolves host names without blocking an event loop: a silent name server takes half a minute to fail.
 #pragma once
 
 #include <boost/asio/ip/tcp.hpp>

@@ -14,7 +14,7 @@ namespace cairn::server {
 class Refusals {
  public:
   static constexpr Duration kPause = 60 * kSecond;
-  // So many pairs of host and reason are remembered. Further pairs share one pause.
+  // So many pairs of host and reason are remembered. All further pairs share one rate limit for their log lines.
   static constexpr size_t kKnownMax = 1000;
 
   // Notes that `host` was refused for `reason`. If a log line is due, it returns the number of such refusals since the

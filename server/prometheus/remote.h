@@ -14,14 +14,14 @@
 
 namespace cairn::server::prometheus {
 
-// This unpacks nothing. An error says that the body is no snappy, or above 32 MiB.
+// Returns the uncompressed size of a body without decompressing it. It fails if the body is no snappy, or above 32 MiB.
 Result<size_t> unpacked_bytes(std::string_view body);
 
 struct WriteRequest {
   std::vector<series::SampleBatch> sample_batches;  // one for each series, sorted by slot
-  uint64_t samples = 0;                             // with the refused ones
+  uint64_t samples = 0;                             // All samples, including the refused ones.
   uint64_t skipped = 0;                             // exemplars, native histograms and metadata
-  series::Refusals refusals;                        // Their samples are in no parcel.
+  series::Refusals refusals;                        // The refused samples, which are in no batch.
 };
 Result<WriteRequest> decode_write(std::string_view body);
 

@@ -32,7 +32,7 @@ class LongCommand {
   static constexpr size_t kBlockBytes = 256 * 1024;
   std::vector<std::unique_ptr<char[]>> blocks_;
   char* next_ = nullptr;
-  size_t room_ = 0;  // behind next_
+  size_t room_ = 0;  // The free bytes of the current block, from `next_` on.
   size_t bytes_ = 0;
   std::vector<std::string_view> argv_;
 };

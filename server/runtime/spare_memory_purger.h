@@ -9,7 +9,7 @@
 
 namespace cairn::server {
 
-// When it is worth it. Pure.
+// Decides when it is worth giving the allocator's free memory back to the system. Pure.
 class SpareMemoryPurger {
  public:
   static constexpr Duration kPeriod = 10 * kSecond;
@@ -44,7 +44,8 @@ class HugePages {
     wanted_ = allocated >= (wanted_ ? kBelow : from_);
     return wanted_ != before;
   }
-  // Memory is about to be given back. A small node does without them until it has grown by kFrom.
+  // Call this before memory is given back to the system. A small node then does without huge pages until it has grown
+  // by kFrom. Returns true if that has turned them off.
   bool give_back(uint64_t allocated) {
     if (allocated >= kSmall) return false;
     from_ = allocated + kFrom;
@@ -58,21 +59,21 @@ class HugePages {
   bool wanted_ = false;
   uint64_t from_ = kFrom;
 };
-// For the whole process, from now on. Nothing where the allocator is not jemalloc.
+// Turns huge pages on or off for the whole process. It does nothing if the allocator is not jemalloc.
 void allow_huge_pages(bool allowed);
 
 // What the allocator says of itself. All 0 where it is not jemalloc.
 struct AllocatorFacts {
-  uint64_t allocated = 0;  // to the program
-  uint64_t active = 0;     // pages with such memory
-  uint64_t resident = 0;   // pages that it has from the system
-  uint64_t unused = 0;     // of these, pages without any: kept for reuse
-  uint64_t metadata = 0;   // its own
+  uint64_t allocated = 0;  // Bytes that the program has allocated.
+  uint64_t active = 0;     // Bytes of the pages that hold allocations.
+  uint64_t resident = 0;   // Bytes of the pages that the allocator has from the system.
+  uint64_t unused = 0;     // Bytes of resident pages without allocations, kept for reuse.
+  uint64_t metadata = 0;   // Bytes of the allocator's own bookkeeping.
   // What the program could have without asking the system.
   uint64_t free() const { return resident - std::min(resident, allocated + metadata); }
 };
 AllocatorFacts allocator_facts();
-// Any thread; takes some milliseconds for each 100 MiB.
+// Returns the allocator's unused memory to the system. Any thread may call it; it takes some milliseconds per 100 MiB.
 void give_memory_back();
 // The kernel fills the holes of huge pages again, and the allocator never purges a page twice. This gives such pages
 // back. It lasts only while huge pages are not allowed. Any thread; takes some milliseconds.

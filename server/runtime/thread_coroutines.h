@@ -68,7 +68,7 @@ class ThreadCoroutines final : public Coroutines {
    private:
     enum class Side : uint8_t { kCaller, kWorker };
 
-    // A turn without a body ends the thread.
+    // The thread's main loop. It ends when it is resumed without a body to run.
     void work() {
       pthread_setname_np(pthread_self(), "cairn-script");
       for (await_turn(Side::kWorker); body_; suspend()) {

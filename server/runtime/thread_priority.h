@@ -3,7 +3,7 @@
 
 namespace cairn::server {
 
-// The calling thread goes before the others of the machine. False: this user may not say so; RLIMIT_NICE allows it
+// Raises the scheduling priority of the calling thread. Returns false if this user may not do so; RLIMIT_NICE allows it
 // (LimitNICE=-5 of systemd, --ulimit nice=25 of Docker).
 bool prefer_this_thread();
 

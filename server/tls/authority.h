@@ -21,12 +21,12 @@ struct Validity {
 struct CertificateOrder {
   std::string common_name;
   std::vector<std::string> hosts = {};  // names and addresses; none: it is for a client only
-  Validity validity = {};               // cut at the end of the authority
+  Validity validity = {};               // It is cut short where the certificate authority expires.
 };
 
-// Its name has a random part, so that a bundle can hold several.
+// Creates a certificate authority. Its name has a random part, so that a CA bundle can hold several.
 Result<KeyPair> make_authority(Validity validity);
-// Signed by the authority of `bundle` that `key` belongs to.
+// Issues a certificate, signed by the certificate authority in `bundle` that `key` belongs to.
 Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, const CertificateOrder& order);
 
 }  // namespace cairn::server

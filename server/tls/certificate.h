@@ -10,7 +10,8 @@
 
 namespace cairn::server {
 
-// The alternative name by which a certificate is that of a node. Its id is given later, when it joins.
+// The subject alternative name that marks a certificate as a node's. It has no node id, because a node gets that only
+// when it joins.
 inline constexpr std::string_view kNodeCertificateName = "cairn-node";
 // The files in a folder of certificates.
 inline constexpr std::string_view kBundleFile = "ca.crt", kNodeCertificateFile = "node.crt", kNodeKeyFile = "node.key";
@@ -24,12 +25,13 @@ Result<PemFile> read_pem_file(const std::string& path);  // an empty path gives 
 
 struct CertificateFacts {
   std::string subject, issuer;     // for people, in one line
-  std::vector<std::string> names;  // alternative ones: hosts and addresses
+  std::vector<std::string> names;  // The subject alternative names: hosts and addresses.
   int64_t begins = 0, ends = 0;    // seconds since 1970
   bool authority = false;
 };
 Result<std::vector<CertificateFacts>> certificates_in(const PemFile& file);
-Result<bool> certificate_names_host(const PemFile& file, const std::string& host);  // the first one of the file
+// Whether the first certificate in the file names `host`.
+Result<bool> certificate_names_host(const PemFile& file, const std::string& host);
 
 std::string utc_text(int64_t seconds);  // "2031-05-17 09:30:00 UTC"
 

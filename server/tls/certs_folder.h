@@ -21,11 +21,12 @@ struct CertsFolder {
   int64_t now = 0;               // seconds since 1970
   bool overwrite = false;
 
-  Result<Written> create_authority(int64_t lifetime) const;  // It joins those of the bundle.
-  // For these hosts, for loopback, and as a peer.
+  // Creates a certificate authority, and adds it to the CA bundle.
+  Result<Written> create_authority(int64_t lifetime) const;
+  // Creates the node's certificate, which is valid for `hosts`, for loopback, and for connections between nodes.
   Result<Written> create_node(std::vector<std::string> hosts, int64_t lifetime) const;
   Result<Written> create_client(const std::string& user, int64_t lifetime) const;
-  // Makes what a node lacks of these: an authority, and its certificate.
+  // Creates whichever is missing of a certificate authority and the node's certificate.
   Result<Written> complete(std::vector<std::string> hosts, int64_t lifetime) const;
 };
 

@@ -22,23 +22,24 @@ class TlsContext;
 
 enum class TlsUse : uint8_t { kClient, kPeer, kAdmin };
 inline constexpr std::array<TlsUse, 3> kTlsUses = {TlsUse::kClient, TlsUse::kPeer, TlsUse::kAdmin};
-std::string_view name_of(TlsUse use);  // the group of its keys
+std::string_view name_of(TlsUse use);  // The name of the configuration section for this kind of connection.
 
-// The files of one use: its own keys, then those of `tls`, then the folder.
+// Returns the TLS files for one kind of connection. Its own configuration keys take precedence, then those under `tls`,
+// then the files in tls.dir.
 config::TlsFiles tls_files_of(const config::TlsSettings& settings, TlsUse use);
 
 struct TlsExpiry {
   TlsUse use = TlsUse::kClient;
-  bool authority = false;  // else the node's own certificate
+  bool authority = false;  // True for a certificate authority, false for the node's own certificate.
   std::string path;
-  int64_t ends = 0;    // seconds since 1970
-  int64_t left_s = 0;  // negative: it has ended
+  int64_t ends = 0;    // The expiry time, in seconds since 1970.
+  int64_t left_s = 0;  // The seconds until expiry; negative if it has passed.
 
   static constexpr int64_t kSoon = int64_t{14} * 24 * 3600;
   bool is_soon() const { return left_s < kSoon; }
 };
 
-// For people: those that end soon, each file once.
+// Returns a warning for each file whose certificate expires soon.
 std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries);
 
 // For people: why the certificates in use will fail with the next connection.
@@ -48,7 +49,8 @@ struct TlsFindings {
 
 struct TlsMetrics {
   Counter reloads, failed_reloads;
-  std::array<Counter, kTlsUses.size()> handshakes, failed_handshakes;  // that this node has answered, by TlsUse
+  // The handshakes that this node has answered, by TlsUse.
+  std::array<Counter, kTlsUses.size()> handshakes, failed_handshakes;
 
   void count(TlsUse use, bool good) { (good ? handshakes : failed_handshakes)[static_cast<size_t>(use)].add(); }
 };
@@ -61,10 +63,11 @@ class NodeTls {
 
   // Loads the files of those uses whose settings have changed. After an error all is as before.
   Result<void> configure(const config::TlsSettings& settings, bool serves_clients);
-  // Takes up files whose content has changed. A bad set leaves the old one, and is logged once.
+  // Reloads the certificate files whose content has changed. If the new files are bad, the old ones stay in use, and
+  // that is logged once.
   void look(const Log& log);
 
-  std::shared_ptr<const TlsContext> context(TlsUse use) const;  // null: it is off
+  std::shared_ptr<const TlsContext> context(TlsUse use) const;  // Null: TLS is off for this kind of connection.
   std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain
   config::TlsSettings settings() const;
   std::vector<TlsExpiry> expiries() const;

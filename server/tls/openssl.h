@@ -41,7 +41,8 @@ Result<Certificates> parse_certificates(const PemFile& file);  // at least one
 Result<Owned<EVP_PKEY>> parse_private_key(const PemFile& file);
 
 CertificateFacts facts_of(X509& certificate);
-// Empty: it has none, or several. An error: the name has control characters.
+// Returns the certificate's common name, or an empty text if it has none or several. It fails if the name has control
+// characters.
 Result<std::string> common_name_of(X509& certificate);
 bool has_name(X509& certificate, const std::string& host);  // among its alternative names
 

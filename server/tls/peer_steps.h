@@ -1,4 +1,4 @@
-// Whether a running node may take a step of peer.tls. Pure.
+// Whether a running node may change its value of peer.tls, which a cluster turns on in stages. Pure.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,8 @@ struct MemberStep {
 
 inline constexpr std::string_view kStepTooEarly = "the cluster is not ready for it";  // The command line compares this.
 
-// `others`: all members but this node. `plain_connections`: that they have open to it.
+// Checks that this node may change peer.tls from `from` to `to`. `others` are all other members, and
+// `plain_connections` counts the connections without TLS that they have open to this node.
 Result<void> check_peer_step(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
                              uint64_t plain_connections);
 

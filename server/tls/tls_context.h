@@ -22,10 +22,11 @@ struct TlsFileSet {
 Result<TlsFileSet> read_tls_files(const config::TlsFiles& paths);
 
 struct TlsRules {
-  config::TlsAuth asks = config::TlsAuth::kNo;  // of those who connect
+  config::TlsAuth asks = config::TlsAuth::kNo;  // Whether those who connect must show a certificate.
   bool one_authority = false;                   // the own certificate must come from the bundle too
   bool trusts_system = false;                   // the authorities of the machine count beside the bundle
-  // Not empty: between nodes. Both sides need one of these names, and TLS 1.3.
+  // If this is not empty, the context is for connections between nodes. Both sides then need TLS 1.3, and a certificate
+  // with one of these names.
   std::vector<std::string> node_names = {};
   bool bundle_only_for_chain = false;  // Nobody is verified by the bundle, so a bad one is no error.
   friend bool operator==(const TlsRules&, const TlsRules&) = default;
@@ -42,9 +43,10 @@ class TlsContext {
 
   const TlsFileSet& files() const { return files_; }
   const TlsRules& rules() const { return rules_; }
-  // Seconds since 1970. The first end in the own chain.
+  // When the first certificate of this side's own chain expires, in seconds since 1970.
   std::optional<int64_t> certificate_ends() const { return certificate_ends_; }
-  // Of the authority behind the own certificate if the bundle has it, and else the last end in the bundle.
+  // When the authority that signed this side's certificate expires, if the CA bundle has it. Otherwise the latest
+  // expiry in the bundle.
   std::optional<int64_t> authority_ends() const { return authority_ends_; }
   bool is_for_servers() const;  // The key usages of the own certificate allow that. Requires: there is one.
   ssl_ctx_st* native() const { return native_; }

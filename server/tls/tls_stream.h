@@ -15,7 +15,7 @@ namespace cairn::server {
 
 class TlsContext;
 
-inline constexpr char kTlsFirstByte = 0x16;  // of what the side that connects sends
+inline constexpr char kTlsFirstByte = 0x16;  // The first byte that a TLS client sends.
 inline constexpr size_t kTlsRecordBytes = 16 * 1024;
 
 // Thread safety: one thread at a time.
@@ -29,7 +29,8 @@ class TlsStream {
   };
 
   static std::unique_ptr<TlsStream> accept(std::shared_ptr<const TlsContext> context);
-  // The other side needs one of `names`; empty: one of the context's names of nodes.
+  // Creates the client side of a connection. The server's certificate must have one of `names`, or, if that is empty,
+  // one of the context's node names.
   static std::unique_ptr<TlsStream> connect(std::shared_ptr<const TlsContext> context,
                                             std::vector<std::string> names = {});
   ~TlsStream();
@@ -41,15 +42,16 @@ class TlsStream {
 
   void feed(std::string_view bytes);   // from the other side
   void shake();                        // goes on with the handshake as far as it can; this computes
-  size_t read(std::span<char> space);  // Less than there is room for: it has no more.
+  size_t read(std::span<char> space);  // Returns decrypted bytes. If they do not fill `space`, no more are ready.
   bool holds_input() const;            // read() may give something without feed()
   void write(std::string_view bytes);  // takes all of them
   void close();                        // says that this side sends no more
 
   std::string_view output() const { return std::string_view(output_).substr(sent_); }  // for the other side
-  // So much of output() has left. When that was all, this returns how many bytes of write() were in it, and else 0.
+  // Notes that `bytes` of output() have been sent. If that was all of it, this returns how many plaintext bytes of
+  // write() it held, and otherwise 0.
   size_t sent(size_t bytes);
-  void trim();  // gives back what empty buffers keep
+  void trim();  // Frees the memory of empty buffers.
 
   // After the handshake.
   std::string common_name() const;   // of the other side's verified certificate; empty: none
@@ -65,7 +67,7 @@ class TlsStream {
   ssl_st* ssl_ = nullptr;
   State state_ = State::kShaking;
   std::string input_, output_;
-  size_t taken_ = 0, sent_ = 0;  // of these two
+  size_t taken_ = 0, sent_ = 0;  // The bytes already consumed of `input_` and of `output_`.
   size_t written_ = 0;
   std::string failure_;
 };

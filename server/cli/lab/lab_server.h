@@ -9,10 +9,11 @@
 
 namespace cairn::server {
 
-// Thread safety: on the rig's loop, which must not run after this is gone while a request is under way.
+// Serves the web page and API that inject faults into a demo cluster. Thread safety: use it on the LabCluster's event
+// loop. If a request is under way when this is destroyed, that loop must not run again.
 class LabServer {
  public:
-  using Say = std::function<void(const std::string&)>;  // Gets a line on what each switch has done.
+  using Say = std::function<void(const std::string&)>;  // Gets a line that describes each injected fault or repair.
   LabServer(LabCluster& rig, const DemoClusterDirectory& files, const Say& say);
   ~LabServer();
   LabServer(const LabServer&) = delete;

@@ -1,4 +1,4 @@
-// What the lab tells of its cluster: how its switches stand, and what each node says of itself.
+// What the fault lab shows of its cluster: which faults are injected, and what each node says of itself.
 #pragma once
 
 #include <functional>
@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-// {"nodes": [...], "links": [...]}
+// Returns the state of the lab's nodes and network links, as {"nodes": [...], "links": [...]}.
 nlohmann::json lab_switches(const LabCluster& rig);
 
 // Asks the running nodes, and only while somebody wants to know. Callers that come meanwhile share the answers.

@@ -22,8 +22,8 @@ struct AdminClient {
   HttpTls tls = {};
   std::string login = {};  // USER:PASSWORD, which is sent in place of the token.
 
-  // The node of `address` if that is not empty; else that of --config, of CAIRN_ADDRESS, of /etc/cairn/cairn.yaml, or
-  // at the default address.
+  // Returns a client for the node at `address`. If that is empty, the address comes from --config, CAIRN_ADDRESS,
+  // /etc/cairn/cairn.yaml or the default, in this order.
   static Result<AdminClient> of(const std::string& address, const CliInput& input, bool with_token = true);
   AdminClient at(std::string other) const {
     return {std::move(other), token, unreadable, timeout_s, {tls.context}, login};

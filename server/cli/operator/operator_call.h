@@ -28,8 +28,8 @@ struct OperatorCall {
 
   // Succeeds at once with --yes. Otherwise it needs a terminal, and asks `what` there.
   Result<void> confirm(std::string_view what) const;
-  // Sends a request that knows dry runs, and shows its effect. Returns null after a dry run. With `destroys` it asks
-  // for confirmation first.
+  // Sends a changing request that supports dry runs, and shows its effect. Returns null after a dry run. With
+  // `destroys` it asks for confirmation first.
   Result<nlohmann::json> order(const std::string& method, const std::string& path, bool destroys = false) const;
 
   // Shows what `work` gives at the asked node, or at those of --node. It goes on after a node has failed, but not after

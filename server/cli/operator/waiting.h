@@ -32,8 +32,9 @@ class ProgressLine {
   std::chrono::steady_clock::time_point line_at_ = std::chrono::steady_clock::now();
 };
 
-// Calls `look` until it gives nothing, and bears with a node that is away for a moment. Returns at once with --no-wait.
-// It gives up after --timeout, or else after `limit_s` unless that is 0.
+// wait_for_work() calls `look` for the progress of long work until that returns nothing, and tolerates a node that is
+// briefly unreachable. The wait ends at once with --no-wait, and fails after --timeout, or else after `limit_s` unless
+// that is 0.
 using WorkLook = std::function<Result<std::optional<WorkLeft>>()>;
 Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look,
                            uint64_t limit_s = 0);
@@ -41,10 +42,11 @@ Result<void> wait_for_work(const OperatorCall& call, const std::string& what, co
 // Waits until `node` lists no job that `wanted` accepts. The progress of a move is that of its snapshot.
 Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
                            const std::function<bool(const nlohmann::json&)>& wanted);
-// Waits as wait_for_jobs() does, for the jobs of one order of a range. It fails if one of them was taken back.
+// Waits as wait_for_jobs() does, for the jobs of one planned move, split or merge of a range. It fails if one of the
+// jobs was cancelled.
 Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
                             const std::function<bool(const nlohmann::json&)>& wanted);
-// Fails if a decision that `node` still lists has taken one of these jobs back.
+// Fails if the balancer's list of decisions at `node` shows that one of these jobs was cancelled.
 Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs);
 // Waits for a backup job and shows how it has ended. It fails if the job has failed.
 Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id);

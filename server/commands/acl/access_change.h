@@ -15,7 +15,7 @@ class UserTable;
 
 // What the configuration of one node contributes to the protection of its ports.
 struct NodeLocks {
-  // A key that protects more with a greater strength, such as `peer.tls`.
+  // A configuration key whose values range from weaker to stronger protection, such as `peer.tls`.
   struct Graded {
     std::string_view key;
     int strength = 0;
@@ -35,10 +35,11 @@ struct AccessSettings {
   const NodeLocks& node;
 };
 
-// What the author of a change has plainly asked for.
+// What the author of a change to users or configuration has explicitly asked for.
 struct Intent {
   bool may_open = false;  // The change names what it opens: `nopass`, a deletion, or an empty `requirepass`.
-  std::vector<std::string> keys = {};  // A request sets these keys, and its OK would claim that they work.
+  // The configuration keys that the request sets. Answering OK would imply that they take effect.
+  std::vector<std::string> keys = {};
 };
 
 // A value of the configuration that protects nothing, and the sentence that says so.

@@ -20,11 +20,13 @@ size_t number_of(const Invocation& command);
 // Here and in all of this folder, the message of a rule's error is the reason that ACL SETUSER gives.
 Error rule_error(std::string_view reason = "Syntax error");
 
-// The class keeps the text of its rules, so `+@read` covers the commands of later builds too.
+// The commands that an ACL selector allows. The rules are kept as text, so `+@read` also covers commands that later
+// builds add.
 class CommandRules {
  public:
-  // `+name`, `-name|subcommand`, `+name|first`, `+@category` and so on. Commands above `level` are unknown.
-  // A name of foreign_names.h is kept as text, so the rule holds if a later build gets that command.
+  // Applies one ACL rule, such as `+name`, `-name|subcommand`, `+name|first` or `+@category`. Commands that need a
+  // higher cluster feature level than `level` count as unknown. A name of foreign_names.h is kept as text, so the rule
+  // holds if a later build gets that command.
   Result<void> apply(std::string_view rule, uint32_t level);
 
   bool allows(const Invocation& command) const { return allowed_[number_of(command)] || allows_first(command); }

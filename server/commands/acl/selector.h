@@ -12,7 +12,8 @@
 
 namespace cairn::server::acl {
 
-// Bits of what a command does with a key. With kNames any pattern of the key will do: STRLEN, EXISTS.
+// The permissions that a command needs on a key, as bits. kNames, as for STRLEN or EXISTS, is satisfied by any key
+// pattern that matches, whether it grants reading or writing.
 enum Need : uint8_t { kNames = 0, kReads = 1, kWrites = 2, kReadsAndWrites = 3 };
 
 using Words = std::vector<std::string>;

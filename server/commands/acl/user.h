@@ -30,7 +30,8 @@ struct Token {
 };
 
 using Selectors = std::span<const Selector>;
-// A script carries these bytes to the leader of its range. Selectors that cannot be read allow nothing.
+// Encodes a user's permissions, which a script carries to the leader of its range. Selectors that cannot be decoded
+// there allow nothing.
 std::string encode_selectors(Selectors selectors);
 std::vector<Selector> decode_selectors(std::string_view bytes);
 

@@ -38,8 +38,9 @@ class UserTable {
   Result<bool> delete_user(std::string_view name, Role editor);  // False: there was no such user.
   void put(User user);
 
-  // `db=` names a keyspace, and not whichever one gets its number later. So the table notes which keyspace has each
-  // named number, and takes the numbers of deleted ones out of all rules. False: nothing has changed.
+  // Keeps the `db=` rules tied to keyspaces, whose database numbers can be reused. The table notes which keyspace has
+  // each named number, and removes the numbers of deleted keyspaces from all rules. Returns false if nothing has
+  // changed.
   bool follow_keyspaces(const std::map<uint32_t, KeyspaceId>& by_number);
 
  private:

@@ -10,7 +10,8 @@
 
 namespace cairn::server {
 
-// The chunks lie in `text` one behind the other, in their order. So bits on both sides of a border stay neighbours.
+// Loads the chunks that a command touches into `text`, one after another in their order. So bits on both sides of a
+// chunk boundary stay adjacent.
 class TouchedChunks {
  public:
   // `key` is a loaded string in chunks. Zero bytes fill it up to `bytes_min`.
@@ -18,7 +19,7 @@ class TouchedChunks {
 
   void touch(uint64_t bit);  // Marks the chunk that has this bit. Call it before read().
   KeyState read(WorkBudget& work);
-  // The place of a touched bit in `text`. One that lies behind the string lies behind `text` too.
+  // Returns the offset in `text` of a touched bit. A bit beyond the end of the string is beyond the end of `text` too.
   uint64_t place_of(uint64_t bit) const;
   // Only chunks that have changed or grown are written.
   KeyState write();

@@ -42,7 +42,7 @@ struct BlockingTicket {
   std::string encode() const;
 };
 
-// The node renews an attempt well before the leader sends it back.
+// How often the client's node sends a waiting blocking command again, well before the leader gives up holding it.
 inline constexpr Duration kRenewEvery = 4 * kSecond;
 inline constexpr Duration kWaiterLease = 8 * kSecond;
 

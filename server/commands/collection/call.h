@@ -15,8 +15,9 @@ inline constexpr int64_t kIntegerMax = std::numeric_limits<int64_t>::max();
 inline constexpr std::string_view kMustBePositive = "ERR value is out of range, must be positive";
 inline constexpr std::string_view kNoSuchKey = "ERR no such key";
 
-// A call remembers its first failure, as a Decoder does. A read that fails finds nothing, and the command goes on to
-// name more missing rows. finish() then discards the reply, and the evaluator discards the effects.
+// One evaluation of a command on a collection. It remembers its first failure. A read that fails finds nothing, and the
+// command goes on, so that all rows that are not in memory can be fetched together. finish() then discards the reply,
+// and the evaluator discards the writes.
 class Call {
  public:
   Call(EvalContext& context, Argv arguments);
@@ -74,7 +75,7 @@ EvalStatus with_call(EvalContext& ctx, Argv argv) {
   return call.finish();
 }
 
-// Elements by their places, which count from 0.
+// A run of consecutive elements, given by zero-based indexes.
 struct Slice {
   uint64_t first = 0;
   uint64_t count = 0;

@@ -23,8 +23,9 @@ inline std::string next_name(std::string_view name) { return std::string(name) +
 // All names that begin with `prefix`, which has a byte below 0xff.
 Interval names_under(std::string_view prefix);
 
-// A sorted map from names to values. The first byte of a name is its part. A small collection keeps the map in its meta
-// row, and a large one has a row for each name; the types above do not see the difference.
+// A sorted map from row names to values. The first byte of a name tells which part of the collection the row belongs
+// to. A small collection keeps the map in the key's meta row, and a large one has a row for each name. The code of
+// lists, sets and the other types does not see the difference.
 class Collection {
  public:
   // A visitor returns false to stop. Its views last only for the call, which must not change this collection.
@@ -60,7 +61,7 @@ class Collection {
   std::optional<std::string_view> get(std::string_view name);
   // Visits the rows of the interval. False: rows are missing.
   bool scan(const Interval& names, const Scan& how, const Visit& visit);
-  // names() returns the first `count` names of the interval, and name_at() the name behind `skipped` others.
+  // names() returns the first `count` names of the interval, and name_at() the name that follows `skipped` others.
   std::vector<std::string> names(const Interval& names, End from, uint64_t count);
   std::optional<std::string> name_at(const Interval& names, End from, uint64_t skipped = 0);
 
@@ -69,7 +70,8 @@ class Collection {
   // discard() and discard_passed() free rows without reading them. The rows stay visible until the commit, so the
   // caller must not read them again.
   void discard(std::string_view prefix);
-  // A bound has moved from one prefix to another of the same length. All rows on its old side may go.
+  // Frees the rows that a bound of the collection has passed in moving from the prefix `from` to the prefix `to`. Both
+  // prefixes have the same length.
   void discard_passed(std::string_view from, std::string_view to);
 
   // Deletes the key, of any type. What is put afterwards makes a new collection.
@@ -118,7 +120,7 @@ class Collection {
   std::string_view header_;
   uint64_t version_ = 0;
   std::pmr::monotonic_buffer_resource memory_;
-  // Until save(), these rows may be of any size.
+  // The rows of a small collection, which is stored in its meta row. Its size limit is checked only in save().
   std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};
 };
 

@@ -17,7 +17,7 @@ Interval member_rows();
 // Calls `visit(member, value)`, from `first_row` on if there is one.
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
-// Numbers below the number of members, each with the same chance. With a negative `count` they may repeat.
+// Returns random member indexes, each with the same chance. With a negative `count` they may repeat.
 std::vector<uint64_t> random_places(Collection& rows, int64_t count);
 
 // SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.

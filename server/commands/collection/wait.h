@@ -15,7 +15,7 @@ struct Wait {
   std::optional<std::string_view> group;  // The consumer group, if the command is XREADGROUP.
   uint64_t timeout_ms = 0;                // 0: the command waits for ever.
 
-  // False for XREAD, which takes nothing, so all its clients get an entry.
+  // Whether serving the command consumes an element. XREAD does not, so all its waiting clients get a new entry.
   bool takes() const { return type != ValueType::kStream || group; }
 };
 

@@ -41,7 +41,8 @@ class Input {
   size_t text_bytes_max = kStringBytesMax;
 
   uint64_t checksum();  // Returns the checksum of all bytes that have been read.
-  // Keeps what is read from here on, behind `first`. kept() ends that, and is empty if it was more than `bytes_max`.
+  // Starts recording the bytes that are read, after the byte `first`. kept() ends the recording and returns it, or
+  // nothing if it has exceeded `bytes_max`.
   void keep(char first, size_t bytes_max);
   std::string_view kept();
 

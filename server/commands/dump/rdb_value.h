@@ -43,7 +43,8 @@ struct Value {
 // unless `admit` has said no.
 std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit);
 
-// A piece has whole elements, fields or entries: one, or as many as fit.
+// How a large value is split into pieces while it is read. A piece has whole elements, fields or entries: as many as
+// fit, and at least one.
 struct PieceOptions {
   size_t piece_bytes = SIZE_MAX;
   size_t item_bytes = 0;                        // The bytes that each item counts besides its own.

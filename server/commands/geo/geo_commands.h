@@ -1,4 +1,4 @@
-// The table of the commands about places.
+// The table of the geospatial commands.
 #pragma once
 
 #include <array>

@@ -30,7 +30,7 @@ struct GeoArea {
   static GeoArea polygon(std::vector<GeoPoint> vertices);  // Its center is the mean of the vertices on the sphere.
   // The point's distance from the center, or nothing if it lies outside of the area.
   std::optional<double> meters_to(GeoPoint point) const;
-  // At most nine cells that cover the area, each as its first score and the one behind its last.
+  // Returns at most nine geohash cells that cover the area, each as a half-open interval of scores.
   std::vector<std::pair<double, double>> score_ranges() const;
 };
 

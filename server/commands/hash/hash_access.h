@@ -1,4 +1,4 @@
-// Reads and changes the fields of a loaded hash or absent key, inline or exploded.
+// Reads and changes the fields of a hash, whether they are stored in its meta row (inline) or in a row each (exploded).
 #pragma once
 
 #include <vector>

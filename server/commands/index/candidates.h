@@ -7,8 +7,9 @@
 
 namespace cairn::server::indexing {
 
-// Positions are those of index_rows.h. They stay the same when ranges split or merge, and whether an index is built or
-// not. So a walk that goes on at `next` meets each key once.
+// The keys that may match a query, as positions: row key prefixes without the keyspace (index_rows.h). Positions stay
+// the same when ranges split or merge, and whether an index is built or not. So a walk that goes on at `next` meets
+// each key once.
 struct Candidates {
   std::vector<std::string> positions;  // The sorted positions of all keys below `next` that may match.
   std::string next;
@@ -22,8 +23,8 @@ struct Wanted {
   const search::Lookup* lookup = nullptr;
 };
 
-// One step from `from` on, towards `to`; both lie in the range. An empty `to` is the end of an ordered keyspace.
-// None: rows are missing.
+// Finds the next batch of keys that may match, from `from` towards `to`, which both lie in the range. An empty `to` is
+// the end of an ordered keyspace. Returns nothing if rows must be fetched first.
 std::optional<Candidates> find_candidates(EvalContext& ctx, const Wanted& wanted, std::string_view from,
                                           std::string_view to);
 

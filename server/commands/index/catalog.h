@@ -14,7 +14,7 @@ struct Catalog {
 
   const search::Definition* find(uint32_t id) const;  // Null: there is no such index.
   const search::Definition* of_labels() const;        // Returns the index of the labels of time series, or null.
-  // A higher id belongs to an index that this catalog does not know yet.
+  // Whether the index was dropped. An id above `last_id` belongs to an index that this catalog does not know yet.
   bool has_dropped(uint32_t id) const { return id <= last_id && find(id) == nullptr; }
   bool has(search::Scope scope) const;
 

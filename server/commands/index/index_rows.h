@@ -22,14 +22,14 @@ inline constexpr size_t kIndexedKeyBytesMax = 1024;
 // document.
 inline constexpr std::string_view kTakenTerm = "\xF0", kLeftOutTerm = "\xF1";
 
-// What follows the kind of an index row. The values are stored.
+// The byte that tells the sorts of index rows apart. It follows the row kind in the key, and its values are stored.
 enum class Part : char {
   // kRecord and kPublished lie among the rows of a document. They list the terms that it has postings for.
   kRecord = 'r',
   kPublished = 'g',
-  // kOwner lies among the rows of a term's key.
+  // kOwner rows are the postings of a global index. They are stored under the term's key (term_key()).
   kOwner = 't',
-  // The remaining parts lie in a segment.
+  // The remaining rows are stored per Segment, a block of slots that share their postings.
   kHead = 'h',
   kPosting = 'p',
   kStale = 's',   // These rows name keys whose postings are out of date.
@@ -49,10 +49,11 @@ std::string_view position_of(std::string_view key_prefix);
 std::string position_of_slot(uint32_t slot);
 uint32_t slot_at(std::string_view position);
 std::string row_at(KeyspaceId keyspace, std::string_view position);
-// Returns a position behind all rows of the key, and before the next key.
+// Returns a position that sorts after all rows of the key, and before the next key.
 inline std::string behind(std::string_view position) { return std::string(position) + '\xFF'; }
 
-// The slots of a range that share their postings. Its rows lie under a key that no client can name.
+// A block of slots in one range whose keys share their index postings. Its rows lie under a key that no client can
+// name.
 class Segment {
  public:
   Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, uint32_t slot);
@@ -75,7 +76,8 @@ class Segment {
 // `rest` is what follows Segment::postings(index) in the key of a posting.
 std::string_view position_in_posting(std::string_view rest);
 
-// A *pass* goes through the keys of a segment once, after the catalog has changed.
+// The build state of the indexes in one segment (a block of slots). After the index definitions have changed, a *pass*
+// goes through the segment's keys once.
 struct Head {
   uint32_t built = 0;    // The indexes up to this id have all their rows.
   uint64_t version = 0;  // The version of the catalog for which the present pass runs.

@@ -22,7 +22,7 @@ class IndexUpdater {
   EvalStatus finish_across_ranges(RespWriter& reply, size_t reply_start);
   void forget() { keys_.clear(); }
 
-  // Tells, once, that work is left for the range's IndexMaintenance.
+  // Whether index work was left for the range's background IndexMaintenance. The call resets that flag.
   bool take_left_work() { return std::exchange(left_work_, false); }
 
  private:

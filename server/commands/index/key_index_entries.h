@@ -36,8 +36,9 @@ class KeyIndexEntries {
   bool complete() const { return !missing_ && document_.state() != StoredDocument::State::kNeedsRows; }
   const std::vector<Entry>& entries() const { return entries_; }
 
-  // Brings the postings in the segment in line with the document. Those of indexes above `built` are written even if
-  // the record names them. False: the evaluation has written enough, and some are left.
+  // Updates the document's postings in the segment to match its content. Postings of indexes with an id above `built`
+  // are written even if the document's list of terms has them already. Returns false if it has stopped at the
+  // evaluation's write limit, with some left.
   bool refresh(const Segment& segment, RowView::Effects start, uint32_t built = UINT32_MAX);
   TermChange global_change(const Entry& entry);
   Unpublished unpublished();
@@ -51,7 +52,7 @@ class KeyIndexEntries {
   bool missing_ = false;
 };
 
-// An evaluation that has written so much leaves further postings to the next one.
+// Once an evaluation has written so many bytes or rows, it leaves further index postings to the next evaluation.
 inline constexpr RowView::Effects kPostingsAtOnce{8U << 20, 50'000};
 
 }  // namespace cairn::server::indexing

@@ -23,7 +23,8 @@ struct MaintenanceStep {
 extern const CommandSpec kIndexPassCommand;   // Builds new indexes, and removes the rows of dropped ones.
 extern const CommandSpec kIndexDrainCommand;  // Refreshes stale keys, and empties the outbox.
 
-// Before a split or a merge: the segments whose bounds change lose their rows. A pass builds them again.
+// Before a range is split or merged, deletes the index rows of the segments (blocks of slots) whose bounds will change.
+// Background maintenance builds them again.
 void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered);
 
 }  // namespace cairn::server::indexing

@@ -19,8 +19,8 @@ struct StatusPage {
   static std::optional<StatusPage> decode(std::string_view bytes);
 };
 
-// Its arguments are the id of the index, two positions, and a word unless it shall count nothing. Its reply is a bulk
-// string with a StatusPage.
+// Asks a range for the status of an index. Its arguments are the id of the index, the start and end positions, and
+// "counts" or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
 extern const CommandSpec kIndexStatusCommand;
 
 }  // namespace cairn::server::indexing

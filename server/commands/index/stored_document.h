@@ -6,7 +6,7 @@
 
 namespace cairn::server::indexing {
 
-// It remembers its first failure, and finds nothing from then on. It writes no reply.
+// Reads a stored key for indexing. It remembers its first failure, and finds nothing from then on. It writes no reply.
 class StoredDocument final : public search::Document {
  public:
   enum class State : uint8_t { kRead, kNeedsRows, kHasLongValue, kCorrupt };

@@ -9,8 +9,9 @@
 
 namespace cairn::server {
 
-// An element's row is named by its position. Positions are consecutive until an edit in the middle leaves a gap or adds
-// a fraction. Difference rows then say how many elements a block of positions has more than positions.
+// A list whose elements are rows, each named by its position. Positions are consecutive until an edit in the middle
+// leaves a gap or adds a fractional position. Extra rows then record, for a block of positions, the difference between
+// its number of elements and its number of positions.
 class List {
  public:
   List(Call& call, std::string_view key);
@@ -45,7 +46,7 @@ class List {
   void renumber();
 
   Collection rows_;
-  uint64_t first_ = kMiddle, end_ = kMiddle;  // Rows outside of these positions are dead.
+  uint64_t first_ = kMiddle, end_ = kMiddle;  // Rows outside of these positions are no longer part of the list.
   uint64_t edited_blocks_ = 0;
   bool large_elements_ = false;  // The list has had large elements.
   bool new_edited_block_ = false;

@@ -6,13 +6,14 @@
 
 namespace cairn::server {
 
-// The slot whose range is the home. All channels of PUBLISH have one, so a publisher's order holds across channels.
+// Returns the slot whose range leader orders this message. All PUBLISH channels share one slot, so a publisher's order
+// holds across channels.
 uint16_t home_slot(const Notice& message);
 
 Notice message_of(Argv publish);  // Makes the notice of a PUBLISH or SPUBLISH command.
 
-// Brings encoded messages to their home range. The reply is the number of receivers of the last one. It may be sent
-// again, because nodes drop a message whose sender and number they have seen.
+// Brings encoded messages to the range that orders their channel. The reply is the number of receivers of the last one.
+// It may be sent again, because nodes drop a message whose sender and number they have seen.
 extern const CommandSpec kPublishCommand;
 
 }  // namespace cairn::server

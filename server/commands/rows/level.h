@@ -5,20 +5,21 @@
 
 namespace cairn::server {
 
-inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no level
+inline constexpr uint32_t kFirstLevel = 2;        // The feature level of builds that name none.
 inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
 inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
 inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, durability, consistency
 inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
 inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
 inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
-inline constexpr uint32_t kWriteReceiptsLevel = 9;  // entries have the receipts of forwarded writes
+inline constexpr uint32_t kWriteReceiptsLevel = 9;  // Log entries carry receipts for forwarded writes.
 inline constexpr uint32_t kCrossRangeLevel = 10;    // transactions across ranges
 inline constexpr uint32_t kIndexesLevel = 11;       // secondary indexes; the sharding compound
 inline constexpr uint32_t kUsersLevel = 12;         // stored users; the TLS ports of nodes
-inline constexpr uint32_t kTransferLevel = 13;      // imports that go on, cuts and backups
+inline constexpr uint32_t kTransferLevel = 13;      // Continuous imports, consistent snapshots and backups.
 inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/operating/upgrading.md lists for it
-inline constexpr uint32_t kSoleRangeLevel = 15;     // The leader of a sole range runs any command; scripts list keys.
+// The leader of a keyspace's only range runs commands of any slots, and scripts may list keys.
+inline constexpr uint32_t kSoleRangeLevel = 15;
 inline constexpr uint32_t kBuildLevel = kSoleRangeLevel;
 
 }  // namespace cairn::server

@@ -52,7 +52,8 @@ struct Notice {
     kRightsChanged = 28,   // The rights of the connection `number` have changed. This notice never leaves its node.
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
-  static constexpr uint16_t kMoreKeys = 0xFFFE;  // As the slot of kChanged: the next one is of the same write.
+  // As the `slot` of a kChanged notice, this says that the next notice names another key of the same write.
+  static constexpr uint16_t kMoreKeys = 0xFFFE;
 
   Kind kind = Kind::kMessage;
   std::string name = {};

@@ -5,8 +5,8 @@
 
 namespace cairn::server {
 
-// The id of the keyspace in a row key decides, so the answer is known before the directory is. The functions accept any
-// row.
+// Returns the functions that assign rows to separately stored families. They need only the keyspace id in the row key,
+// so they work before the cluster's metadata is loaded. They accept any row.
 storage::RowFamilies row_families();
 
 }  // namespace cairn::server

@@ -8,7 +8,8 @@ namespace cairn::server {
 struct RowLimits {
   uint64_t first_page_rows = UINT64_MAX;  // It caps the first page of a walk through a collection. Later pages grow.
   uint32_t block_samples_min = 240;       // Without a retention, a block of a series is sealed only with so many.
-  uint32_t entry_rows_max = UINT32_MAX;   // It caps the rows of kSharedEntryMax; twice as many cap kOwnEntryMax.
+  // Caps the rows of one log entry: so many for kSharedEntryMax, and twice as many for kOwnEntryMax.
+  uint32_t entry_rows_max = UINT32_MAX;
 };
 
 }  // namespace cairn::server

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-// The unit is one small row of a scan, about 0.1 us.
+// Limits the work of one evaluation. The unit is the cost of one small row of a scan, about 0.1 us.
 class WorkBudget {
  public:
   static constexpr uint64_t kRow = 8;                         // The cost of looking a row up, or of writing one.
@@ -27,7 +27,7 @@ class WorkBudget {
     if (expect(units)) left_ -= units;
     return !exceeded_;
   }
-  // Steps of Lua have an account of their own, which no argument fills.
+  // Charges Lua steps to a separate budget, which allow_arguments() does not raise. Returns false if that is used up.
   bool spend_steps(uint64_t steps) {
     per_argument_ = per_argument_ < kRow ? per_argument_ : kRow;
     exceeded_ = exceeded_ || steps > steps_left_;

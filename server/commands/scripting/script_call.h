@@ -31,7 +31,7 @@ struct ScriptCall {
   };
   uint8_t options = 0;
   lua::Program program;
-  std::string_view prefixes = {};  // Each prefix stands behind its length.
+  std::string_view prefixes = {};  // The allowed key prefixes, each preceded by its length.
   Argv keys = {}, arguments = {};
   // The rights of the calling user, if that user is restricted.
   struct Rights {

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-// EVAL and its kin differ in little.
+// Makes the table entry of EVAL or of a related command, since they differ in little.
 constexpr CommandSpec script_command(std::string_view name, std::string_view arguments, std::string_view summary,
                                      std::string_view since) {
   const bool reads = name.ends_with("_RO");

@@ -10,7 +10,7 @@ inline bool is_blank(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 inline bool is_word_byte(char c) {
   return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || (c >= '0' && c <= '9') || c == '_' || (c & 0x80) != 0;
 }
-std::string unescaped(std::string_view text);  // A backslash keeps the byte behind it.
+std::string unescaped(std::string_view text);  // Removes backslashes, and keeps the byte after each.
 
 // Change to small letters or to capitals, by a fixed table for UTF-8. Other bytes stay.
 void fold_case(std::span<char> text);
@@ -22,7 +22,7 @@ std::optional<GeoPoint> point_in(std::string_view text);
 
 void put_ordered(std::string& out, double number);  // Appends 8 bytes that sort as the numbers do.
 double ordered_number(const char* bytes);
-// The first string behind all that begin with `prefix`. Empty: there is none.
+// Returns the lowest string that sorts after all strings with this prefix, or an empty one if there is none.
 std::string behind_prefix(std::string_view prefix);
 
 // The tags of a TAG value or the words of a TEXT value, as they are indexed. They are views into `buffer`.

@@ -8,12 +8,13 @@
 
 namespace cairn::server::series {
 
-// A keyspace with a retention takes no sample that is further ahead of its clock.
+// A keyspace with a retention refuses samples that lie more than this far in the future.
 inline constexpr uint64_t kAheadMsMax = uint64_t{60} * 60 * 1000;
 // The retention of the keyspace hides the samples before this time.
 uint64_t kept_from_ms(const RowView& rows);
 
-// A block is named by its end, and owns the times behind its predecessor's end.
+// Reads and writes the sealed blocks of a time series. A block's row is named by its end time, and covers the times
+// after the previous block's end.
 class BlockRows {
  public:
   struct Name {

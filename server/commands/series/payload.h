@@ -7,7 +7,7 @@ namespace cairn::server::series {
 
 // Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
 void dump_series(Call& call, std::string_view key, std::string& out);
-// dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops behind `bytes_max` of output,
+// dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops after `bytes_max` of output,
 // and then returns the time at which to go on.
 class Series;
 void dump_head(const Options& options, Settings settings, std::string& out);

@@ -36,7 +36,7 @@ std::string_view parse_query(Argv words, Query& query);
 bool parse_time(std::string_view text, uint64_t& ms);
 bool parse_value(std::string_view text, double& value);
 bool parse_bound(std::string_view text, uint64_t& ms);  // Accepts a time, `-` or `+`.
-// `words` begin with the two behind AGGREGATION. Returns the error; empty: none.
+// Parses the option AGGREGATION. `words` begin with its two arguments. Returns the error, or an empty text.
 std::string_view parse_aggregation(Argv words, Aggregator& aggregator, uint64_t& bucket_ms);
 
 inline constexpr std::string_view kWrongFrom = "ERR TSDB: wrong fromTimestamp";

@@ -13,7 +13,7 @@ std::string_view add_sample(Series& series, Sample sample, Policy policy);  // R
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
 void change_options(Series& series, const Options& options);
 
-// LATEST shows the open bucket of the rule that writes to this series.
+// Returns the unfinished bucket of the compaction rule that writes to this series, which the option LATEST shows.
 std::optional<Sample> open_bucket_of(Series& destination);
 
 // living_rules() and living_source() leave out rules whose other series was deleted or replaced.

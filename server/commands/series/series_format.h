@@ -30,16 +30,16 @@ struct Options {
   void decode(Decoder& in);
 };
 
-// The payload of the meta row has all that a sample in order reads and writes.
+// The payload of a series' meta row. It has all that appending a sample in time order needs to read and write.
 struct Head {
   uint64_t version = 0;
   uint64_t idle_ms = 0;  // see MetaRow
   Options options;
   bool has_rules = false;
-  uint64_t closes_ms = 0;  // No earlier sample closes a bucket of a rule.
-  bool was_ahead = false;  // The range's clock has gone back behind its samples.
+  uint64_t closes_ms = 0;  // Only a sample at or after this time can close a bucket of a compaction rule.
+  bool was_ahead = false;  // The range's clock was set back, so samples may lie far in its future.
 
-  // The names of all sealed blocks lie in [oldest_ms, sealed_end_ms), and all other samples behind that.
+  // All sealed blocks end in [oldest_ms, sealed_end_ms). All other samples are later than those blocks.
   uint64_t oldest_ms = 0;
   uint64_t sealed_end_ms = 0;
   uint64_t emptied_death_ms = 0;  // The latest expiry of a block that was emptied.
@@ -59,8 +59,8 @@ struct Rule {
   Aggregator aggregator = Aggregator::kAvg;
   uint64_t bucket_ms = 1;
   uint64_t align_ms = 0;
-  // The rule sees no older samples, and computes no earlier bucket. It rises when the source turns out to be complete
-  // only from a later time on.
+  // The rule ignores samples before this time, and computes no earlier bucket. The time rises when the source series
+  // turns out to be complete only from a later time on.
   uint64_t since_ms = 0;
 
   Bucket bucket(uint64_t ms) const { return bucket_of(ms, bucket_ms, align_ms); }

@@ -1,5 +1,5 @@
-// A set as rows (docs/internals/formats/collections.md). Its members fill the places from 0 on, so a random one takes
-// one lookup.
+// A set as rows (docs/internals/formats/collections.md). Its members are numbered from 0 without gaps, so picking a
+// random one takes one lookup.
 #pragma once
 
 #include "server/commands/collection/members.h"
@@ -13,7 +13,7 @@ void fill_set(Collection& set, std::span<const std::string> members);
 std::string member_at(Collection& set, uint64_t place);
 // Takes out so many random members, fewer than all, and shows each to `see`.
 void pop_members(Collection& set, uint64_t count, const std::function<void(std::string_view member)>& see);
-// A small set of integers comes in their order, as in Redis.
+// Visits all members. A small set of integers is visited in numeric order, as in Redis.
 void visit_set(Collection& set, const std::function<bool(std::string_view member)>& visit);
 
 }  // namespace cairn::server

@@ -43,7 +43,7 @@ class TreeNode {
   void append_to(TreeEntries& entries, size_t from, size_t to) const {
     for (; from < to; ++from) entries.push_back((*this)[from]);
   }
-  // The keys from `from` to `to` lie together.
+  // Returns the keys of the entries from `from` to `to`, which are stored contiguously.
   [[gnu::always_inline]] std::string_view keys(size_t from, size_t to) const {
     const size_t end = std::min(ends_.before(to), keys_.size()), start = std::min(ends_.before(from), end);
     return {keys_.data() + start, end - start};
@@ -75,8 +75,8 @@ class TreeNode {
     char* out = extend(row, bytes);
     for (const TreeEntry& entry : entries) out = write_raw(out, entry.key);
   }
-  // The keys row with `key` in the place of the entries from `from` to `to`; without one if it is empty. False: the
-  // row would need other numbers, and nothing is written.
+  // Writes the keys row with the entries from `from` to `to` replaced by `key`, or removed if `key` is empty. Returns
+  // false, and writes nothing, if the row's offsets would need another width.
   bool write_keys_with(size_t from, size_t to, std::string_view key, std::string& row) const {
     const std::string_view front = keys(0, from), back = keys(to, size_);
     const size_t size = size_ - (to - from) + (key.empty() ? 0 : 1), bytes = front.size() + key.size() + back.size();
@@ -105,7 +105,8 @@ class TreeNode {
   }
 
  private:
-  // The first eight bytes as a number, with zeros behind a shorter key. They are the score, so they mostly decide.
+  // Returns the first eight bytes of a key as a number, padded with zeros. They hold the score, so they decide most
+  // comparisons.
   static uint64_t head_of(std::string_view key) {
     uint64_t head = 0;
     for (size_t i = 0; i < sizeof head && key.size() < sizeof head; ++i)

@@ -39,8 +39,9 @@ struct Consumer {
 
 std::vector<std::string> group_names(Stream& stream);
 
-// From kCostsLevel on, a group and each of its consumers have an index of their pending ids. A group of a lower level
-// gets them in steps, one with each save(), and scans its deliveries until the indexes are complete.
+// One consumer group. From the cluster feature level kCostsLevel on, a group and each of its consumers have an index of
+// their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until the
+// indexes are complete.
 class Group {
  public:
   Group(Stream& stream, std::string_view name);

@@ -40,7 +40,8 @@ class Stream {
 
   void append(StreamId id, Argv fields);
   bool erase(StreamId id);
-  // `going` has the ids of entries, in their order. Those in front of all that stay count as trimmed, and leave no gap.
+  // Removes the entries with the sorted ids `going`. Those before the first remaining entry count as trimmed, and not
+  // as deletions from the middle.
   void trim_each(std::span<const StreamId> going);
   uint64_t count_below(StreamId id, uint64_t limit);
   void trim(uint64_t count);  // Removes the oldest entries. Requires: count <= size().
@@ -62,8 +63,8 @@ class Stream {
   Interval entries(StreamId low, StreamId high) const;
   void set_first(const std::optional<std::string>& row);
 
-  StreamId first_, last_;    // Rows below `first_` are dead.
-  uint64_t generation_ = 0;  // The generation rises when ids start lower again, so that no dead row returns.
+  StreamId first_, last_;    // Rows below `first_` are trimmed entries, and are ignored.
+  uint64_t generation_ = 0;  // Rises when ids start lower again, so that no trimmed row reappears.
 };
 
 }  // namespace cairn::server

@@ -20,7 +20,8 @@ struct Comparison {
   bool is_like(const Comparison& other) const {
     return of_digest == other.of_digest && wants_equal == other.wants_equal;
   }
-  // The key is a loaded string, or absent and so equal to nothing. The command goes on with the result in `holds`.
+  // Sets `holds` to whether the condition is true for the key. The key must be a loaded string, or absent; an absent
+  // key equals no value.
   Answered evaluate(EvalContext& ctx, KeyAccess& key, bool& holds) const;
 };
 

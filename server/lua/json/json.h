@@ -8,7 +8,7 @@
 
 namespace cairn::server::lua {
 
-// Of the value at the top, which it may replace.
+// Encodes the value at the top of the Lua stack as JSON. It may replace that value.
 Text encode_json(lua_State* state, const JsonSettings& settings);
 // Pushes the value. A NUL must follow `text`, as it follows every string of Lua.
 void decode_json(lua_State* state, const JsonSettings& settings, std::string_view text);

@@ -7,7 +7,7 @@
 
 namespace cairn::server::lua {
 
-// Each pushes a table of functions.
+// Each of these pushes a table of functions onto the Lua stack.
 void push_base_library(lua_State* state);
 void push_coroutine_library(lua_State* state);
 void push_math_library(lua_State* state);
@@ -22,7 +22,7 @@ void push_struct_library(lua_State* state);
 enum class Scope : uint8_t { kScript, kFunction, kLoading };  // kLoading: the text of a library, outside its functions
 void push_redis_library(lua_State* state, Scope scope);
 
-// Each adds to the table at the top.
+// Each of these adds functions to the table at the top of the Lua stack.
 void add_protected_calls(lua_State* state);
 void add_pattern_functions(lua_State* state);
 void add_register_function(lua_State* state);
@@ -35,12 +35,13 @@ int describe_error(lua_State* state);
 // A function of Lua's own libraries that scripts get.
 struct Borrowed {
   const char* name;
-  uint64_t steps = 0;           // besides those of any call
-  uint64_t steps_per_byte = 0;  // of its string arguments
+  uint64_t steps = 0;           // The steps that a call costs beyond kStepsPerCall.
+  uint64_t steps_per_byte = 0;  // The steps that each byte of its string arguments costs.
   uint64_t steps_per_argument = 1;
   lua_CFunction prepare = nullptr;  // may check and replace the arguments
 };
-// Copies them from Lua's table of that name to the table at the top. They must have no upvalues.
+// Copies `functions` from Lua's standard table `library` to the table at the top of the stack. They must have no
+// upvalues.
 void borrow(lua_State* state, const char* library, std::initializer_list<Borrowed> functions);
 
 }  // namespace cairn::server::lua

@@ -20,14 +20,14 @@ class Matcher {
   // Where the match that begins at `start` ends.
   std::optional<size_t> match_at(size_t start);
 
-  // Of the last match. A pattern without captures has the whole match as its first.
+  // Whether the last match has explicit captures. Without any, the whole match counts as the first capture.
   bool has_captures() const { return count_ > 0; }
   void push_capture(size_t number);
   int push_captures();
 
  private:
   static constexpr size_t kNoMatch = ~size_t{0};
-  static constexpr size_t kOpen = ~size_t{0}, kPosition = kOpen - 1;  // in place of a length
+  static constexpr size_t kOpen = ~size_t{0}, kPosition = kOpen - 1;  // Special values of a capture's length.
   struct Capture {
     size_t start;
     size_t length;
@@ -42,7 +42,7 @@ class Matcher {
   size_t close_capture(size_t at, size_t item);
   size_t match_longest(size_t at, size_t item, size_t item_end);
   size_t match_shortest(size_t at, size_t item, size_t item_end);
-  // These return the end of their one item.
+  // Each of these matches one pattern item, and returns where that match ends in the subject.
   size_t skip_balanced(size_t at, size_t item);
   size_t skip_captured(size_t at, char digit);
 

@@ -18,7 +18,7 @@ namespace cairn::server::lua {
 
 using Words = std::span<const std::string_view>;
 
-inline constexpr size_t kMemoryBytesMax = 64u << 20;  // of one run
+inline constexpr size_t kMemoryBytesMax = 64u << 20;  // The memory limit of one script run.
 
 // What `#!lua flags=...` and redis.register_function declare.
 enum Flag : uint8_t {
@@ -48,7 +48,7 @@ class Host {
   virtual bool spend(uint64_t steps) = 0;
   virtual void log(int level, std::string_view text) = 0;  // redis.log: 0 debug, 1 verbose, 2 notice, 3 warning
   virtual std::string check_command(Words argv) = 0;       // redis.acl_check_cmd: the error to raise, or nothing
-  virtual bool may_run(Words /*argv*/) { return true; }    // and else its answer
+  virtual bool may_run(Words /*argv*/) { return true; }    // redis.acl_check_cmd: its answer if there is no error
   virtual uint64_t random() = 0;                           // seeds math.random, if the run uses that
 };
 

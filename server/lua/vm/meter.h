@@ -31,13 +31,13 @@ struct Meter {
 };
 inline constinit thread_local Meter meter;
 
-inline constexpr int kInstructionsPerHook = 200;  // at most
+inline constexpr int kInstructionsPerHook = 200;  // The most Lua instructions between two calls of the count hook.
 inline constexpr uint64_t kStepsPerReport = 1000;
 inline constexpr size_t kCopiedBytesPerStep = 8;
 
 void start_meter(Host& host, lua_State* state);
 void stop_meter();
-// For the coroutine that runs from now on. Its count starts anew.
+// Starts counting the instructions of the Lua coroutine that runs from now on. Its count starts anew.
 void count_instructions_of(lua_State* state);
 void collect_garbage(lua_State* state);
 
@@ -45,7 +45,7 @@ void collect_garbage(lua_State* state);
 void pass_on_halt(int status);
 void report_steps();
 
-// May end the run.
+// Charges `steps` of work to the running script. This may end the run.
 inline void spend(uint64_t steps) {
   meter.steps_pending += steps;
   if (meter.steps_pending >= kStepsPerReport) report_steps();
@@ -65,7 +65,7 @@ struct MeteredAllocator {
   void deallocate(T* block, size_t count) { reallocate(block, count * sizeof(T), 0); }
   friend bool operator==(MeteredAllocator, MeteredAllocator) = default;
 };
-// For all text whose length a script decides.
+// A string whose memory counts against the script's limit. Use it for all text whose length a script decides.
 using Text = std::basic_string<char, std::char_traits<char>, MeteredAllocator<char>>;
 
 }  // namespace cairn::server::lua

@@ -16,13 +16,13 @@ struct JsonSettings {
   int encode_depth_max = 1000;
   int decode_depth_max = 1000;
   int precision = 14;
-  int keep_buffer = kOn;  // changes nothing
+  int keep_buffer = kOn;  // Scripts can set this, but it has no effect.
   int encode_invalid_numbers = kOff;
   int decode_invalid_numbers = kOn;
 };
 
 struct RunState {
-  int proto = 2;  // of the replies to redis.call
+  int proto = 2;  // The RESP version of the replies to redis.call.
   std::optional<uint64_t> random;
   // What collectgarbage() was told. The collector itself does not listen, because it keeps the memory bounded.
   int collector_pause = 200;

@@ -11,13 +11,14 @@
 
 namespace cairn::server::lua {
 
-// Of tables in a reply, in JSON and in MessagePack. It bounds the C stack.
+// The deepest nesting of tables in a reply, in JSON and in MessagePack. It bounds the use of the C stack.
 inline constexpr int kNestingMax = 1000;
-inline constexpr uint64_t kStepsPerCall = 12;     // of a function that is written in C
-inline constexpr uint64_t kStepsPerElement = 10;  // to read or write one value of a table
-inline constexpr uint64_t kStepsPerNumber = 100;  // between a number and its digits
+inline constexpr uint64_t kStepsPerCall = 12;     // The cost of calling a function that is written in C.
+inline constexpr uint64_t kStepsPerElement = 10;  // The cost of reading or writing one value of a table.
+inline constexpr uint64_t kStepsPerNumber = 100;  // The cost of converting between a number and its digits.
 
-// For one more level of a recursion in C. An error would have to unwind it, which takes about a microsecond.
+// Charges the script for one more level of recursion in C. Deep levels cost more, because an error would take about a
+// microsecond to unwind each.
 inline void spend_on_level(int depth) { spend(depth > 16 ? 400 : kStepsPerElement); }
 
 // Fixed places in Lua's registry.
@@ -32,7 +33,7 @@ enum Slot : int {
   kUnwindingHandlerSlot,
   kScriptsSlot,    // number -> compiled script
   kLibrariesSlot,  // number -> the callbacks of a library, in the order of their registration
-  kCallbacksSlot,  // of the library that is being loaded
+  kCallbacksSlot,  // the callbacks of the library that is being loaded
 };
 inline void push_slot(lua_State* state, Slot slot) { lua_rawgeti(state, LUA_REGISTRYINDEX, slot); }
 inline void pop_to_slot(lua_State* state, Slot slot) { lua_rawseti(state, LUA_REGISTRYINDEX, slot); }
@@ -43,18 +44,18 @@ std::string_view check_text(lua_State* state, int argument);
 void push_text(lua_State* state, std::string_view text);
 // Pushes the field without asking a metatable, and returns its type. `table` counts from the bottom.
 int push_raw_field(lua_State* state, int table, std::string_view name);
-// Into the table at the top.
+// Adds the functions to the table at the top of the Lua stack.
 void set_functions(lua_State* state, std::initializer_list<luaL_Reg> functions);
 void set_text_field(lua_State* state, const char* name, std::string_view text);
 
-// Many texts pass through C strings in Redis.
+// Cuts `text` at its first NUL, as Redis does where it passes a text as a C string.
 inline std::string_view until_nul(std::string_view text) { return text.substr(0, text.find('\0')); }
 // Cuts the fraction off. What does not fit becomes the lowest value, as on x86.
 inline int64_t truncated(double number) {
   return number >= -0x1p63 && number < 0x1p63 ? static_cast<int64_t>(number) : INT64_MIN;
 }
 
-// As printf's %.*g in the C locale.
+// Formats a number as printf's %.*g does in the C locale.
 class Digits {
  public:
   Digits(double number, int precision);
@@ -66,7 +67,7 @@ class Digits {
 };
 
 [[noreturn]] void raise_top(lua_State* state);
-// With the caller's file and line in front.
+// Raises a Lua error whose message begins with the calling script's file and line.
 [[noreturn]] void raise_text(lua_State* state, std::string_view message);
 [[noreturn]] void raise_bad_argument(lua_State* state, int argument, const std::string& message);
 

@@ -15,7 +15,7 @@ class HandshakeLoop {
   explicit HandshakeLoop(const char* name)
       : thread_([this, name] {
           pthread_setname_np(pthread_self(), name);
-          // It may have been started by a thread with a priority.
+          // Resets the thread's priority, which it may have inherited from a thread with a raised one.
           ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()),
                         ::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())));
           loop_.run([] {});

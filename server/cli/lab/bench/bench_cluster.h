@@ -15,12 +15,12 @@
 
 namespace cairn::server {
 
-// No wait of a benchmark is longer. It is so long for a busy machine.
+// The timeout of every wait in a benchmark. It is generous, because the machine may be busy.
 inline constexpr Duration kBenchPatience = 60 * kSecond;
 
 struct BenchLayout {
   unsigned nodes = 3;  // A fourth node is in the site of the first.
-  bool cuts = false;   // The benchmark will cut links.
+  bool cuts = false;   // The benchmark will cut network links between nodes.
   uint32_t delay_ms = 0;
   std::span<const BenchKeyspace> keyspaces;
 };
@@ -29,9 +29,9 @@ struct BenchLayout {
 class BenchCluster {
  public:
   Result<void> start(const BenchLayout& layout);
-  // Ends all cuts, and waits until all nodes find all ranges at rest.
+  // Repairs all cut network links, and waits until every node reports all ranges as healthy and settled.
   Result<void> restore();
-  // `what`, such as "the first write", is for the error.
+  // Waits until `condition` holds. `what`, such as "the first write", names the awaited event in the error.
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
   LabCluster& rig() { return *rig_; }

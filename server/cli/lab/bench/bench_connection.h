@@ -1,4 +1,4 @@
-// One client connection of a benchmark, on the loop of its rig.
+// One client connection of a benchmark. It runs on the event loop of the test cluster (LabCluster).
 #pragma once
 
 #include <functional>
@@ -28,7 +28,7 @@ class BenchConnection {
   BenchConnection& operator=(const BenchConnection&) = delete;
 
   bool selecting() const;
-  // Once this is not empty, the connection takes no more commands and starts no task.
+  // Why the connection has failed, or empty. After a failure it takes no more commands and starts no task.
   const std::string& failure() const;
 
   // The reply must be no array, and have at most 64 KiB.

@@ -15,7 +15,8 @@ namespace cairn::server {
 struct BenchKeyspace {
   std::string_view name;
   std::string_view choices;  // The body for POST /v1/keyspaces, without the name.
-  // These tell what to count and what to wait for, never a result.
+  // These flags describe the keyspace's protocol. They tell the benchmark what to count and what to wait for, and never
+  // stand in for a measured result.
   bool commits_first = false;  // A reply waits for a round of the log.
   bool needs_all = false;  // Writes need every replica, so the benchmark does not wait for them while one is missing.
 };

@@ -9,7 +9,8 @@ namespace cairn::server {
 
 // Kills each of three nodes in turn with SIGKILL. What a node has on a delayed link is lost with it.
 Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores);
-// A site loses its links to the two others. It has a second node, which can stand in for a replica.
+// Measures a network partition: one site loses its links to the two others. That site has a second node, which can
+// stand in for a replica.
 Result<void> measure_cuts(const BenchPlan& plan, BenchScores& scores);
 
 }  // namespace cairn::server

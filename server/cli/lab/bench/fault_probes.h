@@ -23,9 +23,10 @@ class FaultProbes {
   FaultProbes(LabCluster& rig, Places places);
 
   bool connecting() const;
-  std::string failure() const;  // Says why a connection to the spared node has failed, or is empty.
+  std::string failure() const;  // Why a connection to the node that the fault does not hit has failed, or empty.
   void start();
-  // A further writer on the spared side, for the moment of the fault: the first one may be in the middle of a write.
+  // Starts another writer at the node that the fault does not hit. Call it when the fault begins, because the first
+  // writer may be stuck in the middle of a write.
   void add_writer() { write(FaultSide::kSpared, latecomer_); }
   void stop() { stopped_ = true; }  // Commands that are under way still enter the history.
 

@@ -21,8 +21,8 @@ class SetLoadGenerator {
   SetLoadGenerator(BenchCluster& cluster, std::string_view keyspace, uint64_t seed);
 
   Result<void> connect();
-  // Each client sends its next SET when the last one is answered. With a `rate`, in SETs a second, it also waits until
-  // that SET is due; its time then counts from that moment, so a node that stands still is not spared.
+  // Starts the load. Each client sends its next SET when the last one is answered. With a `rate`, in SETs a second, it
+  // also waits until that SET is due. Latency then counts from the due time, so a stalled node shows in the figures.
   void start(Duration time, double rate = 0);
   Result<SetFigures> finish();  // Waits for the last reply.
 

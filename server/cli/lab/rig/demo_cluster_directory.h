@@ -12,9 +12,11 @@
 namespace cairn::server {
 
 inline constexpr unsigned kDemoPort = 6379;
-// Distances from the first client port. A node takes its cluster port 3000 above its own.
+// The offsets of the peer and admin ports from the first client port. A node's cluster port is 3000 above its client
+// port.
 inline constexpr unsigned kDemoPeerPorts = 1000, kDemoAdminPorts = 2000;
-// The lab's page has this distance. Behind it come the ports at which the relays find the nodes.
+// The offset of the lab's web page from the first client port. The ports after it are those on which the nodes listen
+// for their fault-injecting proxies.
 inline constexpr unsigned kDemoLabPorts = 4000;
 inline constexpr unsigned kLabNodesMax = 9;
 
@@ -26,7 +28,7 @@ struct DemoOptions {
   std::string dir = "cairn-demo";
   bool ephemeral = false;
   bool tls = false;
-  bool lab = false;                                           // In a lab, peer connections go through relays.
+  bool lab = false;                                           // Peer connections go through fault-injecting proxies.
   std::vector<std::pair<std::string, std::string>> settings;  // These go into every node's configuration file.
 };
 

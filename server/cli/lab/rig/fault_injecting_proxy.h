@@ -30,7 +30,7 @@ class FaultInjectingProxy {
 
   // Fails with kInUse if the address is taken.
   Result<void> open(const std::string& address, const std::string& node_address);
-  // What was on its way is lost. The address refuses connections, as that of a dead node does.
+  // Closes the proxy and drops the bytes in transit. Its address then refuses connections, as a dead node's does.
   void close();
   void drop_from(uint64_t dialler);  // Call this when a node has died. What it had on its way is lost.
   void links_changed();

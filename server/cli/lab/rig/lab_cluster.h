@@ -1,4 +1,4 @@
-// A cluster of child processes on loopback, with the switches that disturb it. The demo and the benchmarks use it.
+// A cluster of child processes on loopback, with controls that inject faults. The demo and the benchmarks use it.
 #pragma once
 
 #include <functional>
@@ -20,14 +20,15 @@ struct RigNode {
   DemoNode place;
   uint64_t number = 0;  // The node's id in its cluster.
   NodeProcess process = {};
-  std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the rig is a lab.
+  std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the cluster can inject link faults.
 };
 
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
 
 int rig_exit_code(const Error& error);
 
-// Thread safety: none. Its loop, and so the relays, run only inside run_until().
+// Runs the nodes of a local test cluster. Thread safety: none. Its event loop, and so the fault-injecting proxies, run
+// only inside run_until().
 class LabCluster {
  public:
   using Tell = std::function<void(const RigNode&)>;
@@ -52,7 +53,8 @@ class LabCluster {
   Result<std::string> switch_node(NodeSwitch what, uint64_t number);
   Result<std::string> change_links(const LinkChange& change);
 
-  // Calls the admin API of a node on another thread, because the answer may need the relays.
+  // Calls the admin API of a node on another thread, because the answer may depend on the proxies that this thread
+  // runs.
   void ask(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done);
   HttpAnswer ask(const RigNode& node, HttpCall call);
 

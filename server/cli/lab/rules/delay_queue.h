@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 
-// The delay is that of the moment at which bytes leave. So a change holds at once, and never changes their order.
+// Holds bytes back to simulate a slow link. The delay is applied when bytes are taken out, so a new delay takes effect
+// at once and never reorders them.
 class DelayQueue {
  public:
   // Whoever fills the queue stops reading when it is full, so the sender waits as on a real link.

@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-// A handshake needs three trips, and a node gives it 5 s.
+// The longest delay of a link. A handshake between nodes needs three trips, and times out after 5 s.
 inline constexpr uint32_t kLinkDelayMsMax = 1000;
 
 struct LabLink {
@@ -33,7 +33,7 @@ class LinkFaultRules {
  public:
   // An empty `site` means that the node is in none.
   void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }
-  // A node that the lab has not started reaches all others at once.
+  // Returns the state of the link between two nodes. A node that the lab has not started has no faults on its links.
   LabLink between(uint64_t one, uint64_t other) const;
   // Returns a line on what it has done. After an error nothing has changed.
   Result<std::string> apply(const LinkChange& change);

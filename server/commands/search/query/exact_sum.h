@@ -24,7 +24,7 @@ class ExactSum {
  private:
   using Wide = __int128;
   void add_scaled(Wide integer, int exponent) { places_[exponent >> 5] += integer << (exponent & 31); }
-  // After carrying: places and their digits, which may be negative, from the lowest.
+  // Returns the sum's digits with their positions, lowest first, after carrying. A digit may be negative.
   std::vector<std::pair<int, int32_t>> digits() const;
 
   std::map<int, Wide> places_;  // Each counts 2^(32 * place). There is room for 2^40 terms without a carry.

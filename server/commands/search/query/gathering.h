@@ -14,7 +14,8 @@ class Gathering {
   // `hint` is the hint() of another Gathering of the same stage.
   explicit Gathering(const Stage& stage, std::string_view hint = {}) : stage_(stage), hint_(hint) {}
 
-  // Runs the steps. `order` differs from that of all other rows. True: the row is among the best, and needs keep().
+  // Runs the stage's APPLY and FILTER steps on a row. `order` is a tie-breaker that is unique to the row. Returns true
+  // if the row is among the best so far; the caller must then call keep().
   bool admit(Row& row, std::string_view order, Work& work);
   void keep(const Row& row, Work& work);
 

@@ -12,7 +12,8 @@ class QueryMatcher {
   QueryMatcher(const Definition& index, const Clause& query)
       : index_(index), query_(query), values_(index.fields.size()), split_(index.fields.size()) {}
 
-  // False for a document that the index leaves out. True also if `work` has run out on another.
+  // Whether the document matches the query. It is false for a document that the index leaves out. For any other
+  // document it is also true if the budget `work` has run out.
   bool accepts(Document& document, Work& work);
   // Returns the value of a field in the document that accepts() has seen last.
   std::optional<std::string_view> value(size_t field);

@@ -30,8 +30,8 @@ class SearchReplyBuilder {
   // Adds a page. The work for that grows only with the page's size.
   virtual Result<void> take(std::string_view page) = 0;
   virtual std::string hint() const = 0;  // Tells later pages which rows can no longer enter the reply.
-  virtual size_t bytes() const = 0;      // Estimates the memory that the maker holds.
-  virtual bool computes() const = 0;     // True: finish() may take long, however little the maker holds.
+  virtual size_t bytes() const = 0;      // Estimates the memory that this builder holds.
+  virtual bool computes() const = 0;     // True: finish() may take long, however little this builder holds.
   // The whole reply, which may be an error. It may run on another thread.
   virtual std::string finish(int proto) = 0;
 };

@@ -26,11 +26,12 @@ struct Value {
 };
 using Row = std::vector<Value>;
 
-// One encoding serves to send, compare and sort. None is the beginning of another. Numbers sort before texts, and a
-// missing value last, also if `descending`.
+// Appends the one encoding that serves to send, compare and sort values. No encoding is a prefix of another. Numbers
+// sort before texts, and a missing value last, also if `descending`.
 void put_value(std::string& out, const Value& value, bool descending = false);
 void put_text(std::string& out, std::string_view text);
-// Takes at least a byte, if there is one. What is no ascending encoding gives a missing value.
+// Decodes one value from the front of `in`, and consumes at least a byte if there is one. Bytes that are no ascending
+// encoding give a missing value.
 Value take_value(std::string_view& in);
 
 }  // namespace cairn::server::search

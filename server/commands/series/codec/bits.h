@@ -61,7 +61,7 @@ class BitWriter {
   unsigned used_ = 0;
 };
 
-// Behind the end of the stream the reader gives zeros. ends_here() tells afterwards whether that has happened.
+// Reads a stream of bits, and gives zeros past its end. ends_here() tells afterwards whether that has happened.
 class BitReader {
  public:
   static constexpr unsigned kPeekBits = 57;

@@ -24,7 +24,8 @@ struct BlockHeader {
 
 // Requires: 1 to kBlockSamplesMax samples with rising times. A decimal block becomes Gorilla's if that is shorter.
 void append_block(std::string& out, std::span<const Sample> samples, Codec codec);
-// `block` may be cut behind kBlockHeaderBytesMax. None: it is damaged.
+// Decodes a block's header, for which the first kBlockHeaderBytesMax bytes are enough. Returns nothing if it is
+// damaged.
 std::optional<BlockHeader> decode_block_header(std::string_view block);
 // Appends the samples, bit for bit. Their times rise and agree with the header. False: the block is damaged, and `out`
 // is as it was.

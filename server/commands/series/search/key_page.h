@@ -10,26 +10,27 @@
 
 namespace cairn::server::series {
 
-// A stretch holds the keys between two row keys. It stays the same when ranges split or merge.
+// The keys between two row keys. Such an interval stays the same when ranges split or merge.
 struct Stretch {
   std::string from;  // `from` is included.
   std::string to;    // `to` is not included.
 };
 
 struct KeyPage {
-  std::string next;               // The rest of the stretch begins here; at its `to` nothing is left.
+  std::string next;               // The next page begins here. If it equals the interval's `to`, nothing is left.
   std::vector<std::string> keys;  // The keys are in the order of their rows.
 
   std::string encode() const;
   static std::optional<KeyPage> decode(std::string_view bytes);
 };
 
-// The command goes to the range of the stretch's first row, which has this slot, or the first argument as its key.
+// Returns the slot of the interval's first row. kKeyPageCommand is routed to that row's range, by this slot or by its
+// first argument as a key.
 uint16_t first_slot(const Stretch& stretch);
 std::vector<std::string> key_page_arguments(const Stretch& stretch, std::string_view filter);
 
-// Its reply is a bulk string with a KeyPage. It holds no keys, so the labels of one may have changed meanwhile:
-// kSamplePageCommand looks at them again.
+// Finds the series that pass a filter in one range. Its reply is a bulk string with a KeyPage. It locks no keys, so
+// labels may change meanwhile: kSamplePageCommand checks them again.
 extern const CommandSpec kKeyPageCommand;
 
 }  // namespace cairn::server::series

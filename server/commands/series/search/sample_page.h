@@ -9,9 +9,10 @@
 
 namespace cairn::server::series {
 
-// Its arguments are the encoded matchers, an encoded Reading, LATEST if that has it or else nothing, and keys. It goes
-// to the range of the first key. Its reply is a bulk string: how many of the keys it has dealt with, at least one
-// (u32), and a page of the series among them. A page ends behind 1 MiB, but each series in it is whole.
+// Reads the samples of several series. Its arguments are the encoded matchers, an encoded Reading, LATEST if that has
+// it or else nothing, and keys. It goes to the range of the first key. Its reply is a bulk string: how many of the keys
+// it has dealt with, at least one (u32), and a page of the series among them. A page ends after 1 MiB, but each series
+// in it is whole.
 extern const CommandSpec kSamplePageCommand;
 
 // One series of a page. Its views point into the page, and packed.h has the form of labels and samples.
