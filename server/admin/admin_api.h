@@ -49,7 +49,7 @@ struct AdminSources {
   ClientServer* clients = nullptr;
   PeerTransport* data_net = nullptr;
   PeerTransport* link_net = nullptr;
-  EventLoop* loop = nullptr;  // The event loop that runs replicas and client commands.
+  EventLoop* loop = nullptr;                                         // The range loop.
   std::vector<std::pair<const char*, const EventLoop*>> loops = {};  // All event loops with their names, for profiles.
   Executor* range_executor = nullptr;                                // Whatever looks at `node` must run here.
   Executor* admin_executor = nullptr;                                // AdminApi::handle() runs here.
@@ -113,10 +113,10 @@ void add_user_routes(RouteTable& table, const AdminSources& sources);
 void add_console_routes(RouteTable& table);
 
 nlohmann::json keyspaces_json(const NodeAdmin& node);  // Lists the keyspaces, without the system's own.
-// Turns an error from the leader of the system range, which holds the cluster's metadata, into an HTTP reply (see
-// grants.h). `lists` names the routes that show what exists.
+// Turns an error that the leader of group 0 has answered (grants.h) into an HTTP reply. `lists` names the routes that
+// show what exists.
 AdminReply refusal_of(std::string_view reply, std::string_view lists);
-// Turns any answer from the leader of the system range (the cluster's metadata), error or not, into an HTTP reply.
+// Turns any answer of the leader of group 0, error or not, into an HTTP reply.
 AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);
 Parameter dry_run_parameter();
 bool is_dry_run(const RouteCall& call);

@@ -1,4 +1,4 @@
-// The OpenAPI 3.1 document of the admin API, generated from the route table that also dispatches requests.
+// The OpenAPI 3.1 document of the admin API, made from the table that dispatches.
 #pragma once
 
 #include "server/http/route.h"

@@ -11,8 +11,8 @@ std::vector<Parameter> replica_parameters();  // The query parameters `range` an
 
 Problem no_keyspace(std::string_view field);  // Returns a 404. `field` is the parameter that names the keyspace.
 
-// Gets the local replicas that a request's parameters select. A request for a range or keyspace that does not exist, or
-// is not on this node, is refused. `sources` outlives the handler.
+// Calls `answer` with the replicas that the parameters choose; what is not here or does not exist is refused. `sources`
+// outlives the handler.
 using ReplicaAnswer = std::function<void(const AdminSources&, const std::vector<RangeId>&, const AdminDone&)>;
 Handler about_replicas(const AdminSources& sources, ReplicaAnswer answer);
 

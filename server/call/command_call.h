@@ -18,13 +18,13 @@
 
 namespace cairn::server {
 
-// Says where the reply of a command must be delivered, and so also who has sent the command.
+// The address names the way back of a reply, and with that the sender of its call.
 struct ReplyAddress {
   enum class Kind : uint8_t {
     kSession,   // A connection of this node. `id` is the session, and `sequence` the slot of the reply.
     kPeer,      // The node `node` has forwarded the call. `id` is its request.
     kCallback,  // This node has made the call for itself. `id` names its callback.
-    kStep,      // Internal work on a row of a convergent range (ConvergentRowSteps). `id` names that step.
+    kStep,      // A step on a row of a convergent range. `id` names the step.
   };
   Kind kind = Kind::kSession;
   NodeId node;
@@ -34,16 +34,16 @@ struct ReplyAddress {
 
   // Returns the client's session on `node`, or 0 if no client has sent the call.
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }
-  // Returns the client session on whose behalf the call writes. For Kind::kStep that session is in `sequence`.
+  // Returns the session whose write the call stores. A step names it in `sequence`.
   uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }
 };
 
-// A reply address plus the client's demands, such as its consistency. These stay when reply_to() changes the address.
+// What the client demands stands beside the address, so it stays when the node takes the reply of a call for itself.
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
   // For kPeer: the forwarding node will ask for the reply if it is lost (in_doubt_write.h).
   bool wants_receipt = false;
-  Instant replied_at = 0;  // When the reply was made, if the clock was read then anyway. Otherwise 0.
+  Instant replied_at = 0;  // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };
@@ -59,17 +59,15 @@ using KeyNames = std::set<std::string, std::less<>>;
 struct CommandCall {
   const CommandSpec* spec = nullptr;
   Argv argv;
-  KeyPlace place;  // The keyspace, slot and database that all keys of the command share.
+  KeyPlace place;  // The common place of all the command's keys.
   uint8_t proto = 2;
   ReplyTarget target;
   // The long command that `argv` points into, if that can be shared.
   const std::shared_ptr<LongCommand>* whole = nullptr;
-  // If not null, the time of an immediate reply may be stored here, which saves the caller a clock reading.
-  Instant* served_at = nullptr;
+  Instant* served_at = nullptr;  // ReplySlot::served_at explains this.
 };
 
-// For a script that has used keys outside of its slot: appends the call to the internal reply that says so
-// (write_leaving()), so that the session can run it again as a transaction across ranges.
+// Appends to a reply of write_leaving() what the session needs to run the call as a transaction.
 inline void append_leaving_call(std::string& reply, const CommandCall& call) {
   put_u32(reply, call.place.keyspace.value);
   put_u8(reply, static_cast<uint8_t>(call.target.consistency));
@@ -77,8 +75,8 @@ inline void append_leaving_call(std::string& reply, const CommandCall& call) {
   for (const std::string_view word : call.argv) put_bytes(reply, word);
 }
 
-// Returns the command's key in an ordered keyspace, whose ranges are found by key and not by slot. In other keyspaces
-// it returns an empty view.
+// In an ordered keyspace the place alone does not find the range. There this returns the command's one key, and
+// elsewhere nothing.
 inline std::string_view ordering_key(const CommandCall& call) {
   return is_ordered(call.place.keyspace) ? first_key(*call.spec, call.argv) : std::string_view();
 }

@@ -26,7 +26,7 @@ class SessionHub;
 inline constexpr std::string_view kClientClosed =
     "ERR the client closed the connection before the command could run; the command was not applied";
 
-// Identifies the connection and the command to which a delayed reply belongs.
+// Where a reply that comes later belongs.
 struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
@@ -35,8 +35,7 @@ struct ReplySlot {
   Instant* served_at = nullptr;
 };
 
-// A special value of KeyPlace::slot: the keys may be in any ranges of the keyspace, and the command runs as a
-// transaction.
+// As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
 inline constexpr uint16_t kAcrossRanges = 0xFFFF;
 
 // Why a blocking command ends without what it waits for.
@@ -86,9 +85,8 @@ class CommandSink {
                       bool /*on_followers*/) {}
   // Hints that the next commands read these members of one set or sorted set.
   virtual void expect_members(KeyPlace /*place*/, std::string_view /*key*/, Argv /*members*/, bool /*on_followers*/) {}
-  // Runs a command on every range of a keyspace. For CommandPlace::kEverywhere the reply is an integer sum, +OK, or the
-  // first error. A kWalk command, whose arguments must be valid, visits the ranges one by one. The reply always arrives
-  // later.
+  // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
+  // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
   virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;
   // Tries to answer a SCAN, whose arguments are right, without waiting. If it returns false it has written nothing, and
   // the SCAN must go to execute_everywhere().
@@ -116,28 +114,25 @@ class CommandSink {
 
   // Whether the keys of a command may be in any slots and still run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
-  // Returns the cluster's format level, which says what formats and features may be used.
-  virtual uint32_t level() const { return kBuildLevel; }
-  // Whether execute() can run a command as a transaction across ranges (the slot kAcrossRanges).
-  virtual bool runs_across_ranges() const { return false; }
-  // Whether one range has all keys of the keyspace, as far as this node knows. Only then does execute() accept
-  // KeyPlace::needs_all_keys.
+  virtual uint32_t level() const { return kBuildLevel; }     // Returns the cluster's level.
+  virtual bool runs_across_ranges() const { return false; }  // Whether execute() takes a place with kAcrossRanges.
+  // As far as this node knows, one range has all keys of the keyspace. So execute() takes KeyPlace::needs_all_keys.
   virtual bool has_sole_range(KeyspaceId /*keyspace*/) const { return false; }
   virtual RedirectMode redirect_mode() const = 0;
-  // Whether the slot map that clients see gives this slot to this node, or its owner has no port of the client's kind
-  // (TLS or plain). If not, `moved_to` gets the owner's "host:port".
+  // Whether this node is the advertised owner of a place, or the owner has no port of the client's kind. If not,
+  // `moved_to` gets the owner's "host:port".
   virtual bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const = 0;
-  // Whether this node has a replica of the range that holds `place`, which may answer connections that sent READONLY.
+  // Whether this node has a replica of the place's range, which may answer connections that sent READONLY.
   virtual bool has_replica(KeyPlace /*place*/) const { return false; }
   virtual Topology topology() const = 0;
 
-  // Requests to the cluster's metadata range (group 0). `done` gets +OK, or an error.
+  // Requests to group 0. `done` gets +OK, or an error.
   using Done = std::function<void(std::string_view reply)>;
   virtual void decommission(NodeId /*node*/, Done done) { done("-ERR this node has no cluster\r\n"); }
   // Asks that this node lead one more range.
   virtual void lead_one_more(Done done) { done("-ERR this node has no cluster\r\n"); }
 
-  // Whether the leader of the range that holds `place` is on this node.
+  // Whether the leader of the place's range is on this node.
   virtual bool leads_here(KeyPlace /*place*/) const { return false; }
 
   // Reserves memory for a large command whose size a session has announced (large_commands.h). If it returns false, the

@@ -38,32 +38,29 @@ class Node final : private ShardHost {
   // Errors: kInUse (directory), kCorruption, kInvalidArgument (neither data nor bootstrap nor join).
   Result<void> start();
 
-  // Hands all leaderships to other nodes. `done` runs when this node leads nothing any more, or after `limit`.
+  // Hands leadership over; `done` when nothing is led here any more or `limit` has passed.
   void drain(Duration limit, Task done);
   // Flushes the tablets in the background; `done` when all are through or `limit` has passed.
   void flush_all(Duration limit, Task done);
-  // Tells the peers to forward no more commands. `done` runs when they have stopped and have all their answers, or
-  // after `limit`.
+  // Peers send no more commands, and have the answers to those that they have sent; `done` then, or after `limit`.
   void leave(Duration limit, Task done);
-  void stop();  // The last call to a node. It sends no more replies, and lets its peers elect new leaders at once.
+  void stop();  // last call: no more replies, the link relinquishes
 
-  // Returns one shard. The shards are numbered as in NodeEnvironment::shards.
+  // They are numbered as in NodeEnvironment::shards.
   Shard& shard(size_t number) const { return shards_[number]; }
   const Shards& shards() const { return shards_; }
-  const std::map<RangeId, Replica*>& replicas() const { return shards_.replicas(); }  // The replicas of all shards.
+  const std::map<RangeId, Replica*>& replicas() const { return shards_.replicas(); }  // of all shards
 
-  // Returns the part that exchanges heartbeats with the other nodes. Null until the node has an identity.
+  // The link's side; null until the node has an identity.
   LinkDriver* links() { return links_.get(); }
   // Called once the node id is known: `identity` for handshakes.
   std::function<void(const Identity& identity)> on_identity;
-  // Called once if the node has been decommissioned, so that the daemon shuts down gracefully. If this callback is not
-  // set, being decommissioned is a fatal error.
+  // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
   std::function<void()> on_removed;
-  // Called once, when the cluster has all its initial nodes and supports separate ports for cluster clients. The daemon
-  // opens such a port, and returns the address to advertise, or nothing. If this callback is not set, the recorded
-  // address stays.
+  // Called once, when the cluster has all its initial nodes and can name cluster ports: the shell opens one, and
+  // returns the address to advertise, or nothing. Unset: the node's record stands.
   std::function<std::string(const Directory& directory, NodeId self)> open_cluster_port;
-  // Adds the fields of INFO that only the daemon knows (memory, CPU, connections), by section.
+  // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 
   BootstrapCheck& founding() { return founding_; }
@@ -76,13 +73,12 @@ class Node final : private ShardHost {
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
   bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
-  // The disk space that is kept back for when the disk is full.
-  uint64_t reserve_bytes() const { return reserve_->bytes(); }
-  // Whether /readyz answers 200: the system range is known, the ranges exist, and every local one has its replica and
-  // knows a leader. A node whose cluster waits for its initial nodes is not ready: it could serve nothing. `why` (may
-  // be null) gets what is missing.
+  uint64_t reserve_bytes() const { return reserve_->bytes(); }  // of disk, kept back for when it is full
+  // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and knows a leader. A node
+  // whose cluster waits for its initial nodes is not ready: it could serve nothing. `why` (may be null) gets what is
+  // missing.
   bool ready(std::string* why) const;
-  // Like ready(), but the system range must also have all its voters. The demo uses this.
+  // Stronger, for the demo: group 0 has all its voters too.
   bool cluster_ready(std::string* why) const;
 
   // Requires: only settings that may change in a running node differ.
@@ -115,8 +111,8 @@ class Node final : private ShardHost {
   void load_directory();
   void directory_changed();
 
-  static constexpr double kPicoseconds = 1000;  // The picoseconds in a nanosecond.
-  const ShardEnvironment env_;                  // The environment of the shard that holds the system range.
+  static constexpr double kPicoseconds = 1000;  // of a nanosecond
+  const ShardEnvironment env_;                  // of the shard that holds group 0
   const LinkDriver::Environment link_env_;
   NodeState state_;
   Loop loop_{env_, state_.time};
@@ -131,13 +127,13 @@ class Node final : private ShardHost {
   QuorumLossRecovery recovery_{part_, planner_, joining_};
   NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, recovery_};
   bool removed_ = false;
-  bool ticked_ = false;  // tick() has run since the heartbeat code last checked that this event loop makes progress.
+  bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;
   std::optional<storage::DiskReserve> reserve_;
   Shards shards_;
   std::unique_ptr<LinkDriver> links_;
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded
-  std::map<NodeId, uint64_t> reachable_since_ms_;  // Since when each node has been reachable, in Unix milliseconds.
+  std::map<NodeId, uint64_t> reachable_since_ms_;       // since 1970
   uint64_t next_session_ = 1;
 };
 

@@ -20,12 +20,12 @@ enum class EvalStatus : uint8_t {
   kRefused,    // an error reply was written: drop what was written to rows
 };
 
-// The key hits, misses and expiries of one evaluation. They are added to the metrics only when the evaluation
-// completes, because one that has to wait for rows is repeated.
+// What one evaluation has met of keys. It counts when the evaluation is done: one that has to wait for rows is
+// repeated.
 struct KeyLookups {
-  uint32_t hits = 0;  // Keys that were found, if asks_for_keys() holds for the command.
+  uint32_t hits = 0;  // of keys that a command has asked for (asks_for_keys)
   uint32_t misses = 0;
-  uint32_t expired = 0;  // Keys that had expired, and were therefore deleted.
+  uint32_t expired = 0;  // keys that were due, and were deleted therefore
 };
 struct KeyLookupMetrics {
   Counter hits, misses, expired;
@@ -41,15 +41,14 @@ struct EvalContext {
   RowView& rows;
   RespWriter& reply;
   KeyspaceId keyspace;
-  uint16_t slot = 0;              // The hash slot of all the command's keys.
+  uint16_t slot = 0;              // of all keys
   KeyLookups* lookups = nullptr;  // null: not counted
-  bool asking = false;            // Whether key lookups count as hits and misses; see asks_for_keys().
+  bool asking = false;            // asks_for_keys() of the client's command
   uint8_t database = 0;           // see databases.h; `keyspace` is the id in its rows
   bool scripted = false;          // a script calls the command
 };
 
-// The error for a command that was addressed to a range whose bounds have changed since. The sender then looks the
-// ranges up again.
+// For a command that is meant for a range as it was. Who has sent it looks the ranges up again.
 inline constexpr std::string_view kReshaped =
     "-TRYAGAIN the range has split or merged; the command was not applied\r\n";
 inline constexpr std::string_view kRangeReshaped = kReshaped.substr(1, kReshaped.size() - 3);  // its text
@@ -62,10 +61,10 @@ enum class CommandPlace : uint8_t {
   kEverywhere,  // on every range: DBSIZE, FLUSHALL
   kWalk,        // on one range after another: SCAN, KEYS, RANDOMKEY, CAIRN.RANGE
   kScript,      // as kRange, after the session has found its text: EVAL, FCALL
-  kHome,        // on the leader of the range that orders its channel's messages: PUBLISH
+  kHome,        // on the home of its channel: PUBLISH
 };
 
-// Distinguishes commands that are routed alike but need some handling of their own.
+// What tells apart commands that take the same way.
 enum class CommandForm : uint8_t {
   kPlain,
   kGet,
@@ -100,36 +99,36 @@ enum CommandFlag : uint64_t {
   kPubsub = 1u << 15,
   kSkipMonitor = 1u << 16,
   kNoMandatoryKeys = 1u << 17,
-  kAsking = 1u << 18,  // Only COMMAND shows this flag. Cairn never has a half-migrated slot.
+  kAsking = 1u << 18,  // only COMMAND looks at it: no slot is ever half-way here
   // COMMAND does not show these. While such a command waits in a range, later ones of its connection wait too.
   kRunsScripts = 1u << 19,    // it may use keys that it does not name
   kSendsMessages = 1u << 20,  // it may publish
   // COMMAND shows none of the rest either.
   kAsksForKeys = 1u << 21,  // It writes, and its keys count as hits and misses like those of a read.
-  kWorksLong = 1u << 22,    // Even with few arguments, the command may run for a long time.
+  kWorksLong = 1u << 22,    // A few words may make it work for long.
   kNeedsRules = 1u << 23,   // It has no keys, and yet waits until the node knows the prefix rules.
-  kNeedsNode = 1u << 24,    // Refused while the node loads its data, although Redis allows it then.
-  kListens = 1u << 25,      // Afterwards the connection also gets pushed messages.
+  kNeedsNode = 1u << 24,    // A node that loads refuses it, although Redis allows it then.
+  kListens = 1u << 25,      // The connection gets more than replies afterwards.
   kInRange = 1u << 26,      // The subcommand of a connection's command runs on the leader of a range.
   // These are for internal commands.
   kCarriesTransaction = 1u << 27,  // Its keys are the watched ones and those of its commands.
-  kCarriesAttempt = 1u << 28,      // Its keys are those of the blocking command that it wraps.
+  kCarriesAttempt = 1u << 28,      // Its keys are those of the blocking command behind its ticket.
   kPlacedByArgument = 1u << 29,    // Its first argument finds the range of an ordered keyspace, and is no key.
   kForRange = 1u << 30,            // It is meant for a range, whatever its slot is.
-  kForOneReplica = 1u << 31,       // One replica answers it, even in an eventually consistent range.
+  kForOneReplica = 1u << 31,       // It asks no quorum in a convergent range.
   // These are for time series.
   kFollowsRules = 1ull << 32,          // It may use the other key of a rule, which it does not name.
-  kFollowsRulesIfLatest = 1ull << 33,  // As kFollowsRules, but only with the option LATEST.
+  kFollowsRulesIfLatest = 1ull << 33,  // The same with the word LATEST.
   kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
   kOfIndexes = 1ull << 36,             // It is an FT command of clients.
   kEndsWithMember = 1ull << 37,        // Without options, it looks its last word up in a set or a sorted set.
-  // Access control, the audit log and imports use the following flags.
+  // Rights, the audit log and imports go by these.
   kNamesChannels = 1ULL << 38,     // All its arguments are channels.
   kNamesPatterns = 1ULL << 39,     // All its arguments are patterns of channels.
   kExports = 1ULL << 40,           // It reads all keys of all databases.
   kMovesToDatabase = 1ULL << 41,   // Its second argument names a database.
   kCopiesToDatabase = 1ULL << 42,  // The word DB may name a database.
-  kCompares = 1ULL << 43,          // With options, the command reveals something of the value that it deletes.
+  kCompares = 1ULL << 43,          // With more arguments than its key, it tells of the value that it deletes.
   kFlushes = 1ULL << 44,           // It empties or swaps databases.
   kChangesUsers = 1ULL << 45,
   kChangesConfig = 1ULL << 46,
@@ -192,32 +191,30 @@ enum class SessionCommand : uint8_t {
   kWatch,
 };
 
-// The function that evaluates a command. It may be run again after EvalStatus::kNeedsRows. So it keeps nothing but
-// scratch memory between runs, and it asks for all the rows that it can name before it gives up: they are fetched
-// together. It replies in the words of Redis 7.0.15. Only transactions and scripts run other evaluators. Evaluators may
-// run on several threads at once.
+// It may be run again after EvalStatus::kNeedsRows. So it keeps nothing but scratch memory between runs, and it asks
+// for all the rows that it can name before it gives up: they are fetched together. It replies in the words of
+// Redis 7.0.15. Only transactions and scripts run other evaluators. They may run on several threads at once.
 using EvaluateFn = EvalStatus (*)(EvalContext&, Argv);
 
 struct Deprecation {
   std::string_view since = {}, replaced_by = {};  // both empty: it is not deprecated
 };
 
-// Describes keys whose positions among the arguments depend on other arguments.
+// Keys whose places depend on other arguments.
 struct MovableKeys {
   enum class Kind : uint8_t {
     kNone,
     kCounted,  // the argument `at` is their number, and they follow it
     kStreams,  // the first half of what follows the word STREAMS, which COMMAND expects from `at` on
-    kStore,    // the key follows the last STORE or STOREDIST from `at` on
-    kSort,     // as kStore, among the options of SORT, whose patterns read further keys
+    kStore,    // behind the last STORE or STOREDIST from `at` on
+    kSort,     // the same among the options of SORT, whose patterns read further keys
   };
   Kind kind = Kind::kNone;
   int at = 0;
   int step = 1;  // from one counted key to the next
 };
 
-// How a write changes its key in a convergent (eventually consistent) keyspace, where replicas merge their states. A
-// write with kNone is refused there.
+// A command leaves this state of its key in a convergent keyspace. A write without one is refused there.
 enum class MergeEffect : uint8_t {
   kNone,
   kReplace,
@@ -232,10 +229,10 @@ enum class MergeEffect : uint8_t {
   kShowSiblings,
   kResolve
 };
-// Which elements of its key a command needs for its reply in a convergent (eventually consistent) keyspace.
+// Its reply depends on these elements of the key.
 enum class MergeNeeds : uint8_t { kAll, kNone, kFirstName, kEveryName, kEveryOtherName };
 
-// What the work of a command may grow with. Each value includes the ones before it. `cairn-bench growth` checks this.
+// The work of a command may grow with this, and with all that stands above it. `cairn-bench growth` holds it to that.
 enum class Cost : uint8_t {
   kWords,     // its arguments and its reply
   kChange,    // the items that it adds, moves or removes
@@ -243,8 +240,7 @@ enum class Cost : uint8_t {
   kKeyspace,  // all keys
 };
 
-// Selects the handler in a leader's TransactionParticipant that runs an internal command. Such a command is one step of
-// a transaction across ranges, or of taking a consistent snapshot across ranges.
+// The handler of a leader's TransactionParticipant that takes a step of a transaction or of a cut.
 enum class StepKind : uint8_t {
   kNone,
   kLock,
@@ -275,23 +271,21 @@ struct CommandSpec {
   StepKind step_kind = StepKind::kNone;
   uint32_t categories = 0;  // bits of kAclCategories (command_table.cc)
   CommandPlace place = CommandPlace::kConnection;
-  EvaluateFn evaluate = nullptr;  // Set for commands of the places kRange and kScatter.
+  EvaluateFn evaluate = nullptr;  // kRange and kScatter
   SessionCommand session = SessionCommand::kNone;
   std::string_view tips = {};  // COMMAND's tips, separated by blanks
-  // The flags of the command's key specifications. Blanks separate flags, and '|' separates specifications. Each
-  // specification but the last describes one key.
+  // Of the key specifications, flags separated by blanks, specifications by '|': all but the last describe one key.
   std::string_view key_flags = {};
   std::string_view arguments = {};  // for COMMAND DOCS, as in argument_docs.h
   std::string_view summary = {};    // for COMMAND DOCS and docs/using/commands.md
   std::string_view since = {};      // Redis version that has it
-  std::string_view group = {};      // The command's group, such as "string"; see command_table.cc.
+  std::string_view group = {};      // the family's, see command_table.cc
   std::string_view key_notes = {};  // Redis' remark about key flags that depend on the arguments
   Deprecation deprecated = {};
   std::string_view differs =
       {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/using/clients.md
-  uint32_t level = kFirstLevel;  // The cluster feature level that the command needs.
-  // With more words than this, the command needs the cluster feature level kCostsLevel, because an older leader would
-  // ignore the extra words. 0: an older leader refuses them itself.
+  uint32_t level = kFirstLevel;  // that the cluster needs for it
+  // With more words it needs kCostsLevel, because an older leader would ignore them; 0: that leader refuses them.
   uint32_t older_words_max = 0;
 };
 
@@ -321,8 +315,7 @@ inline bool has_subcommands(const CommandSpec& spec) {
   return spec.session == SessionCommand::kContainer || spec.session == SessionCommand::kClient ||
          spec.session == SessionCommand::kConfig;
 }
-// Whether a client's command counts its keys as hits and misses. Commands that change nothing do, and so do GETSET,
-// GETDEL and GETEX.
+// A command of clients that asks for its keys: one that changes nothing, or GETSET, GETDEL, GETEX.
 inline bool asks_for_keys(const CommandSpec& spec) {
   return ((spec.flags & kReadOnly) != 0 && !is_internal(spec.name)) || (spec.flags & kAsksForKeys) != 0;
 }

@@ -7,12 +7,11 @@
 
 namespace cairn::server {
 
-// Deletes those of its argument keys that have expired. It is never sent to another node.
+// Arguments: keys. Those that are due go, the others stay. Never sent to another node.
 extern const CommandSpec kExpireDueCommand;
-// Takes a key, and replies with the size in bytes of all its rows, or with null.
+// argv: name, key. Replies bytes of all rows of the key, or null.
 extern const CommandSpec kMemoryUsageCommand;
-// Takes a limit, and replies with at most so many keys of the call's slot. With an empty limit it replies with their
-// number.
+// argv: name, most keys to answer. Replies keys of the call's slot; with an empty second argument their number.
 extern const CommandSpec kSlotKeysCommand;
 
 }  // namespace cairn::server

@@ -25,8 +25,8 @@ enum class [[nodiscard]] KeyState : uint8_t{
     kCorrupt,  // the evaluator answers kCorruptRow and leaves the row alone
 };
 
-// A scope guard that sets whether the keys being loaded count as lookups. Only lookups count as hits and misses, and
-// send `keymiss` for an absent key. A command that writes turns this on for its source keys.
+// While it lives, the keys that are loaded are asked for, or are not: only then do they count as hits and misses, and
+// an absent one sends `keymiss`. A command that writes asks for its sources.
 class Asking {
  public:
   explicit Asking(EvalContext& ctx, bool asking = true) : ctx_(ctx), before_(std::exchange(ctx.asking, asking)) {}
@@ -45,19 +45,19 @@ class Asking {
 // `meta_key()` belongs to the thread: one KeyAccess is alive at a time.
 class KeyAccess {
  public:
-  // `slot` is the hash slot of `user_key`, which must outlive this object.
+  // `slot`: of `user_key`. `user_key` must outlive this.
   KeyAccess(EvalContext& ctx, std::string_view user_key, uint16_t slot);
   // For commands with several keys: in a `sharding: whole` keyspace each has a slot of its own.
   KeyAccess(EvalContext& ctx, std::string_view user_key);
 
-  // Reads the key's meta row. An expired key is deleted here and counts as absent, and so are the expired fields of a
-  // hash. For a string that is stored in chunks, meta().payload is empty.
+  // Reads the meta row. A key that is due is deleted here, and absent. Of a string in chunks meta().payload is empty.
+  // So are the due fields of a hash.
   KeyState load();
-  // Loads as load() does, but deletes at most `fields_max` expired fields. Others may remain.
+  // The same, but it deletes at most so many fields. Others may still be due.
   KeyState load_expiring(size_t fields_max);
   // Reads the meta row of a key that the command does not hold, and so writes nothing.
   KeyState peek();
-  // Loads as load() does, and also reads the text of a string that is stored in chunks.
+  // The same, and the text of a string in chunks with it.
   KeyState load_text();
   bool found() const { return found_; }
   // The row as loaded; of an absent key: an empty string without expiry. Its payload stays valid until the evaluation
@@ -77,7 +77,7 @@ class KeyAccess {
   // Writes `bytes` at `offset` of a loaded string, where they may go beyond its end: only the chunks that change.
   // Zero bytes fill a gap. kFound, kNeedsRows or kCorrupt. Requires: chunked().
   KeyState put_part(size_t offset, std::string_view bytes);
-  // The length of a string, whether it is stored in chunks or not. It is 0 for an absent key.
+  // Of a string, in chunks or not; 0: absent.
   size_t text_size() const { return chunked() ? meta_.count : meta_.payload.size(); }
   std::string_view meta_key() const { return meta_key_; }
   std::string_view user_key() const { return user_key_; }
@@ -88,7 +88,7 @@ class KeyAccess {
 
   // Deletes the key with all its rows. Requires: load() was called, or the key has no element rows.
   void drop();
-  // Deletes the key as DEL does, and sends the keyspace event if the key existed. Requires: load() was called.
+  // As DEL does: with the event, if the key was found. Requires: load() was called.
   void erase();
   // Replaces whatever the key holds by a string (`head` followed by `tail`, which may point into
   // meta().payload). Requires: as drop(). `expire_ms` 0: never. A long one is written in chunks.
@@ -113,13 +113,12 @@ class KeyAccess {
   uint16_t slot_;
   bool loaded_ = false;
   bool found_ = false;
-  bool new_ = false;  // The key was absent when it was loaded, and has not been written since.
+  bool new_ = false;  // it was absent when it was loaded, and has not been written since
   std::string& meta_key_;
   MetaRow meta_;
 };
 
-// Writes the marker row that says that a key has rows besides its meta row, if the range keeps such markers
-// (RowView::has_marks()). Call it when a key gets its first such rows.
+// Whoever gives a key its first rows beside the meta row calls this (RowView::has_marks()).
 void mark_key(EvalContext& ctx, std::string_view key_prefix);
 
 // The bytes of the text of `length` bytes whose chunk rows begin with `prefix`, as KeyAccess::visit_text().
@@ -142,13 +141,13 @@ inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
 inline std::string needs_level(std::string_view what) {
   return "ERR " + std::string(what) + " is available when all nodes have run the new version for cluster.upgrade_delay";
 }
-// Refuses a command's option while the cluster's feature level is below `level`. An older leader would refuse it
-// anyway, so success does not depend on who leads. Returns false if it has written the error.
+// An older leader refuses an option that it does not know. A newer one does so too while the cluster is below `level`,
+// so that success does not depend on who leads. False: the error was answered.
 inline bool allows_option(EvalContext& ctx, uint32_t level, std::string_view option) {
   if (ctx.rows.level < level) ctx.reply.error(needs_level(option));
   return ctx.rows.level >= level;
 }
-// Refuses a command whose reply would be too long, and removes what was written of the reply since `start`.
+// The reply would become longer than one may be. What was written of it since `start` goes.
 inline EvalStatus refuse_long_reply(EvalContext& ctx, size_t start) {
   ctx.reply.rollback(start);
   ctx.reply.error(kReplyTooLong);
@@ -172,8 +171,7 @@ inline EvalStatus answer(EvalContext& ctx, const std::optional<std::string_view>
   return EvalStatus::kDone;
 }
 
-// The result of a helper of an evaluator. With a value, the evaluator must return that value: the reply is written, or
-// rows must be fetched. Without one, the evaluator goes on.
+// With a value: the evaluator ends with it, the reply is written or rows are missing. Without: it goes on.
 using Answered = std::optional<EvalStatus>;
 
 inline Answered go_on(EvalContext& ctx, KeyState state) {
@@ -181,16 +179,15 @@ inline Answered go_on(EvalContext& ctx, KeyState state) {
   if (state == KeyState::kCorrupt) return fail(ctx, kCorruptRow);
   return std::nullopt;
 }
-// Loads the key. The command may go on (the result is empty) if the key is found or absent.
+// Goes on with a key that is found or absent.
 inline Answered load_key(EvalContext& ctx, KeyAccess& key) { return go_on(ctx, key.load()); }
-// Loads the key. The command may go on (the result is empty) if the key is a string or absent; meta() of an absent key
-// is that of an empty string. The text of a string in chunks is not read.
+// Goes on with a string or an absent key, whose meta() is that of an empty string. Without the text of one in chunks.
 inline Answered load_string(EvalContext& ctx, KeyAccess& key) {
   Answered answered = load_key(ctx, key);
   if (!answered && key.meta().type() != ValueType::kString) answered = fail(ctx, kWrongType);
   return answered;
 }
-// Works as load_string(), and also reads the text of a string that is stored in chunks.
+// The same, with the text.
 inline Answered load_text(EvalContext& ctx, KeyAccess& key) {
   Answered answered = go_on(ctx, key.load_text());
   if (!answered && key.meta().type() != ValueType::kString) answered = fail(ctx, kWrongType);
@@ -200,7 +197,7 @@ inline Answered load_text(EvalContext& ctx, KeyAccess& key) {
 inline bool may_need_old_row(EvalContext& ctx, const KeyAccess& key) {
   return notifies(ctx, kNewKeyEvent) || ctx.rows.may_be_exploded(key.meta_key());
 }
-// Prepares a key for being overwritten. It reads the old meta row only if that is needed.
+// Before a key is overwritten: goes on without reading where that is possible.
 inline Answered load_to_overwrite(EvalContext& ctx, KeyAccess& key) {
   if (!may_need_old_row(ctx, key) || (!notifies(ctx, kNewKeyEvent) && key.unmarked())) return std::nullopt;
   return load_key(ctx, key);

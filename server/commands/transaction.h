@@ -12,14 +12,12 @@
 
 namespace cairn::server {
 
-// The most bytes and rows that one command, EXEC or script may write on the event loop, where it shares a log entry
-// with other commands. kOwnEntryMax is the limit for a log entry of its own.
+// The effects of one command, EXEC or script become one log entry. On the loop they share it with those of others.
 inline constexpr RowView::Effects kSharedEntryMax{40u << 20, 500'000};
 inline constexpr RowView::Effects kOwnEntryMax{64u << 20, 1'000'000};
-// The memory limit for the elements, and for the rows, that one command holds.
-inline constexpr size_t kHeldBytesMax = size_t{1} << 30;
+inline constexpr size_t kHeldBytesMax = size_t{1} << 30;  // of elements, and of rows
 
-// Returns kSharedEntryMax, lowered to the row limit of this view.
+// The limits of an entry that hold for `rows`.
 inline RowView::Effects shared_entry_max(const RowView& rows) {
   return {kSharedEntryMax.bytes, std::min<size_t>(kSharedEntryMax.count, rows.entry_rows_max)};
 }
@@ -27,14 +25,13 @@ inline RowView::Effects own_entry_max(const RowView& rows) {
   return {kOwnEntryMax.bytes, std::min<size_t>(kOwnEntryMax.count, size_t{2} * rows.entry_rows_max)};
 }
 
-// Ends one command of a transaction or script whose writes began at `start`. Returns the limit that the writes exceed,
-// such as "more than 1073741824 bytes", or an empty text. If a background run would have higher limits, it exhausts the
-// work budget instead, which causes such a run.
+// Ends a command of a transaction or script that began at `start`. Returns the limit that their effects exceed, such as
+// "more than 1073741824 bytes", or nothing. Where the background has more room, the work budget ends instead.
 std::string end_inner_command(RowView& rows, RowView::Effects start);
 
 // What one connection may watch. A leader remembers as much (WatchTable), so that EXEC can succeed.
 inline constexpr size_t kWatchedKeysMax = 100'000;
-inline constexpr size_t kWatchedBytesMax = 16u << 20;  // The limit on the watched keys and their WatchMarks together.
+inline constexpr size_t kWatchedBytesMax = 16u << 20;  // of keys and marks
 inline constexpr std::string_view kTooManyWatched =
     "ERR too many watched keys: a connection may watch 100000 keys of 16777216 bytes together";
 
@@ -43,7 +40,7 @@ struct WatchMark {
   RowView::Moment moment;
   uint64_t expire_ms = 0;  // 0: never
   uint8_t database = 0;
-  KeyspaceId rows = {};  // The keyspace id of the database's rows at that time; 0 without databases.
+  KeyspaceId rows = {};  // the id that the database had then; 0 where there are no databases
   std::string encode() const;
   static std::optional<WatchMark> decode(std::string_view bytes);
 };
@@ -51,9 +48,8 @@ struct WatchMark {
 // Arguments: the keys. Reply: array of bulk strings, an encoded WatchMark for each.
 extern const CommandSpec kWatchCommand;
 
-// The internal forms of EXEC, chosen by the most demanding of its commands: one that may take memory, one that only
-// deletes, or none that writes. The arguments are the watched keys with their WatchMarks, then the commands, each as
-// one argument. The reply is an array of their replies, or null.
+// EXEC by the strongest of its commands: one that may take memory, one that only deletes, none that writes. Arguments:
+// the watched keys with their marks, then the commands, each one argument. Reply: array of their replies, or null.
 extern const CommandSpec kExecCommand;
 extern const CommandSpec kExecDeletingCommand;
 extern const CommandSpec kExecReadingCommand;
@@ -62,7 +58,7 @@ inline constexpr std::array kExecCommands{&kWatchCommand, &kExecCommand, &kExecD
                                           &kExecScriptingCommand};
 const CommandSpec& exec_command(uint64_t flags);  // `flags`: those of all its commands, or-ed
 
-// Packs several words into one argument, such as the watched keys with their WatchMarks, or the words of a command.
+// For one argument: key and mark of each, or the words of a command.
 inline void append_words(std::string& out, Argv words) {
   for (const std::string_view word : words) put_bytes(out, word);
 }

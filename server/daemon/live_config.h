@@ -16,7 +16,7 @@ namespace cairn::server {
 struct ConfigReload {
   std::vector<ConfigChange> applied;
   std::vector<std::string> waiting;   // keys that changed and need a restart
-  std::vector<std::string> kept;      // TLS switches that keep their runtime value, although the file differs
+  std::vector<std::string> kept;      // switches of TLS that were set at runtime, and differ in the file
   std::vector<std::string> unheeded;  // keys that changed and count only when a cluster is created
 };
 
@@ -44,7 +44,7 @@ class LiveConfig final : public Parameters {
   // wrong changes nothing.
   Result<ConfigReload> reload();
 
-  // Lists all parameters: Redis' parameters under their Redis names, and Cairn's own keys under theirs.
+  // By Redis' names, and Cairn's own keys by theirs.
   std::map<std::string, std::string> list() const override;
   Result<void> set(const Parameters::Changes& changes) override;
   Result<void> rewrite() override;

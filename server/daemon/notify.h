@@ -7,8 +7,7 @@
 
 namespace cairn::server {
 
-// Sends a state to the service manager: "READY=1", "STOPPING=1", "WATCHDOG=1" or "STATUS=...". It does nothing without
-// NOTIFY_SOCKET, and never blocks.
+// "READY=1", "STOPPING=1", "WATCHDOG=1", "STATUS=...". Nothing without NOTIFY_SOCKET; never waits.
 void notify_manager(std::string_view state);
 // How often the manager wants to hear WATCHDOG=1 (half of WATCHDOG_USEC); 0: not at all.
 Duration watchdog_period();

@@ -24,7 +24,7 @@ class ProcessFields {
   };
   explicit ProcessFields(const Sources& sources) : s_(sources), started_(sources.clock->now()) {}
 
-  // Samples the counters. Call it about twice a second: rates are computed from the last two samples.
+  // Twice a second or so: rates are those between the last two samples.
   void sample();
   void extend(std::map<std::string, std::vector<std::pair<std::string, std::string>>>& sections);
 

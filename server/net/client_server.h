@@ -26,38 +26,35 @@ struct ClientNetMetrics {
 class ClientServer {
  public:
   struct Options : config::ConnectionSettings {
-    size_t read_bytes = 16 * 1024;  // The most bytes that one read takes from a socket.
+    size_t read_bytes = 16 * 1024;  // asked for at once from one socket
     SessionLimits limits;
     uint64_t unauthenticated_output = 16u << 10;
   };
   ClientServer(EventLoop& loop, CommandRouter& router, CommandStats* stats, const Options& options);
   ~ClientServer();
 
-  // Opens the plain port, unless `address` is empty. Fails with kInUse if it is taken. Clients wait until serve().
-  Result<void> listen(const std::string& address);
-  // Opens the TLS port, as listen() opens the plain one.
-  Result<void> listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log);
+  Result<void> listen(const std::string& address);  // kInUse. Clients wait until serve(). Empty: no plain port
+  Result<void> listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log);  // likewise
   TlsAcceptor* door() { return door_.get(); }  // null: there is no port for TLS
-  // Opens the port whose connections are treated as Redis Cluster clients. It may be called before or after serve().
+  // Whoever connects there is a cluster client. It may be called before serve(), or after it.
   Result<void> listen_for_cluster_clients(const std::string& address);
   int listening() { return plain_.acceptor.native_handle(); }  // -1: there is no plain port
-  // Starts accepting clients, and takes over `clients`, which connected while the node was loading its data.
+  // From now on clients are accepted. `clients` were, while the node was loading its data.
   void serve(std::vector<LoadedClient> clients);
-  // Changes the options. Existing connections keep their parser limits and keepalive.
+  // What is different from now on; connections that exist keep their parser limits and keepalive.
   void set_options(const Options& options);
   void stop_accepting();
-  // Begins a graceful shutdown: nothing more is read, all that was read is answered, and each connection is closed
-  // after its last reply. `done` runs when all clients have gone or `limit` has passed; call close_all() then. While
-  // commands are still unanswered it waits longer, up to `commands_until`.
+  // Reads nothing more. Whatever was read is answered, and every client sees the end of the connection behind its last
+  // reply. `done` when all have gone or `limit` has passed; close_all() has to follow. While commands have no
+  // replies yet it waits longer, up to `commands_until`.
   void finish(Duration limit, Task done, Instant commands_until = 0);
   void close_all();
 
-  // Notes that the session has new output, which is sent at the end of this event loop iteration.
+  // The session has new output: its connection is written at the end of the turn.
   void output_ready(uint64_t session);
-  bool end_turn();  // Sends the new output of all sessions. Returns false if there was none.
+  bool end_turn();  // false: nobody had any
 
-  // How long one event loop iteration may serve clients. Those that still have commands to run then wait for the next
-  // iteration, so that replies are sent in between.
+  // Of one turn: clients that have something to run after that wait for the next one, so that replies leave in between.
   static constexpr Duration kTurn = 10 * kMillisecond;
 
   size_t connections() const { return connections_.size(); }
@@ -74,7 +71,7 @@ class ClientServer {
   void add(boost::asio::ip::tcp::socket socket, const Port& port);
   void take_accepted();
   void tell_room();
-  // Creates the Connection of a new client. Returns null if there is no memory.
+  // Null: no memory.
   std::shared_ptr<Connection> enter(uint64_t id, SessionOptions session, std::unique_ptr<TlsStream> tls = nullptr);
   SessionOptions session_options(const Port& port, bool tls = false) const;
   void end(Connection& connection);
@@ -98,8 +95,7 @@ class ClientServer {
   void tick();
   // Closes a connection that has been too long in a state, or holds too much; true if it did.
   bool enforce(const std::shared_ptr<Connection>& connection, Instant now);
-  // Returns the counter of the limit that the connection exceeds, or null.
-  Counter* broken_limit(Connection& connection, Instant now);
+  Counter* broken_limit(Connection& connection, Instant now);  // which counts; null: none
   bool over_output_limit(Connection& connection, Instant now);
 
   EventLoop& loop_;
@@ -112,17 +108,16 @@ class ClientServer {
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   std::vector<std::shared_ptr<Connection>> dirty_;
-  // The connections that have more to read or to run, in the order in which they will be served.
-  std::vector<std::shared_ptr<Connection>> unread_;
-  bool unread_posted_ = false;  // A task that serves `unread_` has been posted.
-  bool unread_waits_ = false;   // `unread_` waits for the end of this loop iteration.
-  Instant turn_began_ = 0;      // When this loop iteration served its first client, or 0.
+  std::vector<std::shared_ptr<Connection>>
+      unread_;                  // have more to read or to run, in the order in which it is their turn
+  bool unread_posted_ = false;  // a task will look at them
+  bool unread_waits_ = false;   // for the end of the turn
+  Instant turn_began_ = 0;      // the first client was served in this turn; 0: none was
   ClientNetMetrics metrics_;
   bool finishing_ = false;
   Instant commands_until_ = 0;  // See finish().
   bool closed_ = false;
-  // Posted tasks check this to see whether the server still exists.
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // a task that comes too late finds it gone
 };
 
 }  // namespace cairn::server

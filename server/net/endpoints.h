@@ -20,6 +20,6 @@ Result<void> bind_to(boost::asio::ip::tcp::acceptor& acceptor, const std::string
 Result<void> listen_on(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
 // Takes over a connection that another loop has released. nullopt: it is gone, and `fd` is closed.
 std::optional<boost::asio::ip::tcp::socket> socket_of(boost::asio::io_context& context, int fd);
-std::string remote_host(const boost::asio::ip::tcp::socket& socket);  // The peer's host, for messages and logs.
+std::string remote_host(const boost::asio::ip::tcp::socket& socket);  // for people
 
 }  // namespace cairn::server

@@ -27,7 +27,7 @@ class PeerListener {
                std::function<void(LogLevel, std::string_view)> log, const NodeTls* tls = nullptr);
   ~PeerListener();
   Result<void> listen(const std::string& address);  // kInUse
-  // Sets the node's cluster and identity. Until then only one-off calls (kCallChannel) are accepted.
+  // Until it is set only calls are accepted.
   void set_identity(const std::string& cluster, PeerIdentity self);
   void close();
   // A node of another cluster, with the right secret, has looked for one of its members here. May be empty.
@@ -42,7 +42,7 @@ class PeerListener {
   void start_tls(const std::shared_ptr<Pending>& pending);
   void end_greeting(Pending& pending);
   void check(const std::shared_ptr<Pending>& pending);
-  // Logs a refused connection, at most once a minute for each host and reason.
+  // Logs it, once a minute for each host and reason.
   void refused(const Pending& pending, std::string_view reason);
 
   EventLoop& loop_;

@@ -50,8 +50,7 @@ class PeerTransport final : public Transport {
 
   // Takes over a connection that PeerListener has accepted and checked.
   void adopt(PeerSocket socket, const PeerHello& hello);
-  // Call this after peer.tls has changed. Plain connections are replaced by TLS ones, and no frame is lost or
-  // reordered.
+  // After a step of peer.tls. Plain connections are replaced, and no frame is lost or overtaken.
   void follow_tls();
   void close_all();
 
@@ -64,16 +63,15 @@ class PeerTransport final : public Transport {
   void forget(NodeId node);
   void dial(const Key& key);
   void connect(const std::shared_ptr<Outgoing>& out);
-  // Gives up the connection attempt if it is still in the same state after `time`.
+  // Gives the attempt up unless it has come further by then.
   void limit(const std::shared_ptr<Outgoing>& out, Duration time);
   void dialled(const std::shared_ptr<Outgoing>& out);
   void greet(const std::shared_ptr<Outgoing>& out);
   void welcomed(const std::shared_ptr<Outgoing>& out);
   std::shared_ptr<const TlsContext> dialling_context() const;  // null: plain
-  // Dials a TLS connection to replace the plain `out`, if TLS is now wanted.
-  void secure(const std::shared_ptr<Outgoing>& out);
+  void secure(const std::shared_ptr<Outgoing>& out);           // dials a successor with TLS, if it should have one
   static void abandon(Outgoing& out);
-  // Whether the error means that the peer has closed the connection, as it does when it does not know the secret.
+  // The other side did, as it does when it does not know the secret.
   static bool hung_up(const boost::system::error_code& error);
   // The peer hung up on the hello: the next secret is tried on a new connection, if there is one.
   void hello_refused(const std::shared_ptr<Outgoing>& out);
@@ -97,7 +95,7 @@ class PeerTransport final : public Transport {
   void read_welcome(const std::shared_ptr<Call>& call);
   static void read_answer(const std::shared_ptr<Call>& call);
 
-  // The most bytes that may be queued on each channel. Beyond that the connection is dropped and dialled again.
+  // Bytes, by channel; above: reconnect.
   static constexpr uint64_t kQueueMax[5] = {1u << 20, 128u << 20, 32u << 20, 0, 256u << 20};
   static constexpr uint64_t kConnectingQueueMax = 4u << 20;
 
@@ -113,10 +111,9 @@ class PeerTransport final : public Transport {
   std::map<NodeId, std::string> addresses_;
   std::map<Key, std::shared_ptr<Outgoing>> outgoing_;
   std::set<std::shared_ptr<Incoming>> incoming_;
-  // The accepted connections for forwarded commands that the peer was not seen to close. It may still write into them.
+  // Accepted connections for forwards that the peer was not seen to close. It may still write into them.
   std::map<Key, Incarnation> open_at_peer_;
-  // Accepted TLS connections that wait for the end of the plain connection which they replace. A null entry says that
-  // the plain one has ended first.
+  // Accepted connections that wait for the end of the plain one before them; null: that end has come first.
   std::map<Key, std::shared_ptr<Incoming>> successors_;
   std::set<std::shared_ptr<Outgoing>> dirty_;
   PeerNetMetrics metrics_;

@@ -39,8 +39,7 @@ struct PeerHello {
                                          std::string_view secret);
 };
 
-// The reason with which a node that has not joined a cluster yet refuses a connection. That state passes, so the
-// refusal need not be reported.
+// The reason of a node that has not joined a cluster: it will have, so nobody has to be told.
 inline constexpr std::string_view kNotYetMember = "not a member yet";
 
 struct PeerWelcome {
@@ -55,12 +54,11 @@ struct PeerWelcome {
 // Why a hello that no secret decodes is refused, for people. `bytes` may be only the first of its connection.
 std::string_view hello_fault(std::string_view bytes);
 
-// Whether the first four bytes from a connecting node begin a TLS record. A plain hello differs, because the third byte
-// of its length is 0.
+// The first four bytes of a connector. The third byte of a hello's length is 0.
 bool begins_tls(std::string_view bytes);
 
 std::string random_nonce();
-std::string with_length(std::string_view body);  // Prefixes `body` with its length, as a hello or a welcome is sent.
+std::string with_length(std::string_view body);  // behind its length, as hello and welcome are sent
 
 inline constexpr size_t kFrameHeaderBytes = 12;
 
@@ -77,7 +75,7 @@ Result<FrameHeader> read_frame_header(std::string_view bytes, uint64_t payload_m
 // kCorruption: not the payload that the header announced.
 Result<void> check_frame_payload(const FrameHeader& header, std::string_view payload);
 
-void append_frame_header(std::string& out, std::string_view payload);  // The caller must append the payload.
+void append_frame_header(std::string& out, std::string_view payload);  // which has to follow
 void append_frame(std::string& out, std::string_view payload);
 
 // Finds frames in a byte stream. Thread safety: none.
@@ -106,11 +104,9 @@ class FrameReader {
   uint64_t payload_max_;
   std::string buffer_;
   size_t at_ = 0;
-  // The header of a large frame whose payload is being collected separately, so that it is copied only once.
-  std::optional<FrameHeader> large_;
+  std::optional<FrameHeader> large_;  // of the frame that comes first: it is collected apart, and copied once
   std::string payload_;
-  // The buffer of the last small frame. The next frame reuses it if nobody else holds it.
-  std::shared_ptr<std::string> small_;
+  std::shared_ptr<std::string> small_;  // of the last small frame; the next one takes it if nobody holds it
   std::string error_;
 };
 

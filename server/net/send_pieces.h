@@ -12,9 +12,8 @@
 
 namespace cairn::server {
 
-// Sends the front of `output` with one non-blocking system call. What the kernel takes is removed from `output` and
-// added to `bytes`. Edge-triggered epoll reports room only after a call that found too little, so after kAll the caller
-// must call again if output is left.
+// One call for what comes first, without waiting; what the kernel takes leaves `output`, and is added to `bytes`.
+// Edge-triggered epoll reports room only after a call that found too little: who gets kAll has to call again.
 inline Sent send_pieces(int fd, OutputBuffer& output, uint64_t& bytes) {
   std::array<iovec, 64> pieces;
   msghdr message{};
@@ -34,8 +33,7 @@ inline Sent send_pieces(int fd, OutputBuffer& output, uint64_t& bytes) {
   return static_cast<size_t>(sent) < offered ? Sent::kNoRoom : Sent::kAll;
 }
 
-// Sends as above, but through `tls` unless that is null. Bytes are removed from `output` once their TLS records are
-// sent.
+// The same through `tls`, unless that is null. Bytes leave `output` when their records have left.
 inline Sent send_pieces(int fd, TlsStream* tls, OutputBuffer& output, uint64_t& bytes) {
   if (tls == nullptr) return send_pieces(fd, output, bytes);
   constexpr int kRounds = 8;

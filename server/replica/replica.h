@@ -23,7 +23,7 @@ class Replica final : private LogDriverOwner {
  public:
   using Options = ReplicaOptions;
   struct Backlog {
-    uint64_t pending_bytes = 0;  // The bytes of writes that are proposed and not committed.
+    uint64_t pending_bytes = 0;  // of effects proposed and not committed
     size_t long_scripts = 0, waiters = 0;
     bool writes_chunks = false;  // chunks of a long string are on their way into the log
   };
@@ -34,8 +34,7 @@ class Replica final : private LogDriverOwner {
 
   RangeId range() const { return state_.range; }
   ReplicaId id() const { return state_.id; }
-  // Returns the range's descriptor as of the newest applied entry.
-  const sharding::RangeDescriptor& shape() const { return state_.shape; }
+  const sharding::RangeDescriptor& shape() const { return state_.shape; }  // as of applied()
   bool blank() const { return applier_.blank(); }
   KeyspaceId keyspace() const { return shape().keyspace_id; }
   const consensus::ReplicatedLog& core() const { return log_.core(); }
@@ -45,98 +44,84 @@ class Replica final : private LogDriverOwner {
   storage::Tablet& tablet() { return state_.tablet; }
   LogApplier& applier() { return applier_; }
   const LogApplier& applier() const { return applier_; }
-  // The host uses this to slow writes down when followers report that they cannot keep up.
-  storage::WritePacer& pacer() { return pacer_; }
-  // Whether the range is convergent: each replica then has its own log and leads it (server/cluster/convergent).
+  storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
+  // Its log is its own, and it leads that (server/cluster/convergent).
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
   Retention retention() const { return state_.retention; }
   void set_retention(Retention retention) { state_.retention = retention; }
-  // Whether the replica accepts commands: it is the leader, its term is durable, the first entry of that term is
-  // applied, and no transfer of leadership is under way.
+  // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const;
-  // Whether the replica has won its election. It may not accept commands yet; leads() tells that.
-  bool is_elected() const { return leadership_ != nullptr; }
+  bool is_elected() const { return leadership_ != nullptr; }  // It may not lead yet.
   LogIndex applied() const;
   RangeStatus status() const;
-  Backlog backlog() const;  // Returns the leader's unfinished work. On a follower it is empty.
-  // Describes what the waiting commands wait for, to help diagnose a reply that does not come.
+  Backlog backlog() const;  // a follower has none
+  // What replies wait for, for people who look for one that does not come.
   std::string waiting_text() const;
 
-  // Runs a command. Requires leads(). True: the reply was appended to `reply`. False: it is delivered to call.target
-  // later, exactly once.
+  // Requires leads(). True: the reply was appended to `reply`. False: it is delivered to call.target later, exactly
+  // once.
   bool execute(const CommandCall& call, RespWriter& reply);
-  // Whether a forwarded write, whose reply is to be recorded for retries, may run. `floor` says that the sender needs
-  // no reply of a lower request.
+  // A forwarded write that wants a receipt may run. `floor`: see WriteReceipts::admit().
   bool admits(const ReplyTarget& target, Term term, uint64_t floor) {
     return term == core().term() && state_.write_receipts.admit(target.node, target.id, floor);
   }
-  // Tries to answer a read-only command without waiting. Requires leads(). True: the reply was appended. False: nothing
-  // was appended, and the command has left no trace.
+  // Of a command that only reads. Requires leads(). True: the reply, which had nothing to wait for, was appended.
+  // False: nothing was, and the command leaves no trace.
   bool read_at_once(const CommandCall& call, RespWriter& reply);
-  // Writes rows for the node itself, not for a client, as in the system range. `target` gets "+OK\r\n" on commit.
-  // Requires leads().
+  // Effects of the node's own making (system range). `target` gets "+OK\r\n" on commit. Requires leads().
   void write(const std::function<void(RowView&)>& effects, const ReplyTarget& target);
 
-  // Gives the consensus core an input, and carries out its output before returning.
+  // Any input for the core; the output is carried out before this returns.
   void step(const consensus::Input& input);
   void receive(NodeId from, consensus::Message message);
-  // Runs at the end of an event loop iteration. It proposes the new writes, unless it shall `gather` more, and asks a
-  // majority to confirm this leadership if reads wait for that.
+  // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
   bool has_unproposed() const;
-  // Reports that everything below `position` of the shared log is durable.
+  // Everything below `position` of the shared log is durable.
   void log_durable(LogPosition position) { log_.durable(position); }
 
-  // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. The call is
-  // cheap if no key has expired.
+  // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
+  // has.
   bool expire_due(size_t keys_max);
-  // Returns this range's side of transactions across ranges, or null if the replica does not lead.
-  TransactionParticipant* participant();
-  // Drops the blocked clients and the unprepared transactions of a node that is lost.
-  void dismiss_waiters(NodeId node);
-  void tick();  // ends waits that were not renewed, and scripts that have run for too long
+  TransactionParticipant* participant();  // in transactions across ranges; null: it does not lead
+  void dismiss_waiters(NodeId node);      // the blocked clients and the transactions of a node that is lost
+  void tick();                            // ends waits that were not renewed, and scripts that have run for too long
   // Runs the writes that waited for memory. Cheap if there are none.
   void resume_held();
 
   bool writable() const;  // false: what is in memory cannot be written to the disk
-  // `full` says that so many other replicas have a full disk that no write could commit. Writes are then refused.
+  // The disks of so many other copies are full that no write would be committed: they are refused.
   void set_copies_full(bool full) { state_.copies_full = full; }
 
-  // Cancels commands of clients that have closed their connections. Those that wait for memory, or behind one that
-  // does, get kClientClosed and never run. If a client is gone entirely, so do all its commands that have written
-  // nothing.
+  // Their commands that wait for memory, or behind one that does, are answered with kClientClosed and never run. Of
+  // those that are gone, neither is anything else that has not begun.
   void withdraw(const ClosedClients& clients);
-  // Whether writes are proposed, and none has committed for `limit`. Call it several times within that time.
+  // Effects were proposed, and none were committed for `limit`. To be asked several times within that time.
   bool stalled(Duration limit);
-  // Stops waiting for writes that do not commit. It answers the commands that depend on them, hands the others on, and
-  // takes no commands until those writes are committed.
+  // Answers what waits for such effects, hands on everything else, and takes no commands until they are committed.
   void give_up_pending();
 
-  // Returns the clock reading that was taken for the newest reply that execute() gave at once.
+  // When the clock was asked for the newest reply that execute() gave at once.
   Instant served_at() const { return state_.served_at; }
-  // The host notes here that it will call end_turn() in this event loop iteration. Returns the previous value.
+  // Of the host: it will end the turn of this replica. Returns what was set before.
   bool set_touched(bool touched) { return std::exchange(touched_, touched); }
 
-  // Drops log entries that are no longer needed. Call it after a flush of the tablet, or with `force` when the log
-  // needs room.
+  // The tablet's flushed position moved, or the log wants room (`force`).
   void compact_log(bool force);
-  // Set this while a follower receives a snapshot, so that the log keeps the entries that the follower will need next.
+  // A follower receives a snapshot, and will need what is written meanwhile.
   void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
-  // Reports that the tablet's files are damaged, but not the log. The replica serves nothing until a snapshot is
-  // installed.
+  // The tablet's files are damaged, the log is not: serves nothing until a snapshot is installed.
   void tablet_damaged() { step(consensus::Damaged{}); }
 
-  // On the leader, takes the next step of the move, split or merge that is planned in the descriptor `row`, if one is
-  // due.
+  // Orders of group 0. The leader takes the next step of the order in `row`, if one is due.
   void pursue(const sharding::RangeDescriptor& row);
   bool has_carried_out(const sharding::RangeDescriptor& row) const;
   LoadSample& load() { return state_.load; }
   bool idle() const;  // tick(), stalled(), resume_held() and expire_due() would find nothing to do
   void rest() { log_.rest(); }
 
-  // Answers every waiting command, and makes the replica never lead again. It is called at shutdown, or when the
-  // replica is removed.
+  // Answers every waiting command and leads never again: shutdown, or the replica is going away.
   void abandon();
 
  private:
@@ -161,8 +146,7 @@ class Replica final : private LogDriverOwner {
   bool abandoned_ = false;
 };
 
-// Whether the keys of the call lie within the bounds of the replica. Replica::execute() refuses any other call with
-// kReshaped.
+// The keys of the call lie within the bounds of the replica. Replica::execute() refuses any other call with kReshaped.
 bool is_within_bounds(const Replica& replica, const CommandCall& call);
 
 }  // namespace cairn::server

@@ -20,11 +20,10 @@ struct ParserLimits {
   size_t inline_bytes_max = 64 * 1024;         // also of a "*N" or "$N" line
   int64_t arguments_max = 1024 * 1024;         // above: protocol error
   int64_t bulk_bytes_max = 512 * 1024 * 1024;  // above: protocol error
-  // The largest command, in bytes on the wire. A larger one is skipped, and the connection stays open.
+  // On the wire; above: the command is skipped, the connection lives on.
   size_t command_bytes_max = config::kDefaultCommandBytesMax;
-  // The largest argument. A command with a larger one is skipped.
-  size_t value_bytes_max = config::kDefaultValueBytesMax;
-  // Once so many arguments of an unfinished command have arrived, they are moved out of the input; see long_command().
+  size_t value_bytes_max = config::kDefaultValueBytesMax;  // of one argument; above: likewise
+  // Arguments that have come before the end of their command: they are taken out of the input, see long_command().
   size_t long_arguments = 1024;
   int64_t unauthenticated_arguments_max = 10;          // above: protocol error
   int64_t unauthenticated_bulk_bytes_max = 16 * 1024;  // above: protocol error
@@ -55,14 +54,14 @@ class RequestParser {
   // `input`: every byte received and not yet consumed.
   Step next(std::string_view input);
 
-  // The fast path: parses a small, complete command without keeping state. `word(index, bytes)` gets its words. Returns
-  // the command's length, or 0 if next() has to parse the input; the words shown so far must then be ignored.
+  // Reads a command of the usual kind, which is all there, and keeps no state. `word(index, bytes)` gets its words.
+  // The result is its length, or 0: only next() can tell what the input begins with, whatever words were shown.
   template <class Word>
   static size_t read_usual(std::string_view input, Word word);
 
   // Valid after kCommand until the next call, while the input stays where it is.
   std::span<const std::string_view> argv() const { return long_ ? long_->argv() : argv_; }
-  // After kCommand, returns the command if it has very many arguments and was collected separately, or else null.
+  // After kCommand, if it is a long one.
   const std::shared_ptr<LongCommand>& long_command() const { return long_; }
   // The caller has used the command, and drops what was consumed. Until then next() tells the same command again.
   void done() {
@@ -89,8 +88,7 @@ class RequestParser {
   };
   enum class Line : uint8_t { kDone, kNeedMore, kTooLong, kInvalid };
 
-  // The fast path's limits: words, and bytes of one word.
-  static constexpr size_t kUsualWordsMax = 99, kUsualBytesMax = 9999;
+  static constexpr size_t kUsualWordsMax = 99, kUsualBytesMax = 9999;  // the latter of one word
   static const char* read_usual_number(const char* at, const char* end, char type, size_t& number);
   inline bool takes_usual() const;
   Step read_any(std::string_view input);
@@ -108,12 +106,12 @@ class RequestParser {
   bool usual_fits_;
   bool authenticated_ = true;
   bool skipping_ = false;        // inside a command that is too large
-  size_t skip_bytes_ = 0;        // The bytes still to skip of the current argument.
+  size_t skip_bytes_ = 0;        // of the argument being skipped
   int64_t arguments_left_ = -1;  // -1: the "*N" line was not read yet
   int64_t bulk_length_ = -1;     // -1: the "$N" line was not read yet
   size_t at_ = 0;                // offset from the start of the command of what is read next
   size_t taken_ = 0;             // bytes of the command that earlier calls have consumed
-  size_t complete_ = 0;  // For a long command that next() has returned: the input bytes that the caller must drop.
+  size_t complete_ = 0;          // of a long command that was told: what the caller has to consume of the input
   std::shared_ptr<LongCommand> long_;
   std::vector<Argument> arguments_;
   std::vector<std::string_view> argv_;

@@ -30,7 +30,7 @@ class RespWriter {
   void error(std::string_view text);
   void integer(int64_t value) { number(':', value); }
   void bulk(std::string_view bytes);
-  // Begins a bulk string whose bytes are then written in pieces by raw().
+  // One that is written in pieces, by raw().
   void begin_bulk(size_t bytes) { number('$', static_cast<int64_t>(bytes)); }
   void end_bulk() { out_->append("\r\n", 2); }
   void null() { out_->append(proto_ == 3 ? "_\r\n" : "$-1\r\n"); }
@@ -38,8 +38,7 @@ class RespWriter {
   void array(size_t count) { number('*', static_cast<int64_t>(count)); }
   void map(size_t pairs) { number(proto_ == 3 ? '%' : '*', static_cast<int64_t>(proto_ == 3 ? pairs : 2 * pairs)); }
   void set(size_t count) { number(proto_ == 3 ? '~' : '*', static_cast<int64_t>(count)); }
-  // Begins an out-of-band push message.
-  void push(size_t count) { number(proto_ == 3 ? '>' : '*', static_cast<int64_t>(count)); }
+  void push(size_t count) { number(proto_ == 3 ? '>' : '*', static_cast<int64_t>(count)); }  // not a reply
   // RESP3 verbatim text ("txt"), a bulk string in RESP2: INFO, CLIENT LIST, CLUSTER NODES.
   void verbatim(std::string_view text);
 

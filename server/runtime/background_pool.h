@@ -14,14 +14,13 @@
 
 namespace cairn::server {
 
-// Runs background jobs of high and low priority in short slices. Between two slices of a low job a high one may run.
-// All threads but the first run only high jobs. The first gets less processor time, and leaves high jobs to the others
-// while one of them is idle. Between slices, jobs pause as CpuPace says: a high one by itself, all low ones together.
-// Destruction waits for the running slices and drops the rest. Thread safety: any thread.
+// Thread safety: any thread. Between two slices of a low job a high one may run. All threads but the first are for
+// high jobs only; the first, which gets less of the processors, leaves them those while they are idle. Between slices,
+// jobs rest as CpuPace says: a high one by itself, all low ones together. Destruction waits for the running slices and
+// drops the rest.
 class BackgroundPool final : public BackgroundExecutor {
  public:
-  // The default share of the process's processors that background jobs leave idle; see CpuPace. With 0 they never
-  // pause.
+  // `headroom`: of the processors that the process may use; see CpuPace. 0: no rests.
   static constexpr double kHeadroom = 0.12;
   explicit BackgroundPool(size_t threads, double headroom = kHeadroom);
   ~BackgroundPool() override;
@@ -38,7 +37,7 @@ class BackgroundPool final : public BackgroundExecutor {
   void go_on(bool high, Slice slice, Duration rest);
   Instant next_due(bool high_only, Instant now);
 
-  std::atomic<size_t> jobs_ = 0;  // The number of jobs that have not ended.
+  std::atomic<size_t> jobs_ = 0;  // that have not ended
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Slice> high_, low_;                    // guarded by mutex_

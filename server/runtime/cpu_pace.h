@@ -17,19 +17,19 @@ namespace cairn::server {
 class CpuPace {
  public:
   struct Options {
-    double processors = 1;   // How many processors the process may use at once.
-    double headroom = 0.12;  // The share of them to leave idle, in [0, 0.9]. 0: jobs never pause.
+    double processors = 1;   // that may be used at once
+    double headroom = 0.12;  // of them, that is left idle; 0: no rests. [0, 0.9]
   };
   // The longest rest, as a multiple of the slice before it: a quarter of a processor is always left for low jobs, three
   // quarters for high ones.
   static constexpr double kLowRestMax = 3, kHighRestMax = 1.0 / 3;
-  // The process counts as serving clients if its other threads use at least this share of one processor.
+  // Of one processor, that others than the background use at least when somebody is served.
   static constexpr double kServing = 0.1;
 
   explicit CpuPace(const Options& options) : options_(options) {}
 
-  // Returns how long a background job should pause after a slice of work, at most `longest`. `all` is the processor
-  // time of the whole process so far, and `background` the part of it that background work has used.
+  // After a slice: how long to rest, at most `longest`. `all`, `background`: processor time so far, of the whole
+  // process and of background work within it.
   Duration rest(Instant now, Duration longest, Duration all, Duration background);
 
  private:

@@ -35,8 +35,7 @@ class EventLoop final : public Executor {
   // than kHandlersPerTurn handlers, and none begins after some milliseconds: what is always ready delays nothing else
   // for long.
   void run(const std::function<void()>& end_turn);
-  // Runs as run() does, but one event at a time, which saves system calls where events come one by one.
-  void run_singly();
+  void run_singly();  // each event is a turn: fewer system calls where events come one by one
   void stop();
   static constexpr size_t kHandlersPerTurn = 1024;
 
@@ -46,17 +45,16 @@ class EventLoop final : public Executor {
   void set_spin(Duration spin) { spin_ = spin; }
   const Counter& turns() const { return turns_; }
 
-  // Attributes the time since the last call, or since the start of what runs now, to `phase` in the loop's profile.
-  // Call it on the loop's thread.
+  // On the loop's thread: the time since the last lap (or the start of what runs) belongs to `phase`.
   void lap(LoopProfile::Phase phase);
   const LoopProfile& profile() const { return profile_; }
 
  private:
   void arm();
   void fire();
-  size_t poll();  // Runs the ready handlers, and returns their number.
+  size_t poll();  // handlers run
   bool spin_pays();
-  size_t wait();                 // Waits for work, spinning first, and returns the number of handlers run.
+  size_t wait();                 // for work, spinning first; handlers run
   void run_one(uint64_t& used);  // `used`: the processor time of the thread before, and then after
 
   const Clock& clock_;
@@ -73,8 +71,8 @@ class EventLoop final : public Executor {
   std::atomic<bool> stopped_{false};
   Counter turns_;
   LoopProfile profile_;
-  Instant lap_ = 0;    // When lap() last attributed time to a phase.
-  Duration busy_ = 0;  // The busy time of the current loop iteration.
+  Instant lap_ = 0;    // when the last lap ended
+  Duration busy_ = 0;  // of this turn
 };
 
 }  // namespace cairn::server

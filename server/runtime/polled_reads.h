@@ -26,7 +26,7 @@ class PolledReads final : public storage::CachedReader {
   PolledReads& operator=(const PolledReads&) = delete;
 
   Result<std::optional<size_t>> read(const storage::File& file, uint64_t offset, std::span<char> out) override;
-  uint64_t polled() const { return polled_; }  // The number of reads done by the kernel's polling thread.
+  uint64_t polled() const { return polled_; }  // reads that were done so
 
  private:
   enum class State : uint8_t { kNone, kAwake, kWaking, kRefused };
@@ -41,7 +41,7 @@ class PolledReads final : public storage::CachedReader {
   ReadPolling polling_;
   State state_ = State::kNone;
   io_uring ring_{};
-  Duration waited_ = 0;  // The time spent waiting for late answers since the last ReadPolling::look().
+  Duration waited_ = 0;  // for late answers, since the last look
   uint64_t polled_ = 0;
 };
 

@@ -16,17 +16,14 @@ namespace cairn::server {
 class ReadPolling {
  public:
   static constexpr uint64_t kReadsPerLook = 256;
-  // Reads count as frequent if kReadsPerLook of them take at most this long: 128,000 a second.
-  static constexpr Duration kFast = 2 * kMillisecond;
-  // The largest share of its time that the loop may spend waiting for late answers.
-  static constexpr double kWaitingMax = 1.0 / 8;
+  static constexpr Duration kFast = 2 * kMillisecond;  // what so many reads take at most: 128,000 a second
+  static constexpr double kWaitingMax = 1.0 / 8;       // of the time, in which the loop waits for answers that are late
   static constexpr Duration kWaitingBurst = 2 * kMillisecond;
   static constexpr Duration kPauseMin = 10 * kMillisecond, kPauseMax = kSecond;
 
-  // Counts a read, whether it is polled or not. Returns true if look() must be called before that read.
+  // Every read, whichever way it goes. True: look() is due before it.
   bool counted() { return ++reads_ % kReadsPerLook == 0; }
-  // Decides whether to poll from now on. `spare` says that a processor is otherwise idle. `waited` is the time spent
-  // waiting for late answers since the last call.
+  // `spare`: nobody else wants one of the processors. `waited`: for late answers since the last look.
   void look(Instant now, bool spare, Duration waited) {
     const Duration took = now - last_;
     last_ = now;
@@ -45,7 +42,7 @@ class ReadPolling {
  private:
   uint64_t reads_ = 0;
   Instant last_ = 0, paused_until_ = 0;
-  double owed_ = 0;  // The nanoseconds of waiting beyond the allowed share.
+  double owed_ = 0;  // ns of waiting beyond what may be
   Duration pause_ = kPauseMin;
   bool polls_ = false;
 };

@@ -27,17 +27,17 @@ class UringReads final : public storage::AsyncReader {
   int descriptor() const { return ring_.ring_fd; }
   bool under_way() const { return in_flight_ > 0; }
   void reap();
-  void wait(Duration longest);  // Waits until a read completes, if any is under way, and then calls reap().
+  void wait(Duration longest);  // for at least one read, if any is under way; then reaps
 
  private:
   struct Read {
     const storage::File* file = nullptr;
     uint64_t offset = 0;
     std::span<char> out;
-    size_t got = 0;  // The bytes received so far, if the read completes in parts.
+    size_t got = 0;  // of a read that came in pieces
     Done done;
   };
-  static constexpr unsigned kInFlightMax = 128;  // Further reads wait in a queue.
+  static constexpr unsigned kInFlightMax = 128;  // what is beyond waits its turn
 
   UringReads(Executor& loop, storage::AsyncReader& otherwise) : loop_(loop), otherwise_(otherwise) {}
   void start(Read read);

@@ -47,9 +47,9 @@ class Parameters {
   using Changes = std::vector<std::pair<std::string, std::string>>;
   virtual ~Parameters() = default;
   virtual std::map<std::string, std::string> list() const = 0;
-  // Applies all changes or none. The error is what CONFIG SET answers, without "ERR ".
+  // All of them or none. The error is what CONFIG SET answers, without "ERR ".
   virtual Result<void> set(const Changes& changes) = 0;
-  // Saves the present settings for the next start. The error is what CONFIG REWRITE answers, without "ERR ".
+  // Makes what runs now what is started with next time. The error is what CONFIG REWRITE answers, without "ERR ".
   virtual Result<void> rewrite() = 0;
 };
 
@@ -74,8 +74,7 @@ struct ClientLimitMetrics {
   Counter query_buffer, output_buffer, idle, login, killed;
 };
 
-// The state that all connections of a node share. It does not own the sessions, which must outlive their registration.
-// Thread safety: on the range loop.
+// Thread safety: on the range loop. Ownership: of none of the sessions; they outlive their registration.
 class SessionHub {
  public:
   SharedSettings settings;
@@ -88,26 +87,23 @@ class SessionHub {
   Users users;
   ScriptCache scripts;
   CrossSlotScripts cross_slot_scripts;
-  KeyspaceChoices keyspaces;  // The keyspaces and prefix rules, as the cluster's metadata has them.
+  KeyspaceChoices keyspaces;  // as the directory has them
   KeyspaceTimes keyspace_times;
-  std::shared_ptr<LongCommand> long_command;  // The very large command that a session is running just now, or null.
-  size_t slow_upload_bytes = 0;   // The bytes held for large commands that arrive slowly; see kSlowUploadBytesMax.
-  CommandStats* stats = nullptr;  // Counts the commands that scripts call. Null: nobody counts.
-  Peers* peers = nullptr;         // The node sets this pointer and the next two once it has loaded its data.
+  std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
+  size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
+  CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts
+  Peers* peers = nullptr;                     // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
-  // Serves SAVE and BGSAVE. Null if the node does not run in a server process, as in a simulation.
-  SaveCommands* saves = nullptr;
-  // The node sets these callbacks. They may be null in tests, where no timer then ends a CLIENT PAUSE.
+  SaveCommands* saves = nullptr;  // null: there is no process around the node
+  // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
-  // Tells the other nodes that a client library on this host has asked for the slot map.
-  std::function<void(std::string_view host, std::string_view library)> cluster_client_met;
+  std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}
   Parameters& parameters() const { return *parameters_; }
-  // `parameters` must outlive the hub's sessions.
-  void set_parameters(Parameters& parameters) { parameters_ = &parameters; }
+  void set_parameters(Parameters& parameters) { parameters_ = &parameters; }  // outlives the hub's sessions
   void set_settings(const SharedSettings& changed);
 
   void add(Session& session);
@@ -121,19 +117,16 @@ class SessionHub {
   }
   const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
   Session* find(uint64_t id) const;
-  // Gives a delayed reply to the session `id`, unless that session is gone.
-  void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);
-  std::vector<Session*> in_order() const;  // Returns the sessions sorted by id.
-  // Counts the commands that a script has called, which ScriptCommandStats::encode() has written into `calls`.
-  void script_has_run(std::string_view calls);
+  void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
+  std::vector<Session*> in_order() const;                                                // by id
+  void script_has_run(std::string_view calls);  // as ScriptCommandStats::encode() writes them
 
   // The table of users has changed. Connections lose what it no longer allows.
   void follow_users();
-  // Records a denied command or login for ACL LOG, the metrics and the audit log. `session` is null if it has gone.
+  // For ACL LOG, the metrics and the audit log. `session` is null if it has gone.
   void note_denial(DenialLog::Entry entry, const Session* session);
 
-  // Begins a CLIENT PAUSE: writes wait from now on, or all commands but those about connections. A pause replaces the
-  // one before.
+  // Commands wait from now on: writes, or all but those about connections. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
   void resume_postponed();
@@ -142,7 +135,7 @@ class SessionHub {
   bool pauses(const CommandSpec& spec) const {
     return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
   }
-  size_t blocked() const;    // Counts the connections that wait in a blocking command or for the end of a CLIENT PAUSE.
+  size_t blocked() const;    // by a command or by a pause
   size_t postponed() const;  // connections that wait for the end of a pause
 
  private:
@@ -151,14 +144,13 @@ class SessionHub {
   std::unordered_map<uint64_t, Session*> sessions_;
   std::map<uint64_t, std::function<void()>> local_owners_;
   PauseMode pause_ = PauseMode::kNone;
-  // Numbers the pauses, so that the timer of a replaced pause does not end the present one.
-  uint64_t pause_number_ = 0;
+  uint64_t pause_number_ = 0;  // tells a timer whether its pause is still the one
 };
 
 acl::NodePasswords node_passwords(CommandSink& sink);
 AccessGuard guard_of(ClientState& client, CommandSink& sink);
 
-// Whether SELECT accepts database numbers up to 15 that have no keyspace yet.
+// True: SELECT takes the numbers up to 15 that have no keyspace.
 bool has_lazy_keyspaces(CommandSink& sink);
 
 }  // namespace cairn::server

@@ -44,16 +44,15 @@ class InputMemory {
 // until the next call that is not const.
 class InputBuffer {
  public:
-  explicit InputBuffer(InputMemory& memory) : memory_(memory) {}  // `memory` must outlive this buffer.
+  explicit InputBuffer(InputMemory& memory) : memory_(memory) {}  // outlives it
 
   std::string_view view() const { return {buffer_.bytes.get() + begin_, end_ - begin_}; }
   bool empty() const { return begin_ == end_; }
   size_t size() const { return end_ - begin_; }
-  // Returns how many bytes of the connection were consumed so far, which is the offset of view() in its input.
-  uint64_t consumed() const { return consumed_; }
+  uint64_t consumed() const { return consumed_; }  // so far: the place of view() among all bytes of the connection
   size_t capacity() const { return buffer_.capacity; }
 
-  // Returns at least `bytes` of room after the content. Say with filled() how much of it was used.
+  // At least `bytes` of room behind the content. Say with filled() how much of it was used.
   std::span<char> space(size_t bytes) {
     if (begin_ == end_) begin_ = end_ = 0;
     if (buffer_.capacity - end_ < bytes) make_room(bytes);

@@ -16,28 +16,27 @@ namespace cairn::server {
 // A command counts as large above this many bytes.
 inline constexpr size_t kLargeCommandBytes = size_t{1} << 20;
 
-// A client that sends less than this of a large command in a quarter of a second is slow. It gives up its reserved
-// memory, and goes on without a reservation while all slow clients together hold less than kSlowUploadBytesMax. When
-// they hold more, the one that has been silent longest is disconnected, if it sent nothing for kSilentUpload.
+// A sender that brings less than this in a quarter of a second is slow: it gives its room to others, and goes on
+// without any as long as such senders together hold less than kSlowUploadBytesMax. When they hold more, the one that
+// has been silent longest is disconnected, if it sent nothing for kSilentUpload.
 inline constexpr size_t kUploadPaceBytes = size_t{2} << 20;
 inline constexpr size_t kSlowUploadBytesMax = size_t{128} << 20;
 inline constexpr Duration kSilentUpload = 10 * kSecond;
 
-// Limits the memory for large commands. A connection that finds none free waits in order of arrival, and is not read
-// from; small commands are not affected. A slow sender delays each of the others by at most kWaitMax: then the next one
-// is admitted beyond the limit. Thread safety: on the range loop.
+// Who finds no room waits, in order of arrival, and nothing more is read from it; small commands pass by. A client that
+// announces much and sends it slowly delays the others, but not for longer than kWaitMax each: then the next one is let
+// in beyond the bound. Not thread safe: on the range loop.
 class LargeCommands {
  public:
   static constexpr Duration kWaitMax = 5 * kSecond;
 
-  // `granted` is called when a waiting session gets its memory. It may call reserve() again before it returns.
+  // `granted` tells a session that waited; it may ask again before it returns.
   LargeCommands(size_t bytes_max, std::function<void(uint64_t session, size_t bytes)> granted)
       : bytes_max_(bytes_max), granted_(std::move(granted)) {}
 
-  // Reserves memory for a session's large command. False: the memory is granted later, through `granted`. Requires: the
-  // session has no reservation and does not wait for one.
+  // False: it comes later, by `granted`. Requires: the session has no room and does not wait.
   bool reserve(uint64_t session, size_t bytes, Instant now);
-  void release(uint64_t session);  // Ends the session's reservation, or its wait for one.
+  void release(uint64_t session);  // room or place in the queue, if any
   void tick(Instant now);
   size_t bytes() const { return bytes_; }
   size_t waiting() const { return waiting_.size(); }
@@ -62,8 +61,7 @@ class LargeCommands {
   std::deque<Waiting> waiting_;
 };
 
-// Tracks the memory that a session has reserved for a large command. It holds one reservation at a time, until the
-// command has its reply.
+// A session has room for one large command at a time, until that has its reply.
 class LargeCommandUpload {
  public:
   LargeCommandUpload(uint64_t session, CommandSink& sink, const RequestParser& parser, InputBuffer& input,
@@ -75,11 +73,11 @@ class LargeCommandUpload {
   bool waits() const { return wanted() || (room_ == Room::kAnswering && parser_.announced() > kLargeCommandBytes); }
   bool slow() const { return slow_bytes_ > 0; }
 
-  bool seek_room();  // Reserves memory if a large command is arriving. True: the session has to wait for that memory.
+  bool seek_room();  // true: it has asked for room, and none is there
   void granted(size_t bytes);
   void leave_room(bool answered);
   void release();
-  bool watch();  // Checks the pace of the upload. True: it is slow, and slow senders hold too much memory already.
+  bool watch();  // true: it comes slowly, and slow senders hold too much already
   void count_slow(size_t bytes) { all_slow_bytes_ += bytes - std::exchange(slow_bytes_, bytes); }
 
  private:
@@ -92,8 +90,8 @@ class LargeCommandUpload {
   InputBuffer& input_;
   size_t& all_slow_bytes_;
   Room room_ = Room::kNone;
-  std::optional<size_t> seen_;  // How many bytes of the command had arrived at the last call of watch().
-  size_t slow_bytes_ = 0;       // This session's part of all_slow_bytes_.
+  std::optional<size_t> seen_;  // when watch() looked last
+  size_t slow_bytes_ = 0;       // in all_slow_bytes_
 };
 
 }  // namespace cairn::server

@@ -24,25 +24,24 @@ struct SessionLimits {
   // When either is reached no further command is read until replies have left: the bound of a pipeline.
   size_t outstanding_commands_max = 10'000;
   size_t pending_bytes_max = 64 * 1024 * 1024;  // requests without a reply, held replies and output
-  // No further command is read either while replies of this total size are expected from other nodes or from disk,
-  // because these cannot be stopped if the client reads none. A new connection may have 8 such commands under way, and
-  // more as small replies come.
+  // Likewise when so much is expected of replies that come from other nodes or from disk: nobody can call them back
+  // when the client reads none of them. A new connection has 8 such commands under way, and more as small replies come.
   size_t expected_bytes_max = 4 * 1024 * 1024;
-  // With this much unsent output no further command runs, but requests are still read, because they take less memory
-  // than their replies. Once `input_rest` bytes of them have come, commands run again: the client seems to read only
-  // after it has sent everything.
+  // With so much unsent output no further command is executed either, but requests are read: they take less memory than
+  // their replies. A client that goes on sending until `input_rest` has come waits, it seems, for being read before it
+  // reads, and is served on.
   size_t output_rest = 1024 * 1024;
   size_t input_rest = 256 * 1024;
-  // After this much time on one connection's commands, other connections are served first.
+  // After so much work on one connection's commands others come first.
   Duration slice = kMillisecond;
 };
 
 struct SessionOptions {
   SessionLimits limits;
-  std::string peer_address;   // "host:port" of the client
-  std::string local_address;  // "host:port" it connected to
-  bool cluster_port = false;  // The client has connected to the port that the slot map names for cluster clients only.
-  int fd = -1;                // The socket's descriptor. It is only shown to clients, and never used for I/O.
+  std::string peer_address;       // "host:port" of the client
+  std::string local_address;      // "host:port" it connected to
+  bool cluster_port = false;      // that address is the one that the slot map names for cluster clients alone
+  int fd = -1;                    // only shown
   CommandStats* stats = nullptr;  // may be null; outlives the session
   bool tls = false;
   std::string certificate_name = {};  // with client.tls_user: cn, the common name of the client's verified certificate
@@ -59,13 +58,13 @@ class Session {
 
   uint64_t id() const { return client_.id; }
   const ClientState& client() const { return client_; }
-  // take_over() continues a connection of another session, which has answered the commands in `queued` with QUEUED.
+  // The client comes from another session, which has answered the commands in `queued` with QUEUED.
   using Queued = std::vector<std::vector<std::string>>;
   void take_over(ClientState client, const Queued& queued);
 
   // Bytes from the client, in any pieces.
   void on_input(std::string_view bytes);
-  // Takes input without a copy: read into input_space(), then call input_filled(), with no other call in between.
+  // The same without a copy: read into input_space(), then say how much was read. No other call in between.
   std::span<char> input_space(size_t bytes) { return input_.space(bytes); }
   void input_filled(size_t bytes);
 
@@ -74,12 +73,11 @@ class Session {
   void on_client_end();
 
   // Bytes for the client. The owner sends from the front and consumes what was sent, or takes everything. Once it is
-  // empty the owner calls on_output_sent(), which goes on with commands that had to wait.
+  // empty he calls on_output_sent(), which goes on with commands that had to wait.
   OutputBuffer& output() { return output_; }
   const OutputBuffer& output() const { return output_; }
   void on_output_sent();
-  // True: there is more to run, and other connections come first. The owner calls go_on() in the next iteration of its
-  // event loop.
+  // True: there is more to run, and other connections come first. The owner calls go_on() in his next turn.
   bool yields() const { return yields_; }
   void go_on();
 
@@ -87,11 +85,11 @@ class Session {
   // sink before it returns. A sequence that is unknown or was answered before is ignored. `at` is its time, or 0.
   void deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
-  // Sends a pub/sub message or a cache invalidation. Never call it while a command of this connection runs. `shared`
-  // has the same bytes, or is null. A client with client.pubsub_hard_bytes of unread output is disconnected.
+  // A message or an invalidation, never while a command of this connection runs. `shared` has the same bytes, or is
+  // null. A client that has not taken client.pubsub_hard_bytes is killed.
   void push(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
-  // Sends a cache invalidation right after the reply of `sequence`, or after the next reply if that one has left.
-  // Requires: outstanding_commands() > 0.
+  // An invalidation leaves right behind that reply, or behind the next one if that has left. Requires:
+  // outstanding_commands().
   void push_behind(uint64_t sequence, std::string_view bytes);
   bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest(); }
 
@@ -104,11 +102,11 @@ class Session {
   }
   // True: nothing is to be answered or sent, whatever else may come.
   bool idle() const { return replies_.empty() && output_.empty() && !postponed_ && !yields_; }
-  // Frees the buffers that an idle connection keeps for the next command.
+  // Gives back what an idle connection keeps for the next command.
   void trim();
   // The memory that reserve_room() refused is there: read on.
   void room_granted(size_t bytes);
-  // Call this every quarter of a second. It releases the memory reserved for a large command that arrives too slowly.
+  // Every quarter of a second: takes the room of a large command that comes slowly.
   void watch_upload();
   // True: close the connection as soon as output() is sent. Nothing more will be read or answered.
   bool wants_close() const { return (client_.closing && replies_.empty()) || client_.killed; }
@@ -117,7 +115,7 @@ class Session {
   void kill();
   void on_close();
 
-  // Whether a command waits, as for the end of a CLIENT PAUSE.
+  // A command waits for the end of a CLIENT PAUSE.
   bool postponed() const { return postponed_; }
   void resume();
   bool blocked() const { return sender_.barrier() == Barrier::Kind::kBlocked || postponed_; }
@@ -127,7 +125,7 @@ class Session {
   size_t pending_bytes() const { return output_.size() + replies_.held_bytes(); }
   size_t outstanding_commands() const { return replies_.size(); }
   size_t input_bytes() const { return input_.size(); }
-  // Returns the memory that this session and its buffers take.
+  // Buffers of this connection.
   size_t memory_bytes() const {
     return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
   }
@@ -174,7 +172,7 @@ class Session {
   void take_way(const Invocation& command);
 
   CommandSink& sink_;
-  SessionHub& hub_;  // The hub of `sink_`.
+  SessionHub& hub_;  // the sink's
   SessionOptions options_;
   ClientState client_;
   RequestParser parser_;
@@ -191,7 +189,7 @@ class Session {
   LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
 
   const Instant created_;
-  size_t command_bytes_ = 0;  // The size of the current command, which lies at the front of the input.
+  size_t command_bytes_ = 0;  // at the front of the input
   bool processing_ = false;
   bool postponed_ = false;
   bool client_ended_ = false;

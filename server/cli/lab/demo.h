@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-// Runs the demo until a signal comes, and returns the exit code. Without --lab it also ends when its last node exits.
+// Runs until a signal comes, and returns the exit code. A demo without a lab also ends with its last node.
 int run_demo(const DemoOptions& options);
 
 }  // namespace cairn::server

@@ -36,9 +36,9 @@ struct CliCommand {
   std::string_view summary;
   std::vector<CliArgument> arguments = {};
   bool takes_settings = false;
-  // Runs the command and returns the exit code. It is empty for an entry that only groups subcommands.
+  // Runs the command and returns the exit code. The heading of a group has none.
   std::function<int(const CliInput&)> run = {};
-  // Options that this command refuses with an explanation, because what they set cannot be changed after creation.
+  // Options that the command lacks because their choice can never be changed.
   std::vector<std::string_view> fixed = {};
 };
 

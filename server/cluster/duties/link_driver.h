@@ -24,22 +24,20 @@ class LinkDriver final : public TransportEvents {
     Transport* transport;
   };
   struct Pulse {
-    bool moves = false;  // The main event loop (the range loop) and its log are making progress.
-    bool calm = false;   // The node has written nothing for some seconds, so it may send fewer heartbeats.
-    // The delay for each written byte, in picoseconds, that lets this node's flushes keep up.
-    uint64_t write_delay_ps = 0;
+    bool moves = false;           // the range loop and its log
+    bool calm = false;            // see LinkOptions
+    uint64_t write_delay_ps = 0;  // see HeartbeatFrame
   };
   // `report` and `pulse` run on the range loop.
   LinkDriver(Environment env, NodeId self, Incarnation incarnation, const LinkOptions& options, bool first_life,
              std::function<void(const PeerReport&)> report, std::function<Pulse()> pulse);
   ~LinkDriver() override;
 
-  void start();  // Call it on the link loop, the event loop that handles heartbeats.
-  // Callable on any loop. A peer that has left has an empty address.
-  void set_peers(std::vector<std::pair<NodeId, std::string>> peers);
-  void stop(bool relinquish);  // Call it on the link loop. With `relinquish` the peers may elect new leaders at once.
-  // Hands the queued reports about peers to the range loop, which calls this at the end of each iteration. Heartbeats
-  // that change nothing wait for this call, so that they do not wake an idle loop.
+  void start();  // link loop
+  void set_peers(
+      std::vector<std::pair<NodeId, std::string>> peers);  // any loop; addresses, empty for those that have left
+  void stop(bool relinquish);                              // link loop
+  // Range loop, at the end of each turn. Heartbeats that change nothing wait for it: they do not wake an idle loop.
   void deliver();
 
   void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) override;
@@ -47,32 +45,30 @@ class LinkDriver final : public TransportEvents {
   void on_call(std::string request, Transport::CallDone done) override;
 
  private:
-  struct Shared {  // The state that both event loops use. Queued tasks keep it alive after the LinkDriver is gone.
+  struct Shared {  // outlives this object in tasks that are still queued
     std::atomic<Instant> progress{0};
     std::atomic<bool> news{false};  // deliver() has something to do
     std::mutex mutex;
-    std::vector<PeerReport> reports;  // The reports that wait for deliver(), oldest first. `mutex` guards them.
+    std::vector<PeerReport> reports;  // under the mutex, in order
     std::atomic<uint64_t> write_delay_ps{0};
     std::atomic<bool> calm{false};
-    bool stopped = false;      // Only the link loop uses this flag.
-    bool reports_off = false;  // Only the range loop uses this flag.
+    bool stopped = false;      // link loop
+    bool reports_off = false;  // range loop
   };
   void tick();
   void pass_on(const PeerReport& report);
 
-  // After a stall this long, peers stop renewing this node's leases.
-  static constexpr Duration kStandstill = 2 * kSecond;
-  // A longer gap between two ticks means that the whole process was paused.
-  static constexpr Duration kTickMax = 100 * kMillisecond;
+  static constexpr Duration kStandstill =
+      2 * kSecond;  // a range loop or log without progress for so long loses support
+  static constexpr Duration kTickMax = 100 * kMillisecond;  // more between two ticks was a pause of the whole process
   Environment env_;
   std::function<void(const PeerReport&)> report_;
   std::function<Pulse()> pulse_;
   NodeLinks links_;
   std::shared_ptr<Shared> shared_;
-  // The last state of each peer that was reported to the range loop. Only the link loop uses it.
-  std::map<NodeId, consensus::PeerLiveness> passed_on_;
-  Instant progress_seen_ = 0, ticked_at_ = 0;  // Only the link loop uses these two.
-  Duration still_for_ = 0;  // For how long the range loop or its log has made no progress. Only the link loop uses it.
+  std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop
+  Instant progress_seen_ = 0, ticked_at_ = 0;            // link loop
+  Duration still_for_ = 0;                               // link loop
 };
 
 }  // namespace cairn::server

@@ -46,15 +46,15 @@
 namespace cairn::server {
 
 struct ForwardingMetrics {
-  Counter forwarded;  // The commands that were sent to another node.
-  Counter refused;    // The commands that their receiver refused, because it was not the leader.
-  Counter expired;    // The commands that found no leader, or no range, within cluster.wait_for_leader.
-  Counter doubted;    // The commands whose reply was lost, so that a leader was asked for their outcome.
-  Counter lost;       // The commands whose outcome no node could tell.
-  Counter withdrawn;  // The waiting commands that were dropped because their client had closed the connection.
+  Counter forwarded;  // sent to another node
+  Counter refused;    // answered: not the leader
+  Counter expired;    // no leader, or no range, within cluster.wait_for_leader
+  Counter doubted;    // the reply was lost, and a leader was asked for it
+  Counter lost;       // nobody could tell the outcome
+  Counter withdrawn;  // had to wait, and its client had closed the connection
 };
 
-// After a client has closed its side of the connection, its command may still look for a leader for this long.
+// For so long a command of a client that has closed its side may look for its leader. It has not waited by then.
 inline constexpr Duration kClosedClientGrace = 250 * kMillisecond;
 
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
@@ -66,11 +66,10 @@ std::string sent_back_reply(const CommandCall& call);
 struct Destination {
   enum class Kind : uint8_t {
     kRange,
-    kUnknown,   // No known range has the command's slot just now.
-    kReshaped,  // The command is bound to a range whose bounds have changed, and gets the reply kReshaped.
-    kDeleted,   // The command's keyspace was deleted, so the reply is kKeyspaceDeleted.
-    // The command needs all keys in one range, but that range has split. Its session runs it again as a transaction.
-    kSplit,
+    kUnknown,   // no range has its slot just now
+    kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
+    kDeleted,   // its keyspace: the reply is kKeyspaceDeleted
+    kSplit,     // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
   };
   Kind kind = Kind::kRange;
   RangeId range = {};
@@ -79,22 +78,19 @@ struct Destination {
 class ForwardingHost {
  public:
   virtual ~ForwardingHost() = default;
-  // Returns where the command has to run now. `range` is the range for which it was queued.
+  // `range`: the one that the command was added for.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
-  // Whether a local follower replica is serving reads of this connection in this range.
-  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }
+  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
   // This node is the leader of the range, even if it takes no commands just now.
   virtual bool is_elected(RangeId /*range*/) const { return false; }
-  // leads() says whether this node leads the range and can run commands now. execute_here() then runs one, and returns
-  // true if `reply` holds the answer, or false if the answer comes later by deliver().
+  // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
-  // Returns the node to send the range's commands to. 0: unknown. This node: it is about to lead, so the commands wait.
+  // Who should get a command of the range; 0 = unknown, this node = it is about to lead (wait).
   virtual NodeId leader_of(RangeId range) = 0;
   virtual void learn_leader(RangeId range, NodeId leader) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // Returns the range's term and commit index as known here. None: the range does not store the replies of forwarded
-  // writes, so a lost reply cannot be recovered.
+  // None: the range keeps no receipts, so nobody can be asked about its writes.
   virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }
   virtual void inquire(InDoubtQuery inquiry) = 0;
   // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
@@ -107,19 +103,17 @@ class Forwarding {
  public:
   Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader)
       : loop_(loop), host_(host), relay_(relay), wait_for_leader_(wait_for_leader) {}
-  // Call it before the first command. It starts the request numbers from the node's boot counter, so that a late answer
-  // to a request from before a restart matches no request.
+  // Before the first command. Requests of two lives of a node have different numbers: a late answer to the former one
+  // is for nobody.
   void begin_life(Incarnation incarnation) { floor_ = next_request_ = (incarnation.value << kRequestBits) + 1; }
 
   // True if commands of this connection for this range are under way or waiting: a new one has to queue behind them.
   bool busy(uint64_t session, RangeId range) const {
     return !streams_.empty() && streams_.find({session, range}) != streams_.end();
   }
-  // Queues a command for forwarding. A command that has waited before brings its `deadline`, which is earlier than the
-  // usual cluster.wait_for_leader from now.
+  // `deadline`: earlier than cluster.wait_for_leader from now, for a command that has waited before.
   void add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline = kNever);
-  // Adds a write that ran on this node, and whose log entry may or may not have committed. The client gets `reply` if
-  // it has. Otherwise the command runs again.
+  // A command that ran here. It gets `reply` if the entry in doubt has committed, and else runs again.
   void add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
                    std::string reply, Instant deadline);
   // Commands whose range this node does not know yet (it is starting, or the cluster has none): one queue for each
@@ -128,14 +122,12 @@ class Forwarding {
     return (unrouted_.size() > 0 && unrouted_.has(session)) || (!outdated_.empty() && has_outdated(session));
   }
   void add_unrouted(uint64_t session, const CommandCall& call);
-  void route_all();  // Tries again to route the commands whose range was unknown.
-  // Reports that these ranges (sorted) have lost slots. The commands that wait for them go to the new ranges. Until
-  // those are answered, later commands of their connections are held back, so that none overtakes them.
+  void route_all();  // the ranges may be known now
+  // These ranges (sorted) have lost slots. What waits for them goes to the new ranges, and until it is answered its
+  // connection is unrouted(): so nothing overtakes it.
   void ranges_changed(const std::vector<RangeId>& ranges);
-  // Holds back a connection's later commands until its follower reads in a range that has lost slots are answered.
-  void outdate(uint64_t session, RangeId range) { outdated_.insert({session, range}); }
-  // Holds back the later commands of a connection until its script, which a leader has returned to be run as a
-  // transaction across ranges, is answered.
+  void outdate(uint64_t session, RangeId range) { outdated_.insert({session, range}); }  // likewise for reads_beside()
+  // A script has come back, to run as a transaction. Later commands of its connection wait here until it is answered.
   void hold_behind(const ReplyAddress& script) { scripts_.emplace(script.id, script.sequence); }
   void go_on_behind(const ReplyAddress& answered) {
     if (!scripts_.empty() && scripts_.erase({answered.id, answered.sequence}) != 0) script_answered(answered.id);
@@ -150,21 +142,21 @@ class Forwarding {
   void on_piece(NodeId from, const ForwardPieceFrame& frame);
   // The connection to `peer` is gone or it no longer answers.
   void peer_lost(NodeId peer);
-  // Reports that the commands queued for `peer` were never sent: the large ones if `large`, and otherwise the small
-  // ones. They are tried again, writes too, until their deadline.
+  // Of what waits for an answer of `peer`, nothing of the large commands, or nothing but these, has left: it is tried
+  // again, writes too, until its time is over.
   void peer_unsent(NodeId peer, bool large);
-  // Reports that the commands which the node `hop` was to relay to `peer` may be lost.
+  // What `hop` was to pass on to `peer` may be gone.
   void relay_lost(NodeId peer, NodeId hop);
-  // Reports that the client has closed its side. Its commands that wait for a leader, now or later, are answered with
-  // kClientClosed, unless they are queued after a command that is under way.
+  // What waits for a leader is answered with kClientClosed, unless it is behind something under way, and so is what
+  // would have to wait later.
   void client_closed(uint64_t session);
   bool closed(uint64_t session) const { return !closed_.empty() && closed_.contains(session); }
-  // Reports that the client's connection is gone. None of its waiting commands is started any more.
+  // The connection is gone: nothing of it begins any more.
   void session_closed(uint64_t session);
   // Answers what waited too long and tries everything else that waits.
   void pump_all();
   void pump_later(Duration delay);
-  void fail_all(std::string_view error);  // At shutdown, answers all commands with this error.
+  void fail_all(std::string_view error);  // shutdown
   size_t waiting() const { return requests_.size() + waiting_ + unrouted_.size(); }
   const ForwardingMetrics& metrics() const { return metrics_; }
 
@@ -174,20 +166,18 @@ class Forwarding {
     OwnedCommand command;
     Instant arrived = 0;
     Instant deadline = 0;
-    uint64_t request = 0;  // The number under which the command was sent to `peer`. 0: it waits to be sent.
+    uint64_t request = 0;  // 0 = waiting; otherwise sent to `peer`
     RangeId range;
     NodeId peer;
     NodeId hop;
     Instant sent = 0;
     uint32_t lost = 0;              // times that it was sent in vain
-    std::string pieces;             // The fragments of a long reply that have arrived so far.
-    std::optional<KeyHashes> keys;  // The hashes of the command's keys. They are computed when they are first needed.
-    // Set if the leader was asked to store the reply, so that it can be recovered if it is lost.
-    std::optional<KnownLog> log;
-    // The reply was lost, and a leader is being asked for the outcome. The command still counts as sent.
-    bool asking = false;
-    bool doubted = false;    // The command's outcome is unknown now, or was at some time.
-    bool overtaken = false;  // a later write of one of its keys may have been applied
+    std::string pieces;             // of its reply, as far as they have come
+    std::optional<KeyHashes> keys;  // made when they are first compared
+    std::optional<KnownLog> log;    // The command has asked for a receipt.
+    bool asking = false;            // it is in doubt, and counts as sent
+    bool doubted = false;           // now or before
+    bool overtaken = false;         // a later write of one of its keys may have been applied
     const KeyHashes& prints() { return keys ? *keys : keys.emplace(command); }
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
@@ -196,25 +186,19 @@ class Forwarding {
   struct StreamState {
     uint64_t epoch = 0;
     size_t sent = 0;
-    // The most commands that may be sent and unanswered. It drops to 1 when a leader returns a command to be run as a
-    // transaction, because the leader then refuses all later ones.
+    // So many items may be away. A leader refuses all that follow a command which it sends back, so that shrinks it.
     size_t window = SIZE_MAX / 2;
-    // pump() is running, so a nested call leaves new commands to the outer one.
-    bool pumping = false;
-    // A command was refused. Nothing is sent again until all sent commands have been answered or refused.
-    bool refused = false;
-    // Some unanswered command may be a read whose reply the leader does not store, so it may have to run again.
-    bool reads = false;
-    // A write has had to wait for a read. From then on, leaders store the replies of reads that precede writes.
-    bool read_receipts = false;
-    bool long_reads = false;    // A reply to a read was too long for the leader to store it for recovery.
-    bool lacks_leader = false;  // The queued commands wait because their range has no known leader.
-    // A leader has returned a command to be run as a transaction, which explains why it refuses later ones.
-    bool sent_back = false;
-    // How often since the last answer the timeout was extended because a leader held a command without running it.
-    uint8_t credits = 0;
-    Instant heard = 0;          // When the last reply, or a fragment of one, arrived.
-    Instant patient_until = 0;  // No item that waits is given up before this time.
+    bool pumping =
+        false;  // a reply that pump() delivers may bring the next command of the stream: the outer call takes it
+    bool refused = false;        // some item came back: everything sent has to come back before anything is sent again
+    bool reads = false;          // some item that is away may be a read without a receipt
+    bool read_receipts = false;  // A write has waited for a read, so reads before writes ask for receipts.
+    bool long_reads = false;     // A reply to a read was too long to be worth a receipt.
+    bool lacks_leader = false;   // What waits here waits for a leader.
+    bool sent_back = false;      // A leader has sent a command back (leaving.h), which explains its refusals.
+    uint8_t credits = 0;         // Leaders have held commands so often since the last answer, and not run them.
+    Instant heard = 0;           // when the last answer, or a piece of one, has come
+    Instant patient_until = 0;   // No item that waits is given up before this time.
   };
   struct Stream : StreamState {
     Items items;
@@ -251,37 +235,30 @@ class Forwarding {
   static bool follows_read(Stream& stream, Item& next);
   static bool precedes_write(Stream& stream, Item& read);
   bool may_send(RangeId range, Stream& stream, Item& item);
-  // Returns the frame that forwards the command, or an empty string if the command is too long.
-  std::string encode(uint64_t session, const Stream& stream, const Item& item);
+  std::string encode(uint64_t session, const Stream& stream, const Item& item);  // empty: it is too long
   void send_next(Streams::iterator at, Item& item, std::string frame);
 
   const Loop& loop_;
   ForwardingHost& host_;
   Relay& relay_;
-  const Duration& wait_for_leader_;  // A reference to the setting, which may change while the node runs.
+  const Duration& wait_for_leader_;  // an option that may change
   Instant pump_at_ = kNever;
   Instant last_leader_search_ = 0;
   Streams streams_;
-  // Map nodes kept for reuse, because a pipeline over many ranges opens a stream for nearly every command.
-  std::vector<Streams::node_type> spare_streams_;
-  // Counts the removals from `streams_`. While it is unchanged, iterators into that map stay valid.
-  uint64_t streams_ended_ = 0;
-  ForwardFrame frame_;  // This buffer is kept only to save allocations.
+  std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
+  uint64_t streams_ended_ = 0;                     // While it stays the same, so do the iterators.
+  ForwardFrame frame_;                             // scratch
   UnroutedCommands unrouted_;
-  // The connections and ranges that had commands under way when the range lost slots. Those may have ended since.
-  std::set<Key> outdated_;
+  std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   boost::unordered_flat_map<uint64_t, Request> requests_;
-  // The scripts that hold back later commands of their connection, by session and sequence number.
-  std::set<std::pair<uint64_t, uint64_t>> scripts_;
-  std::set<uint64_t> closed_;  // connections whose clients have closed their side
-  // When each node last answered a large command, which shows that it is working on the other large ones.
-  std::map<NodeId, Instant> large_heard_;
+  std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
+  std::set<uint64_t> closed_;                        // connections whose clients have closed their side
+  std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others
   uint64_t next_request_ = 1;
-  uint64_t floor_ = 1;  // Every write with a lower request number has had its answer.
-  // The last epoch given to any stream of forwarded commands. Epochs are never reused, because other nodes remember
-  // which ones they have refused, even after the stream has ended.
+  uint64_t floor_ = 1;  // no write with a lower request is without an answer
+  // Of all streams: other nodes remember what they refused of one that has ended, and another may follow it.
   uint64_t last_epoch_ = 0;
-  size_t waiting_ = 0;  // The number of queued commands that have a range and are not sent yet.
+  size_t waiting_ = 0;  // items of streams that are not sent
   ForwardingMetrics metrics_;
 };
 

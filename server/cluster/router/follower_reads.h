@@ -1,8 +1,7 @@
 // Reads that this node's replicas answer while they follow, for connections that sent READONLY
 // (docs/internals/decisions/follower-reads.md). Linearizable: the leader is asked how far its log is committed, once
-// for all reads of one iteration of the event loop, and a read runs here when that much is applied. Bounded: an answer
-// of the leader is good for some time. The consistency SESSION asks the leader only after the connection has used it,
-// and ONE never does.
+// for all reads of a turn, and a read runs here when that much is applied. Bounded: an answer of the leader is good for
+// some time. The consistency SESSION asks the leader only after the connection has used it, and ONE never does.
 #pragma once
 
 #include <deque>
@@ -31,9 +30,9 @@ class Replica;
 class SessionHub;
 
 struct FollowerReadMetrics {
-  Counter served;     // The reads that a local follower has answered.
-  Counter rounds;     // How often a leader was asked for its commit index.
-  Counter passed_on;  // The reads that had to be forwarded to the leader after all.
+  Counter served;     // answered here
+  Counter rounds;     // times that a leader was asked
+  Counter passed_on;  // went to the leader after all
   KeyLookupMetrics lookups;
 };
 
@@ -46,42 +45,36 @@ class FollowerReads : ShardPart {
   bool busy(uint64_t session, RangeId range) const {
     return !streams_.empty() && streams_.find({session, range}) != streams_.end();
   }
-  // The connections that have follower reads under way in this range.
-  std::vector<uint64_t> sessions_of(RangeId range) const;
+  std::vector<uint64_t> sessions_of(RangeId range) const;  // that are busy()
   enum class Taken : uint8_t {
-    kNo,       // The caller has to forward the command to the leader.
-    kLater,    // The command was taken, and its reply is delivered later.
-    kReplied,  // The reply has been written to `reply`.
+    kNo,       // to be forwarded
+    kLater,    // the reply is delivered
+    kReplied,  // into `reply`
   };
-  // Offers a client's command to the local follower. Call it if another node leads the range, or if the connection is
-  // busy() with follower reads.
+  // A command of a connection of this node, whose range is led elsewhere, or for which the connection is busy().
   Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
 
-  // Notes that a command of the connection runs on another node, and so may see newer data than the local replica has.
-  // Without `range` this holds for all ranges.
+  // A command of the connection runs elsewhere, so it may see more than the replica here has. Without a range: in any.
   void passed_by(uint64_t session, std::optional<RangeId> range = std::nullopt) {
     if (!seen_.empty()) forget_seen(session, range);
   }
 
-  // Whether some reads are waiting for ask() to request the commit index from their leader.
+  // Reads were taken that no leader has been asked for yet.
   bool gathering() const { return !gathered_.empty(); }
   void ask();
-  // Runs the reads that have waited for the range's local replica to apply more of its log.
-  void applied(RangeId range);
-  void expire();  // Forwards the reads to the leader that have waited too long for a lagging replica.
+  void applied(RangeId range);  // the replica may have gone on
+  void expire();                // reads whose replica lags go to the leader
   void session_closed(uint64_t session);
-  void fail_all(std::string_view error);  // At shutdown, answers all waiting reads with this error.
+  void fail_all(std::string_view error);  // shutdown
   const FollowerReadMetrics& metrics() const { return metrics_; }
 
  private:
   struct Read;
   using Reads = std::list<std::shared_ptr<Read>>;
-  // The follower reads of one connection in one range. They may overtake each other. Any other command waits for all of
-  // them.
+  // Of one connection for one range. Reads overtake each other; whatever else comes waits for all of them.
   struct Stream {
     size_t reads = 0;
-    // The commands that wait for the reads to end, each with its time of arrival.
-    std::deque<std::pair<OwnedCommand, Instant>> behind;
+    std::deque<std::pair<OwnedCommand, Instant>> behind;  // and when they have come
   };
   using Key = std::pair<uint64_t, RangeId>;
   struct Known {
@@ -107,13 +100,11 @@ class FollowerReads : ShardPart {
   SessionHub& hub_;
   std::map<Key, Stream> streams_;
   std::map<RangeId, Reads> gathered_;
-  std::map<RangeId, Reads> waiting_;  // The reads that wait for the local replica to apply the log far enough.
+  std::map<RangeId, Reads> waiting_;  // for the replica to apply what they need
   std::map<uint64_t, std::shared_ptr<Read>> fetching_;
   uint64_t next_fetch_ = 1;
-  // The latest commit index that the leader of each range has reported. It is unused if reads are linearizable.
-  std::map<RangeId, Known> known_;
-  // For each connection and range, the applied log index that its last follower read has seen.
-  std::map<Key, LogIndex> seen_;
+  std::map<RangeId, Known> known_;  // newest answer by range; empty if linearizable
+  std::map<Key, LogIndex> seen_;    // by the reads of sessions
   FollowerReadMetrics metrics_;
 };
 

@@ -27,51 +27,44 @@ struct ClusterRecord {
   std::string uuid;            // 16 bytes
   uint32_t initial_nodes = 1;  // members to wait for before the ranges are created
   bool whole = false;          // `sharding: whole` for the default keyspace
-  uint32_t ranges = 16;        // The number of ranges with which the default keyspace is created.
+  uint32_t ranges = 16;        // of the default keyspace at creation
   uint32_t replication_factor = 3;
   uint32_t level = kFirstLevel;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
-  // The highest keyspace id and database number that were ever given out, also to keyspaces that are deleted.
+  // The highest ones that were given out, also to keyspaces that are deleted.
   uint32_t last_keyspace = 0, last_number = 0;
-  // New ranges get higher ids than this. Deletions and recoveries raise it, so that no id is used twice.
-  RangeId last_range = {};
-  // What recoveries from a lost majority (quorum_loss_planner.h) have written off: the nodes, and the ranges that had
-  // no usable replica left.
+  RangeId last_range = {};  // as of the last deletion or recovery
+  // By recoveries (quorum_loss_planner.h): the nodes, and the ranges whose replicas were of no use any more.
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
-  // The cluster was created with separate ports for cluster clients, so each node opens one without being told.
-  bool cluster_ports = false;
-  // The least number of ranges of the default keyspace, as set at its creation. 0: the same as `ranges`. This field and
-  // the next one are stored only from the cluster level kSoleRangeLevel on.
-  uint32_t ranges_min = 0;
-  // The keyspaces that have recently (within the settle time) had commands on several slots.
-  std::set<KeyspaceId> crossing = {};
+  bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
+  // These two exist from kSoleRangeLevel on.
+  uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
+  std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
 
 enum class Membership : uint8_t {
   kUp,
-  kDrained,  // The node leads no range that another node can lead.
-  kLeaving,  // The node's replicas are moving to other nodes.
-  kLost,     // Like kLeaving, but the node never comes back: another node has its address, or it was declared lost.
-  kGone,     // The node has left the cluster. Its id is not used again.
+  kDrained,  // it leads nothing that another node can lead
+  kLeaving,  // its replicas move away
+  kLost,     // the same, and it never comes back: another node has its address, or it was given up
+  kGone,     // it has left; its id is not used again
 };
 std::string_view to_string(Membership membership);
 
 struct NodeRecord {
   NodeId id;
-  std::string uuid;  // The random id in the node's file IDENTITY.
+  std::string uuid;  // of its IDENTITY
   NodeAddresses addresses;
   Membership membership = Membership::kUp;
   std::string zone = {};
-  uint64_t leaves_with = 0;          // The number of replicas that the node had when it began to leave.
-  std::string cluster_address = {};  // The address of the node's port for cluster clients. Empty: it has none.
-  // The address that the slot map and MOVED replies give to clients with or without TLS. Empty: the node has no such
-  // port.
+  uint64_t leaves_with = 0;          // replicas that it had when it began to leave
+  std::string cluster_address = {};  // of its cluster port; empty: it has none
+  // The slot map and MOVED name this one to a connection of that kind. Empty: the node has no port for it.
   const std::string& map_address(bool tls) const;
-  // Whether some cluster clients are sent to a port that plain clients use too, so that the node must guess their kind.
-  bool guesses_cluster_clients() const;
+  bool guesses_cluster_clients() const;  // some of them are sent to a port that others use too
   bool leaves() const { return membership >= Membership::kLeaving; }
   std::string encode() const;
   static std::optional<NodeRecord> decode(std::string_view bytes);
@@ -96,14 +89,13 @@ class Directory {
   bool apply(std::string_view key, std::optional<std::string_view> value);
   void clear();
 
-  // Sets the id of this node's cluster. After a restore from copied data directories, the rows name the original
-  // cluster until the leader rewrites them. The addresses in them are ignored until then.
+  // Of this node. The rows of a restored copy name another cluster until its leader has written them anew: the
+  // addresses in them are the original's, and void.
   void set_own_cluster(const std::string& uuid);
   bool foreign() const { return cluster_ && !own_cluster_.empty() && cluster_->uuid != own_cluster_; }
 
   const std::optional<ClusterRecord>& cluster() const { return cluster_; }
-  // The members, without those that have left the cluster.
-  const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }
+  const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }  // without those that are gone
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
@@ -111,15 +103,12 @@ class Directory {
     return ranges_version_;
   }  // rises with every change of ranges, keyspaces or indexes
   const std::set<RangeId>& with_orders() const { return with_orders_; }
-  // The planner's latest decisions about ranges that this process has seen.
-  const std::deque<RangeDecision>& decisions() const { return decisions_; }
+  const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
   sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
-  uint32_t first_ranges(KeyspaceId id = {}) const;  // The number of ranges with which the keyspace was created.
-  // The rebalancing policy `dynamic` does not merge the keyspace into fewer ranges than this.
-  uint32_t ranges_min(KeyspaceId id = {}) const;
+  uint32_t first_ranges(KeyspaceId id = {}) const;  // The keyspace began with so many.
+  uint32_t ranges_min(KeyspaceId id = {}) const;    // With the policy dynamic it merges no further.
   uint32_t replication_factor(KeyspaceId id = {}) const;
-  // Returns the slot map of a keyspace. Clients are told the one of the keyspace `default`. In an ordered keyspace, the
-  // slot of a range is its position in the order of the ranges.
+  // Clients are told that of `default`. In an ordered keyspace the slot of a range is its place among the others.
   const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
   bool whole() const { return cluster_ && cluster_->whole; }
   uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
@@ -138,17 +127,15 @@ class Directory {
     uint64_t hash = 0;
   };
   const Shared& shared(char key) const;
-  // The id of the import or restore that is active in each keyspace.
-  std::map<KeyspaceId, std::string> imports() const;
-  // The number of the keyspace's active import, or 0. See RowView::import.
-  uint64_t import_of(KeyspaceId keyspace) const;
+  std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
+  uint64_t import_of(KeyspaceId keyspace) const;      // as in RowView
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
-  // Maps slots and keys to ranges(). The result is valid until the next row is applied.
+  // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;
   // Advertised owner of a range; 0 = none.
   NodeId owner(RangeId range) const;
-  // The node to which `self` redirects the clients of a slot. Null: it serves them itself, if need be by forwarding. If
-  // the slot map advertises a slot on another node than the owner of its range, both nodes serve it.
+  // The node to which `self` sends the clients of a place. Null: it serves them itself, if need be by forwarding.
+  // A lent slot is served both by its borrower and by the owner of its range.
   const NodeRecord* other_owner(KeyPlace place, NodeId self) const;
 
  private:
@@ -160,17 +147,16 @@ class Directory {
   std::string own_cluster_;
   std::optional<ClusterRecord> cluster_;
   std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
-  // The present members, without any addresses that stem from the original of a restored cluster.
-  std::map<NodeId, NodeRecord> nodes_;
+  std::map<NodeId, NodeRecord> nodes_;     // without addresses that are void
   std::map<RangeId, sharding::RangeDescriptor> ranges_;
   uint64_t ranges_version_ = 0;
   std::set<RangeId> with_orders_;
-  std::deque<RangeDecision> decisions_;  // The planner's latest decisions, sorted by time.
+  std::deque<RangeDecision> decisions_;  // by time
   std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};
   std::map<KeyspaceId, KnownIndexes> indexes_;
   std::map<char, Shared> shared_;
-  std::map<RangeId, NodeId> owners_;                     // The node that `slot_maps_` advertises for each range.
+  std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made
 };
 

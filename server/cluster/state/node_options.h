@@ -1,4 +1,4 @@
-// The options of a node, and the environment that it runs in: event loops, file system and network.
+// What a node is started with, and what it is given to live on.
 #pragma once
 
 #include <functional>
@@ -26,26 +26,22 @@ namespace cairn::server {
 
 struct NodeOptions : config::NodeSettings {
   std::string data_dir;
-  NodeAddresses addresses;  // The addresses that the node advertises to peers and clients.
-  // The address of the port for cluster clients that the node offers to a new cluster. Empty: none.
-  std::string cluster_address;
-  bool bootstrap = false;      // create a cluster (bootstrap_check.h); no effect on existing data
-  uint32_t initial_nodes = 1;  // with bootstrap: the ranges are created once so many have joined
-  // With bootstrap: the operator has set `ranges`, so the keyspace `default` never has fewer ranges.
-  bool ranges_named = true;
+  NodeAddresses addresses;          // to advertise
+  std::string cluster_address;      // of the cluster port that it offers to a new cluster; empty: none
+  bool bootstrap = false;           // create a cluster (bootstrap_check.h); no effect on existing data
+  uint32_t initial_nodes = 1;       // with bootstrap: the ranges are created once so many have joined
+  bool ranges_named = true;         // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer
   std::vector<std::string> join;    // peer addresses of members
   bool asks_for_users = false;      // The first commands wait until group 0 has said whether the cluster has users.
   Duration follower_staleness = 0;  // reads on followers may be as old as this; 0: linearizable
-  // While more bytes than this are proposed and not committed, writes above 1 MiB wait.
-  uint64_t large_pending_bytes = 16u << 20;
-  // The budget for the unanswered commands above 1 MiB of all connections together.
-  uint64_t large_commands_bytes = 32u << 20;
-  std::map<std::string, std::string> parameters;  // The names and values that CONFIG GET shows.
+  uint64_t large_pending_bytes = 16u << 20;       // proposed and not committed; above it writes above 1 MiB wait
+  uint64_t large_commands_bytes = 32u << 20;      // of all connections' commands above 1 MiB, until they are answered
+  std::map<std::string, std::string> parameters;  // CONFIG GET
   LinkOptions link;
   consensus::RaftOptions raft;
   storage::SharedLogOptions log;
   ReplicaOptions replica;
-  uint64_t snapshot_window_bytes = 4u << 20;  // The most bytes of a snapshot that may be sent and not yet acknowledged.
+  uint64_t snapshot_window_bytes = 4u << 20;  // sent and not confirmed by the receiver
   uint64_t snapshot_chunk_bytes = 256u << 10;
   uint64_t export_page_bytes = 1u << 20;
 };
@@ -53,11 +49,10 @@ struct NodeOptions : config::NodeSettings {
 struct ShardEnvironment : LoopEnvironment {
   storage::FileSystem* fs = nullptr;
   storage::DurableWriter* writer = nullptr;
-  storage::AsyncReader* reader = nullptr;  // Reads rows from disk asynchronously. Null: background threads do that.
-  // Reads data that is in the kernel's page cache. Null: system calls are used.
-  storage::CachedReader* cached_reader = nullptr;
-  Transport* data = nullptr;                // The transport for replication and forwarded commands. It runs on `loop`.
-  std::function<void(const Error&)> fatal;  // data of this process is not to be trusted: stop it
+  storage::AsyncReader* reader = nullptr;                // of rows; null: background threads
+  storage::CachedReader* cached_reader = nullptr;        // of what the kernel has in memory; null: system calls
+  Transport* data = nullptr;                             // on `loop`
+  std::function<void(const Error&)> fatal;               // data of this process is not to be trusted: stop it
   std::function<void(uint64_t session)> session_output;  // a session has new output
 };
 

@@ -21,37 +21,29 @@ namespace cairn::server {
 
 struct LinkOptions {
   Duration heartbeat = 25 * kMillisecond;  // between heartbeats to one peer
-  // The longest time for which a node promises, with one heartbeat reply, not to vote against the peer's leaders. It is
-  // also the time used with an older peer whose heartbeats name no duration.
+  // How long one grant of support lasts from its receipt: at most, and with a peer that names no lengths.
   Duration promise = 400 * kMillisecond;
-  // The longest silence of a peer before this node stops supporting its leaders. It is at least `promise`.
-  Duration suspicion = 800 * kMillisecond;
-  // The lower bounds of `promise` and `suspicion`, between nodes whose heartbeats name durations. 0: this node names
-  // none, like the first version.
+  Duration suspicion = 800 * kMillisecond;  // silence after which support is withdrawn, likewise; >= promise
+  // The least of both, between nodes that name lengths. 0: this node names none, like the first version.
   Duration short_promise = 100 * kMillisecond;
   Duration short_suspicion = 250 * kMillisecond;
-  // A node that has written nothing for some seconds sends fewer heartbeats, and asks for longer leases to span the
-  // gaps.
+  // For a node that has written nothing for some seconds: fewer heartbeats, and longer promises to span them.
   Duration calm_heartbeat = 75 * kMillisecond;
   Duration calm_promise = 200 * kMillisecond;
-  // If a tick is late by more than this, this process was paused, and peers are not blamed for the silence.
-  Duration pause_tolerance = 20 * kMillisecond;
+  Duration pause_tolerance = 20 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
   Duration standstill = 2 * kSecond;  // a peer that has said for so long that it makes no progress counts as lost
   uint32_t drift_ppm = 10'000;        // bound on the relative drift of two monotonic clocks
 };
 
-// The liveness of one peer, and the nodes which that peer reaches, as reported to the main event loop (the range loop).
+// What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer hears.
 struct PeerReport {
   NodeId node;
   consensus::PeerLiveness liveness;
   std::vector<NodeId> reachable;
-  // The delay for each written byte, in picoseconds, that lets the peer's flushes keep up.
-  uint64_t write_delay_ps = 0;
-  // The peer sends heartbeats but has made no progress for LinkOptions::standstill, so it counts as unreachable.
-  bool stands_still = false;
+  uint64_t write_delay_ps = 0;  // see HeartbeatFrame
+  bool stands_still = false;    // its heartbeats come, but it counts as unreachable: see LinkOptions::standstill
 
-  // Whether nothing but the end of a lease has changed since `before`.
-  bool renews(const consensus::PeerLiveness& before) const {
+  bool renews(const consensus::PeerLiveness& before) const {  // only a promise has become longer
     return before.incarnation == liveness.incarnation && before.granted == liveness.granted &&
            before.held == liveness.held && before.reachable == liveness.reachable;
   }
@@ -61,8 +53,7 @@ struct PeerReport {
 class NodeLinks {
  public:
   // `report` is called whenever something about a peer changed, also for plain renewals; the owner posts it to the
-  // range loop in order. `first_life`: the data directory is new, so the node cannot have promised anything before a
-  // restart.
+  // range loop in order. `first_life`: the data directory is new, so no promise of an earlier life can exist.
   NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& options, Transport& transport,
             std::function<void(const PeerReport&)> report, Instant now, bool first_life);
 
@@ -73,11 +64,11 @@ class NodeLinks {
   // loop and the log of this node have made progress within the last two seconds. `write_delay_ps`: see HeartbeatFrame.
   // `calm`: see LinkOptions.
   Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0, bool calm = false);
-  // Gives up the leases of this node's leaders, so that peers may elect at once. It is the last act of a graceful stop.
+  // The last act of an orderly stop: peers may elect at once.
   void relinquish();
 
  private:
-  // Tracks the longest gap between two events, such as heartbeats, in about the last minute.
+  // The longest one of the last minute or so.
   struct RecentGaps {
     Duration longest = 0, before = 0;
     Instant since = 0;
@@ -86,22 +77,20 @@ class NodeLinks {
   struct Peer {
     bool member = false;
     Incarnation incarnation;
-    // This node's support for the peer: its promise not to vote against the peer's leaders.
+    // our support for the peer
     SupportEpoch granted;     // 0 = none
     SupportEpoch last_epoch;  // highest ever granted
     Instant promised_until = 0;
-    bool refused = false;  // The peer has refused a connection, so no process listens at its address.
-    // The peer's support for this node: its promise not to vote against this node's leaders.
+    bool refused = false;  // its listener is gone
+    // the peer's support for us
     SupportEpoch held;
     Instant held_until = 0;
     Instant last_heard = 0;
-    // Since its last start, the peer has sent heartbeats that name the duration of a lease.
-    bool names_lengths = false;
-    Duration round_trip = 0;  // smoothed
+    bool names_lengths = false;  // in this life
+    Duration round_trip = 0;     // smoothed
     RecentGaps gaps;
     bool reachable = false;
-    // Since when the peer's heartbeats have said that it makes no progress. 0: it is healthy.
-    Instant unhealthy_since = 0;
+    Instant unhealthy_since = 0;  // by its heartbeats; 0: it is healthy
     bool stands_still = false;
     std::vector<NodeId> hears;
     uint64_t write_delay_ps = 0;
@@ -122,8 +111,7 @@ class NodeLinks {
   Transport& transport_;
   std::function<void(const PeerReport&)> report_;
   std::map<NodeId, Peer> peers_;
-  // Until then this node promises peers nothing, because promises from before its restart may still hold.
-  Instant silent_until_;
+  Instant silent_until_;  // after boot nobody is supported: the last life may have promised
   Instant tick_at_;
   Instant heartbeat_at_ = 0;
   RecentGaps own_pauses_;

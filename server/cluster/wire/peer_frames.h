@@ -49,36 +49,29 @@ enum class FrameKind : uint8_t {
   kLife = 50,
   kLifeReply = 51,
 };
-inline constexpr size_t kRelayHeaderMax = 64;  // The most bytes that relaying through a third node adds to a frame.
-inline constexpr size_t kForwardArgumentsMax = 1u << 20;  // The most arguments that a forwarded command may have.
+inline constexpr size_t kRelayHeaderMax = 64;             // what a node that passes a frame on adds
+inline constexpr size_t kForwardArgumentsMax = 1u << 20;  // of a forwarded command
 // First byte of a frame; 0 for an empty one.
 inline uint8_t frame_kind(std::string_view frame) { return frame.empty() ? 0 : static_cast<uint8_t>(frame.front()); }
 
 struct HeartbeatFrame {
   uint64_t sequence = 0;
-  Instant sent_at = 0;         // sender's clock; only echoed
-  Incarnation to_incarnation;  // The receiver's boot counter, as the sender knows it. 0: unknown.
-  // False: the sender's event loop or log is stuck, so the leases of its leaders must not be renewed.
-  bool healthy = true;
+  Instant sent_at = 0;            // sender's clock; only echoed
+  Incarnation to_incarnation;     // of the receiver, as the sender knows it; 0 = unknown
+  bool healthy = true;            // false: the sender's range loop or log stands still; do not renew support
   std::vector<NodeId> reachable;  // whom the sender hears
-  // The delay per written byte, in picoseconds, that lets the sender's flushes keep up.
-  uint64_t write_delay_ps = 0;
-  // For how long the receiver is asked not to vote against the sender's leaders. 0: the frame has the older format
-  // without this field.
-  Duration promise = 0;
+  uint64_t write_delay_ps =
+      0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
+  Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none
   std::string encode() const;
   static std::optional<HeartbeatFrame> decode(std::string_view frame);
 };
 struct HeartbeatReplyFrame {
   uint64_t sequence = 0;
-  Instant sent_at = 0;  // The value of HeartbeatFrame::sent_at, sent back unchanged.
-  // The number of the period in which the replier promises not to vote against the receiver's leaders. 0: no promise.
-  SupportEpoch epoch;
-  // The receiver's boot counter. The promise does not hold for a later start of the receiver.
-  Incarnation to_incarnation;
-  // For how long the replier will not vote against the receiver's leaders. 0: the frame has the older format without
-  // this field.
-  Duration promise = 0;
+  Instant sent_at = 0;         // echoed
+  SupportEpoch epoch;          // under which the replier supports the receiver until its promise ends; 0 = not
+  Incarnation to_incarnation;  // the incarnation of the receiver that is supported
+  Duration promise = 0;        // that is given; as in HeartbeatFrame
   std::string encode() const;
   static std::optional<HeartbeatReplyFrame> decode(std::string_view frame);
 };
@@ -95,33 +88,28 @@ struct ConsensusFrame {
 
 // A command for the leader of a range. The answer may come in any order.
 struct ForwardFrame {
-  uint64_t request = 0;  // The number that the sending node has given to this request.
+  uint64_t request = 0;  // of the sending node
   RangeId range;
   uint64_t session = 0;  // (sending node, session, range) is one first-in first-out stream
   uint64_t epoch = 0;    // after a refusal everything of the stream with this epoch or a lower one is refused too
   uint8_t proto = 2;
   uint16_t slot = 0;
-  std::vector<std::string_view> argv;  // views into the frame
-  uint8_t database = 0;                // This field is encoded only if it is not 0, or if `consistency` is encoded.
-  Consistency consistency = Consistency::kDefault;  // This field is encoded only if it is not the default.
-  // Sent with a write whose reply the leader shall store, so that a lost reply can be recovered. A frame with these
-  // fields has the kind kForwardWrite.
+  std::vector<std::string_view> argv;               // views into the frame
+  uint8_t database = 0;                             // sent only if it is not 0, or if the next field is
+  Consistency consistency = Consistency::kDefault;  // sent only if it is another one
+  // Of a write that wants a receipt. With it the frame is a kForwardWrite.
   struct Terms {
-    Term term;        // The leader's term as the sender knows it. A leader of another term refuses the write.
-    LogIndex commit;  // The range's commit index, as far as the sender knows.
-    // The sender will not ask for the outcome of a request with a lower number, so those stored replies may be dropped.
-    uint64_t floor = 0;
+    Term term;           // a leader of another one refuses the write
+    LogIndex commit;     // as far as the sender knows
+    uint64_t floor = 0;  // the sender will not ask for a lower request
   };
   std::optional<Terms> terms;
-  // The command needs all keys of its keyspace in one range (see KeyPlace). It is encoded as the highest bit of the
-  // slot.
-  bool needs_all_keys = false;
+  bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame,
                                             std::vector<std::string_view> memory = {});  // for argv
 };
-// Tells a node the present term and commit index of a range. The leader sends it when the node's forwarded writes carry
-// outdated ones.
+// From the leader of a range to a node whose writes have outdated ForwardFrame::Terms.
 struct KnownLogFrame {
   RangeId range;
   Term term;
@@ -142,14 +130,14 @@ struct ForwardReplyFrame {
 // A reply that is long comes in pieces, in order, to a node that has said it understands them.
 struct ForwardPieceFrame {
   uint64_t request = 0;
-  uint64_t total = 0;     // The size of the whole reply, in bytes.
-  uint64_t offset = 0;    // The offset of `data` in the whole reply.
+  uint64_t total = 0;     // bytes of the reply
+  uint64_t offset = 0;    // of these
   std::string_view data;  // RESP bytes
   std::string encode() const;
   static std::optional<ForwardPieceFrame> decode(std::string_view frame);
 };
-// Announces which optional kinds of frames the sender understands. It goes to each node that becomes reachable, and
-// ahead of the first forwarded command.
+// What the sender can read beyond the first frames of version 2. It goes to each node that is reached, and ahead of the
+// commands that are forwarded.
 struct UnderstandsFrame {
   static constexpr uint64_t kPieces = 1;    // ForwardPieceFrame
   static constexpr uint64_t kRelays = 2;    // RelayFrame
@@ -160,19 +148,19 @@ struct UnderstandsFrame {
   std::string encode() const;
   static std::optional<UnderstandsFrame> decode(std::string_view frame);
 };
-// Tells a leader that a client of the sender has closed its side of the connection. Its forwarded commands that wait
-// for memory are dropped. If the client is `gone`, all its waiting commands are dropped.
+// The client of a connection of the sender has closed its side, or is gone: what the connection has forwarded before
+// this frame and has to wait for memory, or in the second case for anything, is not run any more.
 struct WithdrawFrame {
   uint64_t session = 0;
   bool gone = false;
   std::string encode() const;
   static std::optional<WithdrawFrame> decode(std::string_view frame);
 };
-// Announces that the sender is shutting down gracefully.
+// The sender is being stopped in order.
 struct LeavingFrame {
   enum class Stage : uint8_t {
-    kDraining = 1,  // The sender hands its leaderships away, and wants no new ones.
-    kClosing = 2,   // The sender leads nothing any more, and must get no further command.
+    kDraining = 1,  // it gives away what it leads, and wants nothing new
+    kClosing = 2,   // it leads nothing any more: send it no further command
     kNoted = 3,     // the answer to kClosing: no command of the sender follows this frame
   };
   Stage stage = Stage::kDraining;
@@ -183,16 +171,15 @@ struct LeavingFrame {
 struct ClusterClientFrame {
   std::string_view host;
   std::string_view library;
-  uint64_t map = 0;  // The version of the slot map that the client got. 0: not reported.
+  uint64_t map = 0;  // the version that it got; 0: not said
   std::string encode() const;
   static std::optional<ClusterClientFrame> decode(std::string_view frame);
 };
 
 struct NodeAddresses {
   std::string peer, client, admin;  // "host:port" to advertise; `client` is empty if clients need TLS
-  std::string tls = {};  // The address for clients with TLS, from the cluster level kUsersLevel on. Empty: none.
-  // One of the client addresses, for display.
-  const std::string& any_client() const { return client.empty() ? tls : client; }
+  std::string tls = {};             // of clients with TLS, from kUsersLevel on; empty: none
+  const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
   friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
 };
 // Asks to become a member, or to change the addresses of a member.
@@ -200,11 +187,8 @@ struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
-  // The highest format version that the node can read. Older builds cannot decode this field, so it is sent only if the
-  // cluster asks for it or the frame has other new fields.
-  uint32_t level = kFirstLevel;
-  // The address of the node's port for cluster clients, or empty if it has none. It is sent only together with `level`,
-  // and only to a cluster that has reached kCostsLevel.
+  uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
+  // It is sent only to a cluster of kCostsLevel, and with `level`. Empty: the node has no cluster port.
   std::optional<std::string> cluster_address = {};
   std::string encode() const;
   static std::optional<JoinFrame> decode(std::string_view frame);
@@ -224,21 +208,19 @@ struct JoinReplyFrame {
 // A life of a node is one run of its process. A node that starts again tells its peers of it, and they say whether they
 // have seen a newer one: then its directory is an older copy. Whoever is asked also says who he is.
 struct LifeFrame {
-  std::string uuid;     // The random id in the file IDENTITY of the asking node.
+  std::string uuid;     // of the IDENTITY of who asks
   std::string cluster;  // 16 bytes
   NodeId node;
   Incarnation incarnation;
-  uint64_t life = 0;  // A random id of the process, which tells two runs with the same boot counter apart.
-  // False: the asking node does not act as a member yet, so the receiver must not record this run of it.
-  bool takes_part = false;
-  std::string address;  // peer address of who asks
+  uint64_t life = 0;        // random: tells two runs with one incarnation apart
+  bool takes_part = false;  // false: not yet, so nothing is to be remembered of it
+  std::string address;      // peer address of who asks
   std::string encode() const;
   static std::optional<LifeFrame> decode(std::string_view frame);
 };
 struct LifeReplyFrame {
-  // The boot counter of another run of the asking node that shows its data directory to be outdated. 0: none.
-  Incarnation newer;
-  std::string uuid;  // This field and the following ones describe the answering node.
+  Incarnation newer;  // the life that was seen of the asking node, and is not this one; 0: none
+  std::string uuid;   // from here on of who answers
   std::string cluster;
   NodeId node;
   uint64_t life = 0;

@@ -15,15 +15,14 @@ namespace cairn::server {
 
 // Each channel of a node pair is its own connection, so that bulk data never delays liveness.
 enum class Channel : uint8_t {
-  kLink = 0,   // Heartbeats and the leases of leaders. An event loop of their own, the link loop, handles them.
+  kLink = 0,   // heartbeats and support; handled by the link loop
   kData = 1,   // consensus messages and forwarded commands
   kBulk = 2,   // snapshots
   kLarge = 4,  // forwarded commands and replies above kLargeFrameBytes: nothing small waits behind them
 };
 inline constexpr size_t kLargeFrameBytes = 256u << 10;
 inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; larger frames close the connection
-// Whether the channel carries forwarded commands. Their sender does not repeat them by itself, so it must be told of a
-// loss.
+// What is lost on these is not sent again by whoever sent it: it has to be told.
 inline bool carries_forwards(Channel channel) { return channel == Channel::kData || channel == Channel::kLarge; }
 
 // Who is at the other end, checked in the handshake: cluster id, node id, boot incarnation.
@@ -41,9 +40,10 @@ class Transport {
   // Where a node is reached, "host:port". Unknown nodes are not connected to; an empty address forgets a node.
   // Idempotent.
   virtual void set_address(NodeId node, const std::string& address) = 0;
-  // Queues a frame, which is not sent before flush(). Delivery is best effort, and in order while the connection lasts.
-  // A frame is dropped if the queue is full or no connection can be made. Consensus repeats its own messages, and
-  // on_disconnected() or on_unsent() reports the loss of forwarded commands.
+  // Best effort, first-in first-out while the connection lives; queued while it is made. What is dropped (bound
+  // reached, no connection) consensus repeats; of forwards on_disconnected or on_unsent tells
+  // their senders. Nothing leaves
+  // before flush().
   virtual void send(NodeId to, Channel channel, std::string frame) = 0;
   virtual void flush() = 0;
   // Bytes queued for a peer on a channel and not yet taken by the kernel.
@@ -52,7 +52,7 @@ class Transport {
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
 };
 
-// Sends the frames of a shard, counts them, and knows whether any wait for a flush.
+// It counts the frames of a shard, and knows whether any wait for a flush.
 class FrameSender {
  public:
   FrameSender(Transport& transport, Counter& frames) : transport_(transport), frames_(frames) {}
@@ -87,8 +87,8 @@ class TransportEvents {
   // An established connection of the channel was lost, in either direction: what was under way may be gone. `refused`:
   // reconnecting was actively refused, so no process listens.
   virtual void on_disconnected(NodeId peer, Channel channel, bool refused) = 0;
-  // Reports that no connection could be made on a channel for forwarded commands. All frames queued since the last
-  // connection was lost have been dropped, and none of them was sent.
+  // A channel that carries forwards: no connection could be made. Nothing that was queued since the last one was lost
+  // has left; it was dropped.
   virtual void on_unsent(NodeId, Channel) {}
   // Serves call(). Must call `done` once.
   virtual void on_call(std::string request, Transport::CallDone done) = 0;

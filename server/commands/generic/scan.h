@@ -12,11 +12,10 @@
 
 namespace cairn::server {
 
-inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // Greater than the cursor of every key.
-// Marks a random cursor that only refers to a scan position which the server remembers. All cursors stay below 2^53,
-// because some clients keep them in doubles.
+inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // behind every position of a key
+// The bit of a cursor whose position is kept. All stay below 2^53, because some clients keep them in doubles.
 inline constexpr uint64_t kKeptCursor = uint64_t{1} << 52;
-inline constexpr uint64_t kSlotOfCursor = kScanCursorEnd - (uint64_t{1} << 32);  // The mask of a cursor's slot bits.
+inline constexpr uint64_t kSlotOfCursor = kScanCursorEnd - (uint64_t{1} << 32);  // its bits
 constexpr uint16_t slot_of_cursor(uint64_t cursor) { return static_cast<uint16_t>((cursor & kSlotOfCursor) >> 32); }
 constexpr bool is_kept_cursor(uint64_t cursor) { return cursor / kKeptCursor == 1; }
 constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
@@ -27,20 +26,19 @@ constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
 uint64_t cursor_of_row(std::string_view row_key);
 // Returns what lies just before the rows of that position. In an ordered keyspace that is the start of all rows.
 std::string row_before_cursor(KeyspaceId keyspace, uint64_t cursor);
-// Describes a read of the meta rows after `start_after`, with as much of their values as is_shown() needs.
+// The next meta rows behind `start_after`, with as much of their values as is_shown() needs.
 storage::RowPage page_of_meta_rows(KeyspaceId keyspace, std::string start_after, uint64_t rows_max);
 bool is_row_of_key(std::string_view row_key);  // False for the bound of a range.
 std::string_view tag_of_slot(uint16_t slot);   // Keys with this hash tag lie in that slot.
 
-// Whether the scan returns this meta row; if so, `key` is set to its user key. An expired key is skipped but not
-// deleted: that is left to the commands that ask for it.
+// True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
 bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
               std::string& key);
 
 // CLUSTERSCAN's cursor, as Valkey 9.1 has it: FINGERPRINT-{TAG}-POSITION. Clients send it where the slot of the tag is.
 // Ours have SCAN's cursor as their position and need no fingerprint.
 std::string cluster_scan_cursor(uint64_t cursor);
-// Parses CLUSTERSCAN. `argv` is the whole command. Returns the error, or an empty text.
+// `argv`: the whole command.
 std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& parsed);
 
 // What is wrong with the arguments of SCAN, CLUSTERSCAN, KEYS, RANDOMKEY or CAIRN.RANGE; empty: nothing.
@@ -52,8 +50,8 @@ std::string_view scan_error(const CommandSpec& spec, Argv argv);
 // such row before its keys. It is empty between tags; otherwise the cursor has stayed, even if it is 0.
 extern const CommandSpec kScanRangeCommand;
 
-// The fast path of SCAN, for when one page of one range is the whole answer. It returns kNeedsRows otherwise, or if it
-// would have to look at many keys at once. It is never sent to another node.
+// SCAN itself, if one page of one range is its whole answer; kNeedsRows where it is not, or where many keys would have
+// to be looked at in one turn. Never sent to another node.
 extern const CommandSpec kScanAtOnceCommand;
 
 }  // namespace cairn::server

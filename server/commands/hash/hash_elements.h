@@ -1,5 +1,4 @@
-// The rows of hashes that store each field in a row of its own (exploded), and the chunk rows of their long values
-// (row_format.h).
+// The element rows of exploded hashes, and the chunk rows of their long values (row_format.h).
 #pragma once
 
 #include <functional>
@@ -13,22 +12,22 @@
 
 namespace cairn::server {
 
-// Looks up a field of a loaded hash that has a row for each field. The value is left empty if there is no such field.
+// Goes on with the value of a field of a loaded exploded hash, or none.
 Answered find_element(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<ElementValue>& value);
-// Reads the bytes of a field's value, which stay valid as long as those of a row. `owner` is the version of the hash.
+// Goes on with its bytes, which stay valid as those of a row do. `owner`: version of the hash.
 Answered element_text(EvalContext& ctx, std::string_view key_prefix, uint64_t owner, const ElementValue& value,
                       std::string_view& text);
 
-// Visits the fields of a loaded hash that has a row for each field, in row order, until `visit` returns false.
+// Visits the fields of a loaded exploded hash in the order of their rows, until `visit` returns false.
 Answered walk_elements(EvalContext& ctx, KeyAccess& key, const std::optional<std::string>& first_name,
                        const std::function<bool(std::string_view name, const ElementValue& value)>& visit);
 
-// Returns the meta row for a hash that is about to get a row for each field.
+// The meta row of a hash that is going to be exploded.
 MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms);
-// Whether put_element() would write `value` in chunk rows.
+// Whether put_element() writes it in chunks.
 bool is_long_value(const EvalContext& ctx, const MetaRow& hash, std::string_view value);
-// Writes the row of one field, and notes in `hash` if the value is long. The chunk rows of the field's old value are
-// not deleted.
+// Writes the element row of a field; `hash` takes note of a long value. What the field held before keeps its chunk
+// rows.
 void put_element(EvalContext& ctx, KeyAccess& key, MetaRow& hash, std::string_view name, std::string_view value);
 
 // All rows of a hash; for evaluations that look at other keys too.
@@ -43,10 +42,10 @@ struct HashRows {
 };
 enum class Values : uint8_t { kSkip, kRead };
 
-// Calls `on_count(n)`, then `on_field(name, value)` for each of the n fields of a hash that has a row for each field,
-// ordered by the hash of the name. The views last only for the call. If long values turn up that `hash.texts` lacks,
-// they are read and the visit starts again. If a row is missing or malformed, the result says so, and the reply is as
-// it was before, apart from the error.
+// Calls `on_count(n)`, then `on_field(name, value)` for each of the n fields of an exploded hash, by hash of the name;
+// views last for the call. Where long values turn up that `hash.texts` lacks, they are read, and everything starts
+// again. Kept: what was answered if a row was missing or malformed; the reply is then as it was before, but for the
+// error.
 Answered visit_elements(EvalContext& ctx, HashRows& hash, Values values, const std::function<void(size_t)>& on_count,
                         const std::function<void(std::string_view name, std::string_view value)>& on_field);
 

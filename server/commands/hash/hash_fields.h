@@ -12,7 +12,7 @@ namespace cairn::server {
 struct HashField {
   std::string_view name;
   std::string_view value;
-  size_t order = 0;  // Used only when many fields are sorted.
+  size_t order = 0;  // only where many fields are sorted
 };
 
 // False: malformed. The views point into `payload`.
@@ -27,7 +27,7 @@ inline bool decode_fields(std::string_view payload, std::vector<HashField>& fiel
   return in.ok();
 }
 
-// Loads the key. The command may go on (the result is empty) if the key is a hash or absent.
+// Goes on with a hash or an absent key.
 inline Answered load_hash(EvalContext& ctx, KeyAccess& key) {
   Answered answered = load_key(ctx, key);
   if (!answered && key.found() && key.meta().type() != ValueType::kHash) answered = fail(ctx, kWrongType);

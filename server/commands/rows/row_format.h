@@ -32,7 +32,7 @@ constexpr std::string_view to_string(ValueType type) {  // as TYPE answers
   return kNames[static_cast<size_t>(type)];
 }
 
-// How a key's value is stored in its meta row.
+// How the meta row holds it.
 enum class Encoding : uint8_t {
   kString = 1,
   kInlineHash = 2,
@@ -47,13 +47,13 @@ enum class Encoding : uint8_t {
 };
 inline constexpr size_t kCollectionNumbersBytes = 16;  // version and count
 inline constexpr uint8_t kHasExpiry = 1;
-inline constexpr uint8_t kHasLongValues = 2;  // Flags a hash that has had a long value, and so may have chunk rows.
-// Flags a meta row of a convergent (eventually consistent) range. The payload is the key's mergeable state, and the
-// encoding only tells its type. The storage engine never drops such a row on expiry.
+inline constexpr uint8_t kHasLongValues = 2;  // an exploded hash that had a long value: it may have chunk rows
+// In a convergent range: the payload is the state of the key, and the encoding only tells its type. Such a row never
+// goes by itself.
 inline constexpr uint8_t kVersioned = 4;
-inline constexpr uint64_t kDeletedAtMs = 1;  // The expiry time that marks such a key as deleted.
+inline constexpr uint64_t kDeletedAtMs = 1;  // its expiry, if the key is deleted
 
-// Up to these limits a hash is stored inside its meta row. Once it has outgrown them, it never goes back.
+// A hash is kept inline up to these; it never becomes inline again.
 inline constexpr size_t kInlineFieldsMax = 128;
 inline constexpr size_t kInlineItemBytesMax = 64;       // The limit on each field name and each value.
 inline constexpr size_t kInlinePayloadBytesMax = 2048;  // encoded
@@ -75,7 +75,7 @@ constexpr ValueType type_of(Encoding encoding) {
   return ValueType::kHash;
 }
 
-// A position in the order in which the fields of a hash expire.
+// A place in the order in which the fields of a hash expire.
 struct FieldDue {
   uint64_t ms = 0;  // 0: no field has an expiry
   uint32_t name_hash = 0;
@@ -86,23 +86,21 @@ struct MetaRow {
   Encoding encoding = Encoding::kString;
   uint64_t expire_ms = 0;  // 0: never
   std::string_view payload;
-  uint64_t version = 0;      // The version under which a large hash's fields or a string's chunks are stored.
-  uint64_t count = 0;        // The number of fields of a large hash (at least 1), or the length of a chunked string.
-  uint32_t chunk_bytes = 0;  // The chunk size of a chunked string.
-  bool long_values = false;  // For a hash with a row per field: the flag kHasLongValues.
-  FieldDue first_due = {};   // For a hash with a row per field: no field expires before this.
+  uint64_t version = 0;      // exploded, chunked
+  uint64_t count = 0;        // exploded: number of fields, at least 1; chunked: length
+  uint32_t chunk_bytes = 0;  // chunked
+  bool long_values = false;  // exploded: kHasLongValues
+  FieldDue first_due = {};   // exploded
   bool versioned = false;
   uint64_t idle_ms = 0;  // series: the retention of its keyspace deletes it then; 0: never
 
   ValueType type() const { return type_of(encoding); }
   bool is_exploded() const { return encoding == Encoding::kExplodedHash || encoding == Encoding::kBareHash; }
   bool is_collection() const { return encoding >= Encoding::kList && encoding <= Encoding::kStream; }
-  // The Unix time in ms at which the key is deleted, by its TTL or by retention; 0: never. Only `expire_ms` shows as a
-  // TTL.
+  // The key is deleted then; 0: never. Only `expire_ms` shows as a TTL.
   uint64_t due_ms() const { return idle_ms != 0 && (expire_ms == 0 || idle_ms < expire_ms) ? idle_ms : expire_ms; }
   bool is_due(uint64_t now_ms) const { return due_ms() != 0 && due_ms() <= now_ms; }
-  // Whether the key has rows besides its meta row. They are all stored under `version`, and are deleted with the meta
-  // row.
+  // All that there is of the key besides its meta row has this version; it goes when the meta row goes.
   bool has_more_rows() const {
     return is_exploded() || encoding == Encoding::kChunkedString || (encoding >= Encoding::kList && version != 0);
   }
@@ -119,19 +117,19 @@ void append_chunked_meta(std::string& out, uint64_t expire_ms, uint64_t version,
 struct ElementValue {
   bool chunked = false;
   std::string_view whole;  // points into the row
-  uint64_t version = 0;    // The version of the chunk rows, if the value is stored in chunks.
+  uint64_t version = 0;    // chunked
   uint64_t length = 0;
   uint32_t chunk_bytes = 0;
 
   uint64_t size() const { return chunked ? length : whole.size(); }
 };
-// Decodes the row of one field. `encoding` is that of the hash. Returns false if the row is malformed.
+// `encoding`: of the hash. False: malformed.
 bool decode_element(Encoding encoding, std::string_view row, ElementValue& value);
 void append_whole_element(std::string& out, Encoding encoding, std::string_view value);
 void append_chunked_element(std::string& out, const ElementValue& value);
 
-// Returns the Unix time in ms at which the storage engine may drop a row, or 0 for never. It is 0 for the meta row of a
-// key with further rows, because those would be left behind. It accepts any row.
+// When a row may go by itself, ms since 1970; 0: never. Not for those that have more
+// rows: these would stay. Takes the bytes of any row.
 uint64_t row_expiry(std::string_view row_key, std::string_view value);
 
 }  // namespace cairn::server

@@ -51,11 +51,9 @@ struct ChunksWritten {
   uint64_t version = 0;
   uint32_t chunk_bytes = 0;
 };
-// The version that write_chunks() returns while the chunk rows are still to be written. The evaluation is run again
-// once they are.
+// A version that no rows have: they are still to be written, and the evaluation is run again then.
 inline constexpr uint64_t kChunksToCome = 0;
-// A range whose versions begin at this number keeps a marker row for each key that has rows besides its meta row
-// (RowView::has_marks()).
+// A range whose versions begin here has mark rows (RowView::has_marks()).
 inline constexpr uint64_t kMarkedVersions = uint64_t{1} << 56;
 
 using DatabaseSet = uint16_t;  // a bit for each number
@@ -64,8 +62,8 @@ constexpr DatabaseSet only_database(uint8_t number) { return static_cast<Databas
 // What an evaluation has done with the databases of its range (databases.h).
 struct DatabaseUse {
   DatabaseSet entered = 0;
-  DatabaseSet changed = 0;  // The databases whose keys were replaced, by a flush or a swap.
-  bool mapped = false;      // The evaluation has written or deleted kDatabasesRow.
+  DatabaseSet changed = 0;  // their keys have other rows from now on
+  bool mapped = false;      // it has written the row that maps them, or has deleted it
 };
 
 // Reads see, newest first: writes of this evaluation, effects proposed but not committed, committed rows.
@@ -78,9 +76,9 @@ class RowView : public RowLimits {
   virtual RowState scan(std::string_view prefix,
                         const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
 
-  // Tells where a page, a scan of a limited number of rows, has ended. After kFound, `complete` says that the prefix
-  // has no more rows; otherwise rows were looked at up to `reached`. Beyond the page's bounds, only rows that are not
-  // committed yet may be visited.
+  // A page is a scan of a limited stretch of rows. After kFound, `end.complete` says that the prefix has no more rows;
+  // otherwise they were looked at up to `end.reached`. Beyond the page's bounds, only rows that are not committed yet
+  // may be visited.
   struct PageEnd {
     bool complete = false;
     std::string reached;
@@ -88,8 +86,8 @@ class RowView : public RowLimits {
   virtual RowState page(const storage::RowPage& page,
                         const std::function<bool(std::string_view key, std::string_view value)>& visit,
                         PageEnd& end) = 0;
-  // The row keys of one page. keys_of_one_moment() reads several pages as they all were at one instant since the
-  // command arrived, and returns false if rows must be fetched first.
+  // The keys of the rows of several pages, as they all were at one moment since the command came. False: some are
+  // missing.
   struct PageKeys {
     std::vector<std::string> keys;
     PageEnd end;
@@ -102,14 +100,14 @@ class RowView : public RowLimits {
                                 PageEnd& end) {
     return page(rows, visit, end);
   }
-  // One more than the last slot of the range.
+  // The slot behind the last one of the range.
   virtual uint32_t slots_end() const { return 16384; }
 
   // False: the key of this meta row certainly has no element rows, so it may be overwritten without being
   // read.
   virtual bool may_be_exploded(std::string_view /*meta_key*/) { return true; }
-  // Whether the range keeps a marker row for every key that has rows besides its meta row. The filters of SSTables then
-  // tell without a read that a key has none.
+  // Every key of the range that has more rows also has a mark row. The filters of SSTables then tell without a read
+  // that a key has none.
   virtual bool has_marks(std::string_view /*key_prefix*/) const { return false; }
   // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
   virtual bool defer_expiry(std::string_view /*meta_key*/) { return false; }
@@ -120,8 +118,7 @@ class RowView : public RowLimits {
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
 
-  // Whether rows under a new version, which no reader sees yet, may be spread over many log entries. Only then may
-  // copy_bulk() and move_bulk() be called.
+  // Whether rows under fresh versions may fill many log entries. Only then copy_bulk() and move_bulk() may be called.
   virtual bool writes_bulk() const { return false; }
   // `to`, the prefix of a fresh version, gets the rows under `from` as this evaluation has left them.
   virtual void copy_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
@@ -138,13 +135,13 @@ class RowView : public RowLimits {
   // again when the rows are there.
   virtual ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                      std::string_view tail) = 0;
-  // Returns a new version for a collection of this key that is going to own chunk rows. When the evaluation is run
-  // again because of those chunks, it gets the same versions in the same order.
+  // A fresh version for a new collection of the key that is going to own chunk rows. When the evaluation is run again
+  // because of these, it is given the same ones in the same order.
   virtual uint64_t next_owner(std::string_view key_prefix) = 0;
   // Keeps bytes until the evaluation ends.
   std::string_view keep(std::string bytes) { return kept_.emplace_back(std::move(bytes)); }
 
-  // The bytes and rows written by this evaluation, and by the others that share its log entry.
+  // Written by this evaluation and by others of its log entry.
   struct Effects {
     size_t bytes = 0;
     size_t count = 0;
@@ -153,24 +150,22 @@ class RowView : public RowLimits {
     Effects since(Effects start) const { return {bytes - start.bytes, count - start.count}; }
   };
   virtual Effects written() const = 0;
-  // Whether the writes for the final log entry stay within `most`, in a view with writes_bulk(). It counts the last
-  // write of each row that is not under a new version.
+  // What a view with bulk rows can tell. It counts the last write of each row that is not under a fresh version.
   virtual bool leaves_at_most(Effects /*most*/) { return true; }
-  virtual size_t held_bytes() const { return 0; }  // The memory that all rows of this view take.
+  virtual size_t held_bytes() const { return 0; }  // the memory of all its rows
 
-  // Identifies one evaluation in the sequence of those that a range's leader runs. WATCH uses it as a point in time.
+  // This evaluation, among all of one leadership of one range.
   struct Moment {
     uint64_t range = 0;
     uint64_t term = 0;
-    uint64_t leadership = 0;  // Tells apart the periods of leading within one term.
-    uint64_t number = 0;      // Grows with later evaluations.
+    uint64_t leadership = 0;  // a term may have several
+    uint64_t number = 0;      // grows
   };
-  // Starts tracking writes to a key for changed_since(), and returns the present point in time. `key_prefix` is what
-  // the rows of the key begin with (append_key_prefix()).
+  // From now on changed_since() can tell. `key_prefix`: what the rows of the key begin with (append_key_prefix()).
   virtual Moment watch(std::string_view key_prefix) = 0;
   // True: some row of the key was written after the evaluation that watched it, or this leader cannot tell.
   virtual bool changed_since(std::string_view key_prefix, const Moment& moment) = 0;
-  // Whether the database was flushed or swapped after `moment`, a result of watch() on this leader.
+  // True: it was flushed or swapped after that moment of this leadership.
   virtual bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) { return false; }
 
   // A fresh version for a collection, larger than any given before in the range of its key. Part of the
@@ -184,10 +179,9 @@ class RowView : public RowLimits {
   virtual uint64_t now_ms() const = 0;
   // The time of a script across ranges rises while it runs. Yet a key that it has seen alive must stay alive.
   uint64_t expiry_clock_ms() const { return std::min(now_ms(), expiry_stops_at_ms); }
-  // Keys count as expired up to this time. During an import it is 0, because the import's source decides what expires.
+  // The source of an import says what expires.
   uint64_t expired_by_ms() const { return importing ? 0 : expiry_clock_ms(); }
-  // Returns a uniform random number. A repeated evaluation gets the same numbers. Only the resulting writes are
-  // replicated.
+  // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
   // Scripts and rules of time series call use_key() before they use a key that the command may not have named. False:
@@ -199,25 +193,25 @@ class RowView : public RowLimits {
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
 
   void drop_kept() { kept_.clear(); }
-  // Ends one command of a transaction or script. What that command has read may be freed.
+  // Where several commands make one evaluation, what the last one has read is no longer used.
   virtual void end_command() { drop_kept(); }
 
   WorkBudget work;
   DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
-  bool across_ranges = false;                        // The view has the keys of all ranges in the keyspace of `range`.
-  // `range` is the only range of its keyspace, and this command may use any key there.
+  bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`
+  // `range` is the sole range of its keyspace, and this command may use any key there.
   bool has_all_keys = false;
   // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
   bool crossed_slots = false;
-  uint32_t level = kBuildLevel;                // The cluster's feature level (level.h).
+  uint32_t level = kBuildLevel;                // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
-  ConvergentRowSteps* steps = nullptr;         // Set only in a convergent (eventually consistent) range.
+  ConvergentRowSteps* steps = nullptr;         // in a convergent range
 
   uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()
 
-  uint64_t import = 0;     // The import_number() of the import that the keyspace receives, or 0.
-  bool importing = false;  // The keyspace receives an import, and this evaluation may write.
+  uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
+  bool importing = false;  // It follows one, and this evaluation may write.
 
   // The keyspace says how time series are kept.
   uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever
@@ -225,8 +219,7 @@ class RowView : public RowLimits {
 
   const SubscriberCounts* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                         // see notify()
-  // Messages that this evaluation has made, such as keyspace notifications. They are sent when its reply may be sent.
-  Notices notices;
+  Notices notices;  // The notices that this evaluation has made. They are sent when its reply may leave.
 
  private:
   LazyQueue<std::string, 16> kept_;

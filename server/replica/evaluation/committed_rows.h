@@ -1,4 +1,4 @@
-// Gives commands the committed rows: from memory, or else from what was fetched from disk for the command.
+// The committed rows that one evaluation after another reads: from memory, else as they were fetched from disk for it.
 #pragma once
 
 #include <functional>
@@ -20,24 +20,22 @@ namespace cairn::server {
 using RowVisit = std::function<bool(std::string_view key, std::string_view value)>;
 using PageRows = std::vector<std::pair<std::string, std::string>>;
 
-// The most bytes of rows that may be fetched from disk for one command.
+// Of rows that are not in memory, for one command.
 inline constexpr uint64_t kFetchedBytesMax = 512u << 20;
 
-// The rows that were fetched from disk for one command.
+// What fetches have brought for one command.
 class FetchedRows {
  public:
-  // Stores the result of a fetch. `rows` and `pages` are what the fetch has asked for, in the order of the request.
+  // `asked`: the rows and pages of the request that `result` answers, in its order.
   void add(std::vector<std::string> rows, const std::vector<storage::RowPage>& pages, storage::FetchResult result);
   void clear() { *this = {}; }
   void forget(std::string_view key) { rows_.erase(std::string(key)); }
-  // Whether the fetched rows have reached the limit for one command. Pages may then be incomplete, and the command is
-  // refused.
+  // More than one command may hold: pages may lack rows, and it is refused.
   bool too_large() const { return bytes_ >= kFetchedBytesMax; }
-  // Returns null if the row was not fetched, and an empty optional if it was fetched and does not exist.
+  // Null: not fetched. Null inside: the row is absent.
   const std::optional<std::string>* row(std::string_view key) const;
   const PageRows* page(const storage::RowPage& page) const;
-  // Whether one fetch has brought all these pages, so that they show the same state of the tablet.
-  bool brought_together(const std::vector<storage::RowPage>& pages) const;
+  bool brought_together(const std::vector<storage::RowPage>& pages) const;  // by one fetch, which has one moment
 
  private:
   std::map<std::string, std::optional<std::string>, std::less<>> rows_;
@@ -45,22 +43,19 @@ class FetchedRows {
     PageRows rows;
     uint64_t fetch = 0;
   };
-  // The map's key is the encoded request, so pages that ask for the same rows share an entry.
-  std::map<std::string, Page, std::less<>> pages_;
+  std::map<std::string, Page, std::less<>> pages_;  // by name, equal for pages that ask for the same rows
   uint64_t bytes_ = 0, fetches_ = 0;
 };
 
-// Reads the committed rows of a tablet, and notes those that must be fetched from disk. Use it only on the loop of the
-// tablet, which must outlive it.
+// Not thread safe: on the loop of the tablet, which outlives it.
 class CommittedRows {
  public:
   explicit CommittedRows(storage::Tablet& tablet) : tablet_(tablet) {}
 
-  // Begins the evaluation of a command. `fetched` may be null, and must outlive the evaluation. Results of get() are
-  // valid until end().
+  // An evaluation; `fetched` (may be null) outlives it. What get() gave is valid until end().
   void begin(const FetchedRows* fetched) {
     fetched_ = fetched;
-    if (misses()) (void)take_missing();  // An earlier evaluation has finished without these rows.
+    if (misses()) (void)take_missing();  // of one that did without them
   }
   void end() {
     fetched_ = nullptr;
@@ -73,17 +68,16 @@ class CommittedRows {
     if (found.pin) pins_.push_back(std::move(found.pin));
     return found.state == storage::Lookup::State::kFound ? RowResult{RowState::kFound, found.value} : RowResult();
   }
-  // Visits the rows of a page, without copying those in memory. kNeedsRows means that the page must be fetched from
-  // disk, and that the caller must discard what was visited.
+  // Visits the rows of a page, in memory without copying them. kNeedsRows: to be fetched; what was visited is void
+  // then.
   RowState visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
-  // Reads several pages from one state of the tablet: all from memory, or all from one fetch. `read()` must visit the
-  // pages, or return false.
+  // `read()` visits the pages, or returns false. If some come from the disk, then all do, and by one fetch.
   bool read_together(const std::vector<storage::RowPage>& pages, std::vector<RowView::PageKeys>& found,
                      const std::function<bool()>& read);
   const FetchedRows* fetched() const { return fetched_; }
   bool misses() const { return !missing_.rows.empty() || !missing_.prefixes.empty(); }
 
-  // Returns the request for the rows that were not in memory, in all evaluations since the last call.
+  // What the evaluations since the last call have missed.
   storage::FetchRequest take_missing() {
     large_missing_ = 0;
     return std::exchange(missing_, {});
@@ -98,11 +92,11 @@ class CommittedRows {
   const FetchedRows* fetched_ = nullptr;
   storage::FetchRequest missing_;
   bool only_memory_ = false;
-  size_t large_missing_ = 0;  // The number of missing pages that have no size limit.
+  size_t large_missing_ = 0;  // of its pages, those that may be large
   std::vector<std::shared_ptr<const void>> pins_;
 };
 
-// The common base of the RowViews through which commands read the rows of a replica.
+// What the views of a replica have in common.
 class ReplicaView : public RowView {
  public:
   RowState scan(std::string_view prefix, const RowVisit& visit) final {

@@ -11,12 +11,11 @@
 
 namespace cairn::server {
 
-// Followers never write. If the command wants to, as when it meets an expired key, or asks what only the leader knows,
-// its result is discarded. A view serves one evaluation, on the loop of the tablet, which must outlive it.
+// Followers never write: an evaluation that wants to (it met a key that is due), or that asks what only the leader
+// knows, is void. For one evaluation. Not thread safe: on the loop of the tablet, which outlives it.
 class FollowerView final : public ReadOnlyView {
  public:
-  // `leader_ms` is a reading of the leader's clock, and decides what has expired. It must be no older than the
-  // staleness that the read allows.
+  // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
   FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const Intents& intents,
                const FetchedRows* fetched, uint64_t leader_ms, std::function<uint64_t()> random)
       : rows_(tablet),
@@ -48,8 +47,7 @@ class FollowerView final : public ReadOnlyView {
 
  private:
   CommittedRows rows_;
-  // The prepared writes of transactions. These may be acknowledged already, so only the leader may serve their keys.
-  const Intents& intents_;
+  const Intents& intents_;  // their transactions may be acknowledged already
   const uint64_t now_ms_;
   const std::function<uint64_t()> random_;
 };

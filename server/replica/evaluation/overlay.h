@@ -26,14 +26,14 @@ struct BatchPosition {
 // most leave within a millisecond. Not thread safe: on the range's loop.
 class Overlay {
  public:
-  // One pending write. It is valid until it is applied, rolled back or dropped.
+  // Valid until it is applied, rolled back or dropped.
   struct Row {
     std::string_view key, value;
     BatchPosition written;
     bool deleted = false;
   };
   struct SortedRow {
-    mutable const Row* newest;  // A later write of the same key replaces this pointer.
+    mutable const Row* newest;  // a later write of the key takes this place
     friend bool operator<(const SortedRow& a, const SortedRow& b) { return a.newest->key < b.newest->key; }
     friend bool operator<(const SortedRow& a, std::string_view key) { return a.newest->key < key; }
     friend bool operator<(std::string_view key, const SortedRow& b) { return key < b.newest->key; }
@@ -44,31 +44,29 @@ class Overlay {
   Overlay(const Overlay&) = delete;
   Overlay& operator=(const Overlay&) = delete;
 
-  const Row* find(std::string_view key, uint64_t hash) {  // `hash` must be hash64(key).
+  const Row* find(std::string_view key, uint64_t hash) {  // hash64(key)
     return rows_ == 0 ? nullptr : link_of(key, static_cast<uint32_t>(hash));
   }
   const Row* find(std::string_view key) { return find(key, hash64(key)); }
-  const SortedRows& sorted();  // Returns the pending rows in key order. write() leaves the iterators valid.
+  const SortedRows& sorted();  // write() leaves its iterators valid
   bool has_prefix(std::string_view prefix);
-  // Returns the batch with a pending deletion of all rows, or 0. While there is one, rows that are not in the overlay
-  // count as absent.
+  // The batch of a pending CLEAR: rows that are not in the overlay are absent. 0 = none.
   uint64_t clear_batch() const { return cleared_.batch; }
 
-  // Records a pending write or deletion of a row. `position` must rise with every call.
+  // `position` rises with every call.
   void write(BatchPosition position, std::string_view key, std::string_view value, bool deleted);
-  // Records a pending deletion of all rows written before `position`. rollback() does not undo it, which is safe
-  // because a command that clears never has to wait for rows.
+  // Everything before it is gone. Not undone by rollback(): evaluations that clear never ask for rows.
   void clear_all(BatchPosition position);
-  // Removes from the newest batch's payload each operation whose row the same batch writes again later.
+  // Takes the operations out of the newest batch's payload whose rows it writes again later.
   void strike_overwritten(uint64_t batch, std::string& payload) const;
 
-  // Call this before each command. rollback() undoes the writes since this call.
+  // One evaluation: begin(), then writes, then nothing or rollback().
   void begin() { undoable_ = 0; }
   void rollback();
 
-  // Drops the pending writes up to `position`, because the tablet has applied them.
+  // The tablet has every operation up to `position`.
   void applied(BatchPosition position);
-  void drop();  // Drops all pending writes.
+  void drop();  // everything
 
  private:
   struct Write : Row {
@@ -77,8 +75,7 @@ class Overlay {
     uint32_t hash = 0;
     Write* next_in_bucket = nullptr;
     Write* overwritten = nullptr;  // valid while this write can be rolled back
-    // The row's entry in sorted_. It is valid only for the newest write of a key, and while sorted_ exists.
-    SortedRows::iterator sorted;
+    SortedRows::iterator sorted;   // of a newest write, while there are sorted rows
     size_t bytes() const { return key.size() + value.size() + 1; }
   };
 
@@ -95,12 +92,12 @@ class Overlay {
   void forget_writes();
 
   LazyQueue<Write, 32> writes_;  // the oldest first
-  ByteQueue bytes_;              // Holds the keys and values of writes_.
-  std::vector<Write*> buckets_;  // The hash table. Its size is a power of two, or 0.
-  size_t buckets_expected_ = 0;  // The size with which the hash table is made again after it was freed.
+  ByteQueue bytes_;              // of their keys and values
+  std::vector<Write*> buckets_;  // a power of two, or empty
+  size_t buckets_expected_ = 0;  // when they are needed again
   size_t rows_ = 0;
   std::optional<SortedRows> sorted_;
-  size_t undoable_ = 0;  // The number of writes since begin(), which rollback() would undo.
+  size_t undoable_ = 0;  // writes since begin()
   BatchPosition cleared_;
 };
 

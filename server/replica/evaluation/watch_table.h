@@ -1,5 +1,4 @@
-// Records which watched keys of a range were written, and when, so that EXEC can tell whether one changed after its
-// WATCH.
+// Which watched keys of a range were written, and when: what EXEC compares with the moment of its WATCH.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +17,7 @@ namespace cairn::server {
 class WatchTable {
  public:
   static constexpr size_t kKeysMax = kWatchedKeysMax;
-  // The limit on the bytes of all keys. It is doubled because a key's encoded form may be twice as long.
-  static constexpr size_t kBytesMax = 2 * kWatchedBytesMax;
+  static constexpr size_t kBytesMax = 2 * kWatchedBytesMax;  // of keys; as row keys they may be twice as long
 
   bool empty() const { return keys_.empty(); }
   size_t size() const { return keys_.size(); }
@@ -32,8 +30,8 @@ class WatchTable {
  private:
   struct Entry {
     std::string key;
-    uint64_t since = 0;    // The key has been in the table since the evaluation with this number.
-    uint64_t changed = 0;  // The number of the evaluation that last wrote the key. 0: it was not written while watched.
+    uint64_t since = 0;    // watched without a gap
+    uint64_t changed = 0;  // 0: not since then
   };
   using Order = std::list<Entry>;  // the one watched last is at the back
 

@@ -18,8 +18,7 @@ struct Gathering {
   std::vector<uint32_t> part_of_key;  // For each key of the command, in their order, the part that answers it.
   uint32_t parts = 0;
   uint32_t parts_left = 0;
-  // If a part fails, only its own keys get the error in the merged reply, and the command as a whole does not fail.
-  bool answers_each = false;
+  bool answers_each = false;            // The error of a part stands for each of its keys, and not for all.
   bool writes = false;                  // A part without an error may have changed data.
   size_t bytes = 0;                     // The size of the parts' replies that have come so far.
   std::vector<std::string_view> rests;  // During the merge, what is left of each part's reply.
@@ -72,13 +71,12 @@ class ReplyQueue {
   // far, and that figure shrinks by a quarter with each smaller reply. A new connection begins with a large figure.
   size_t expected_bytes() const { return waiting_ * late_bytes_; }
 
-  // Returns the string into which to write a reply that is known now: the output, or a slot after those that wait. Call
-  // settle() afterwards.
+  // Returns the string into which to write a reply that is known now: the output, or a slot behind those that wait.
+  // Call settle() afterwards.
   std::string& immediate();
-  // Queues a push message after all replies so far, even if replies are muted.
+  // Queues a push message behind all replies so far, even if replies are muted.
   void append_behind(std::string_view push);
-  // Queues a push message after the reply of `sequence`, or after the oldest waiting reply if that one has left. It may
-  // be called at any time. Requires: !empty().
+  // The push follows the reply of `sequence`, or the oldest one. It may come at any time. Requires: !empty().
   void append_behind(uint64_t sequence, std::string_view push);
 
   // Reserves the place of a reply that may come later. `request_bytes` counts until it comes.

@@ -39,8 +39,7 @@ class Transaction {
   using Watched = std::map<std::pair<std::string, uint8_t>, std::string>;
   const Watched& watched() const { return watched_; }
   size_t bytes() const { return bytes_; }  // Returns the memory that the queued commands and the watched keys take.
-  // Returns the common keyspace and slot of all keys of the transaction, watched ones included, or nothing while it has
-  // no keys.
+  // Returns the common place of all keys of the transaction, watched ones included, or nothing while it has no keys.
   std::optional<KeyPlace> place() const { return place_; }
   const std::string& key() const { return key_; }  // In an ordered keyspace, the key that has fixed place().
   // Returns what the last SELECT among the queued commands has chosen, if there is one.
@@ -65,7 +64,7 @@ class Transaction {
     append_words(commands_.back().words, argv);
     bytes_ += commands_.back().words.size() + sizeof(QueuedCommand);
   }
-  // A key that is watched already keeps the state (`mark`) that was recorded at its first WATCH.
+  // A key that is watched already keeps its earlier mark.
   void watch(const std::string& key, uint8_t database, std::string_view mark) {
     if (watched_.emplace(std::pair(key, database), mark).second) bytes_ += key.size() + mark.size();
   }
