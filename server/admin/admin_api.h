@@ -36,47 +36,46 @@ class PeerTransport;
 struct AuditEvent;
 struct CommandStats;
 
-// The counters of Prometheus' remote write and remote read.
+// Of remote write and read.
 struct PrometheusMetrics {
-  Counter stored, refused;  // Samples that were stored, and samples that were refused.
-  Counter skipped;          // Fields of a request that were skipped because they are no samples.
-  Counter busy;             // Requests that were turned away because the node was busy.
+  Counter stored, refused;  // samples
+  Counter skipped;          // fields that are no samples
+  Counter busy;             // requests
 };
 
-// The parts of a node that the API and the metrics page look at. All outlive the API. A null part is left out.
+// What the page of metrics and the API look at. All outlive the API; what is null is left out.
 struct AdminSources {
   NodeAdmin* node = nullptr;
   ClientServer* clients = nullptr;
   PeerTransport* data_net = nullptr;
   PeerTransport* link_net = nullptr;
-  EventLoop* loop = nullptr;                                         // The range loop.
-  std::vector<std::pair<const char*, const EventLoop*>> loops = {};  // All event loops with their names, for profiles.
-  Executor* range_executor = nullptr;                                // Whatever looks at `node` must run here.
-  Executor* admin_executor = nullptr;                                // AdminApi::handle() runs here.
-  BackgroundExecutor* background = nullptr;                          // Large bodies are decoded and encoded here.
+  EventLoop* loop = nullptr;                                         // the range loop
+  std::vector<std::pair<const char*, const EventLoop*>> loops = {};  // by name, for profiles
+  Executor* range_executor = nullptr;                                // runs what looks at `node`
+  Executor* admin_executor = nullptr;                                // runs AdminApi::handle()
+  BackgroundExecutor* background = nullptr;                          // decodes and encodes large bodies
   CommandStats* stats = nullptr;
-  const config::NodeConfig* config = nullptr;  // Read it only on the range loop.
+  const config::NodeConfig* config = nullptr;  // read on the range loop
   LiveSources live = {};
   const HttpMetrics* http = nullptr;
   const NodeTls* tls = nullptr;
-  std::function<TlsFindings()> tls_findings = {};  // Call it only on the range loop.
+  std::function<TlsFindings()> tls_findings = {};  // on the range loop
   const GuardMetrics* guard = nullptr;
   PrometheusMetrics* prometheus = nullptr;
   Instant started = 0;
-  // Writes a line of the audit log, on any thread. With `often`, equal events are counted together.
+  // On any thread. `often`: equal events are counted together, as failures are.
   std::function<void(const AuditEvent&, bool often)> audit = {};
   const Counter* audit_lines_lost = nullptr;
-  backup::BackupService* backups = nullptr;  // Use it only on the range loop.
+  backup::BackupService* backups = nullptr;  // on the range loop
 };
 
-// Takes a parsed HTTP request, checks who has sent it, and runs the handler of its route.
-// Thread safety: call handle() on `admin_executor`. Its `done` is called once, on any thread.
+// Thread safety: handle() on `admin_executor`; its `done` is called once, on any thread.
 class AdminApi {
  public:
   AdminApi(const AdminSources& sources, GuardOptions guard);
   void handle(AdminRequest request, AdminDone done) const;
   const RouteTable& routes() const { return router_->routes(); }
-  void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // Any thread may call this.
+  void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // on any thread
 
  private:
   AdminDone audited(const AdminRequest& request, const Route* route, AdminDone done) const;
@@ -88,7 +87,7 @@ class AdminApi {
   std::unique_ptr<Router> router_;
 };
 
-// Each function adds the routes of one topic (routes_*.cc). `sources` outlives the table.
+// The operations by topic (routes_*.cc). `sources` outlives the table.
 void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
 void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
@@ -112,24 +111,21 @@ void add_index_routes(RouteTable& table, const AdminSources& sources);
 void add_user_routes(RouteTable& table, const AdminSources& sources);
 void add_console_routes(RouteTable& table);
 
-nlohmann::json keyspaces_json(const NodeAdmin& node);  // Lists the keyspaces, without the system's own.
-// Turns an error that the leader of group 0 has answered (grants.h) into an HTTP reply. `lists` names the routes that
-// show what exists.
+nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's
+// Of an error that the leader of group 0 has answered (grants.h). `lists`: the routes that show what there is.
 AdminReply refusal_of(std::string_view reply, std::string_view lists);
-// Turns any answer of the leader of group 0, error or not, into an HTTP reply.
-AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);
+AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);  // of any answer of that leader
 Parameter dry_run_parameter();
 bool is_dry_run(const RouteCall& call);
 
-// What the kernel says about the process and its disk. Asking may be slow, so do not call host_facts() on the range
-// loop.
+// What the kernel says. It may take its time: not on the range loop.
 struct HostFacts {
   ProcessFacts process;
   AllocatorFacts allocator;
   uint64_t disk_free_bytes = 0, disk_size_bytes = 0;
 };
 HostFacts host_facts(const std::string& data_dir);
-// Returns the page of GET /metrics, on which every name begins with cairn_. Call it on the range loop.
+// The page of GET /metrics; every name begins with cairn_. On the range loop.
 std::string metrics_page(const AdminSources& sources, const HostFacts& host,
                          MetricsFormat format = MetricsFormat::kPrometheus);
 

@@ -21,50 +21,44 @@ namespace cairn::server {
 // The address names the way back of a reply, and with that the sender of its call.
 struct ReplyAddress {
   enum class Kind : uint8_t {
-    kSession,   // A connection of this node. `id` is the session, and `sequence` the slot of the reply.
-    kPeer,      // The node `node` has forwarded the call. `id` is its request.
-    kCallback,  // This node has made the call for itself. `id` names its callback.
-    kStep,      // A step on a row of a convergent range. `id` names the step.
+    kSession,   // a connection of this node: id = session, sequence = its slot
+    kPeer,      // forwarded by `node`: id = its request
+    kCallback,  // the node itself: id = its callback
+    kStep,      // a step on a row of a convergent range: id = the step
   };
   Kind kind = Kind::kSession;
   NodeId node;
   uint64_t id = 0;
-  uint64_t sequence = 0;  // For kPeer, the session on the forwarding node.
-  uint64_t epoch = 0;     // For kPeer, the epoch of the stream in which the call was forwarded.
+  uint64_t sequence = 0;  // kPeer: the session over there
+  uint64_t epoch = 0;     // kPeer: of its stream
 
-  // Returns the client's session on `node`, or 0 if no client has sent the call.
-  uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }
-  // Returns the session whose write the call stores. A step names it in `sequence`.
-  uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }
+  uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
+  uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }  // of a step: whose write it stores
 };
 
 // What the client demands stands beside the address, so it stays when the node takes the reply of a call for itself.
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
-  // For kPeer: the forwarding node will ask for the reply if it is lost (in_doubt_write.h).
-  bool wants_receipt = false;
-  Instant replied_at = 0;  // The reply brings its time along, if the clock was read for it anyway.
+  bool wants_receipt = false;  // kPeer: its node asks for the reply if that is lost (in_doubt_write.h)
+  Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };
 
-// Connections that have ended, by node and session; node 0 is this node. The value is false if the client has only
-// closed its side, and true if it is gone.
+// Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
 using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
 
 using KeyNames = std::set<std::string, std::less<>>;
 
-// One command on its way to a range. It only views the command's bytes, so it is valid only as long as the caller's
-// bytes are.
+// Views: valid while the caller's bytes are.
 struct CommandCall {
   const CommandSpec* spec = nullptr;
   Argv argv;
-  KeyPlace place;  // The common place of all the command's keys.
+  KeyPlace place;  // of all its keys
   uint8_t proto = 2;
   ReplyTarget target;
-  // The long command that `argv` points into, if that can be shared.
-  const std::shared_ptr<LongCommand>* whole = nullptr;
-  Instant* served_at = nullptr;  // ReplySlot::served_at explains this.
+  const std::shared_ptr<LongCommand>* whole = nullptr;  // what `argv` points into, if that can be shared
+  Instant* served_at = nullptr;                         // see ReplySlot
 };
 
 // Appends to a reply of write_leaving() what the session needs to run the call as a transaction.
@@ -75,8 +69,7 @@ inline void append_leaving_call(std::string& reply, const CommandCall& call) {
   for (const std::string_view word : call.argv) put_bytes(reply, word);
 }
 
-// In an ordered keyspace the place alone does not find the range. There this returns the command's one key, and
-// elsewhere nothing.
+// What finds the range beside the place: in an ordered keyspace the one key of the command.
 inline std::string_view ordering_key(const CommandCall& call) {
   return is_ordered(call.place.keyspace) ? first_key(*call.spec, call.argv) : std::string_view();
 }
@@ -97,7 +90,7 @@ class OwnedCommand {
     char* out = extend(bytes_, total);
     for (std::string_view arg : call.argv) out = write_bytes(out, arg);
   }
-  // Whether the call's bytes belong to a long command, so that they can be shared instead of copied.
+  // The bytes are those of a long command.
   static bool shares(const CommandCall& call) {
     return call.whole != nullptr && *call.whole && (*call.whole)->argv().data() == call.argv.data();
   }
@@ -112,7 +105,7 @@ class OwnedCommand {
   }
   const CommandSpec* spec() const { return spec_; }
   KeyPlace place() const { return place_; }
-  std::string_view key() const {  // Returns the ordering_key() of the command.
+  std::string_view key() const {  // see ordering_key()
     if (!is_ordered(place_.keyspace)) return {};
     std::vector<std::string_view> argv;
     return ordering_key(call(argv));

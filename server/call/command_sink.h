@@ -31,8 +31,7 @@ struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
   Consistency consistency = Consistency::kDefault;
-  // For a reply that comes at once, the sink may store its time here. That saves a look at the clock.
-  Instant* served_at = nullptr;
+  Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
 };
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
@@ -44,16 +43,15 @@ enum class Unblock : uint8_t { kTimeout, kError, kClosed };
 struct TopologyNode {
   NodeId id;
   std::string hex_id;  // 40 hex digits
-  std::string host;    // The host that the slot map names for clients.
+  std::string host;    // client address to advertise
   uint16_t port = 0;
   uint16_t bus_port = 0;
   bool connected = true;
-  uint64_t connected_ms = 0;  // The Unix time since which the node is connected, or 0 if that is not known.
-  // The runs of slots whose advertised owner this node is, with both ends included.
-  std::vector<std::pair<uint16_t, uint16_t>> slots;
-  uint16_t plain_port = 0;    // The ordinary client port. `port` is the node's cluster port, if it has one.
-  std::string tls_host = {};  // The counterparts of `host` and `port` for connections with TLS.
-  uint16_t tls_port = 0;      // Here and in `port`, 0 means that the node has no port of that kind.
+  uint64_t connected_ms = 0;                         // since when, milliseconds since 1970; 0: not known
+  std::vector<std::pair<uint16_t, uint16_t>> slots;  // advertised owner of these, both ends inside
+  uint16_t plain_port = 0;                           // `port` is its cluster port, if it has one
+  std::string tls_host = {};                         // as `host` and `port`, for connections with TLS
+  uint16_t tls_port = 0;                             // 0, here and in `port`: it has no port of that kind
 };
 struct Topology {
   uint64_t epoch = 0;  // version of the advertised slot map
@@ -61,7 +59,7 @@ struct Topology {
   std::vector<TopologyNode> nodes;  // sorted by id
   uint32_t slots_assigned = 0;
   bool ok = false;           // every range has a leader as far as this node knows
-  bool cluster_mode = true;  // False if `default` is one whole range. The node then answers as a standalone Redis.
+  bool cluster_mode = true;  // false: `default` is one whole range; answer as a standalone Redis
 };
 
 using config::RedirectMode;
@@ -83,19 +81,18 @@ class CommandSink {
   // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
                       bool /*on_followers*/) {}
-  // Hints that the next commands read these members of one set or sorted set.
+  // The same for members of one set or sorted set.
   virtual void expect_members(KeyPlace /*place*/, std::string_view /*key*/, Argv /*members*/, bool /*on_followers*/) {}
   // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
   // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
   virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;
-  // Tries to answer a SCAN, whose arguments are right, without waiting. If it returns false it has written nothing, and
-  // the SCAN must go to execute_everywhere().
+  // A SCAN whose arguments are right. True: its reply was written. False: nothing was, and it is one for
+  // execute_everywhere().
   virtual bool scan_at_once(Argv /*argv*/, KeyPlace /*place*/, uint64_t /*session*/, RespWriter& /*reply*/) {
     return false;
   }
 
-  // Whether waiting commands take much memory on this node. A connection that waits for replies then sends no more
-  // until it has them.
+  // Commands that wait take much memory: a connection that waits for replies sends no more before it has them.
   virtual bool crowded() const { return false; }
 
   // The client of `session` sends nothing more, and may be gone. From now on its commands run only if they can do so at
@@ -103,40 +100,37 @@ class CommandSink {
   // never run, and so are later ones that would have to wait.
   virtual void client_closed(uint64_t /*session*/) {}
 
-  // Ends the blocking command of a connection. Returns false if it has none.
+  // Ends the blocking command of a connection. False: it has none.
   virtual bool unblock(uint64_t /*session*/, Unblock /*reason*/) { return false; }
-  // Returns how many followers are known to have these writes, without asking any.
-  virtual int64_t certain_followers(const WrittenSlots& /*written*/) const { return 0; }
-  // Starts a WAIT, whose reply comes later. Returns false if there is no range to ask; then no reply comes.
+  virtual int64_t certain_followers(const WrittenSlots& /*written*/) const { return 0; }  // that have these writes
+  // The reply comes later. False: there is no range to ask, and none comes.
   virtual bool await_copies(const CopyRequest& /*request*/, const WrittenSlots& /*written*/, ReplySlot /*where*/) {
     return false;
   }
 
-  // Whether the keys of a command may be in any slots and still run as one command (`sharding: whole`).
+  // The keys of a multi-key command may be in any slots and run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
-  virtual uint32_t level() const { return kBuildLevel; }     // Returns the cluster's level.
-  virtual bool runs_across_ranges() const { return false; }  // Whether execute() takes a place with kAcrossRanges.
+  virtual uint32_t level() const { return kBuildLevel; }     // of the cluster
+  virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   // As far as this node knows, one range has all keys of the keyspace. So execute() takes KeyPlace::needs_all_keys.
   virtual bool has_sole_range(KeyspaceId /*keyspace*/) const { return false; }
   virtual RedirectMode redirect_mode() const = 0;
-  // Whether this node is the advertised owner of a place, or the owner has no port of the client's kind. If not,
-  // `moved_to` gets the owner's "host:port".
+  // Advertised owner of a place; `moved_to` = "host:port". True if that is this node, or has no port of the kind.
   virtual bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const = 0;
-  // Whether this node has a replica of the place's range, which may answer connections that sent READONLY.
+  // A replica of its range is on this node: it may answer connections that sent READONLY.
   virtual bool has_replica(KeyPlace /*place*/) const { return false; }
   virtual Topology topology() const = 0;
 
   // Requests to group 0. `done` gets +OK, or an error.
   using Done = std::function<void(std::string_view reply)>;
   virtual void decommission(NodeId /*node*/, Done done) { done("-ERR this node has no cluster\r\n"); }
-  // Asks that this node lead one more range.
-  virtual void lead_one_more(Done done) { done("-ERR this node has no cluster\r\n"); }
+  virtual void lead_one_more(Done done) { done("-ERR this node has no cluster\r\n"); }  // range
 
-  // Whether the leader of the place's range is on this node.
+  // The leader of its range is on this node.
   virtual bool leads_here(KeyPlace /*place*/) const { return false; }
 
-  // Reserves memory for a large command whose size a session has announced (large_commands.h). If it returns false, the
-  // memory comes later, through Session::room_granted().
+  // Memory for a large command whose size a session has announced (large_commands.h). False: it comes later, by
+  // Session::room_granted().
   virtual bool reserve_room(uint64_t /*session*/, size_t /*bytes*/) { return true; }
   virtual void release_room(uint64_t /*session*/) {}
 
@@ -146,12 +140,10 @@ class CommandSink {
   virtual InfoSections info_sections() const = 0;
   // What the connections of this node share.
   virtual SessionHub& hub() = 0;
-  // Returns the password of clients, which is empty if there is none.
-  virtual std::string_view requirepass() const = 0;
+  virtual std::string_view requirepass() const = 0;  // empty: no password
 };
 
 bool has_databases(const CommandSink& sink);
-// Returns what SELECT of this number would choose, or nothing if SELECT refuses it.
-std::optional<Selection> find_selection(CommandSink& sink, std::string_view number);
+std::optional<Selection> find_selection(CommandSink& sink, std::string_view number);  // none: SELECT refuses it
 
 }  // namespace cairn::server

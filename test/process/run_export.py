@@ -35,7 +35,7 @@ def admin(node):
 
 @contextlib.contextmanager
 def loaded(path, program="redis-server"):
-    options = ("--dbfilename", path.name, "--sanitize-dump-payload", "yes", "--databases", 32)
+    options = ("--dbfilename", path.name, "--sanitize-dump-payload", "yes", "--databases", 32, "--logfile", path.name + ".log")
     with RedisServer(path.parent, *options, program=program) as server, Client(server.port, 120) as client:
         yield client
 

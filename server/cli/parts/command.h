@@ -11,17 +11,17 @@
 namespace cairn::server {
 
 struct CliArgument {
-  std::string_view name;   // "--port" for an option, or "range" for a positional argument.
-  std::string_view value;  // How help shows the value, such as "N". It is empty for a flag.
+  std::string_view name;   // "--port" for an option, "range" for a word in its place
+  std::string_view value;  // how help shows the value, such as "N"; empty: a flag
   std::string_view help;
   bool required = false;
-  bool many = false;                           // The argument may come more than once, or take all further words.
-  std::vector<std::string_view> choices = {};  // The allowed values. If this is empty, any value is allowed.
+  bool many = false;                           // it may come more than once, or take all further words
+  std::vector<std::string_view> choices = {};  // empty: any value
 };
 
 // What the user has typed for one command.
 struct CliInput {
-  std::map<std::string, std::vector<std::string>, std::less<>> given;  // The values of each argument, by its name.
+  std::map<std::string, std::vector<std::string>, std::less<>> given;  // by the name of the argument
   std::vector<std::pair<std::string, std::string>> settings;           // --KEY=VALUE, where the command takes them
 
   bool has(std::string_view name) const { return given.contains(name); }
@@ -36,10 +36,8 @@ struct CliCommand {
   std::string_view summary;
   std::vector<CliArgument> arguments = {};
   bool takes_settings = false;
-  // Runs the command and returns the exit code. The heading of a group has none.
-  std::function<int(const CliInput&)> run = {};
-  // Options that the command lacks because their choice can never be changed.
-  std::vector<std::string_view> fixed = {};
+  std::function<int(const CliInput&)> run = {};  // gives the exit code; none: this is the heading of a group
+  std::vector<std::string_view> fixed = {};      // options that it lacks because their choice can never be changed
 };
 
 using CliTable = std::vector<CliCommand>;

@@ -13,14 +13,17 @@ namespace {
 
 const std::string kEventsParameter = "notify-keyspace-events";  // of the whole cluster
 
+// A node that loads does not know its cluster.
+bool shows_all_databases(const ConnectionCall& call) {
+  return call.hub.shared != nullptr && (has_databases(call.sink) || has_lazy_keyspaces(call.sink));
+}
+
 // A name without wildcards is answered as it was asked for; each parameter once, whatever patterns it matches.
 void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(ClusterWideValues::Name::kEventClasses);
-  // A node that loads does not know its cluster.
-  if (call.hub.shared != nullptr && (has_databases(call.sink) || has_lazy_keyspaces(call.sink)))
-    parameters["databases"] = std::to_string(kDatabases);
+  if (shows_all_databases(call)) parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
     for (const std::string_view pattern : call.argv.subspan(2)) {
@@ -48,6 +51,7 @@ void set(const ConnectionCall& call) {
       return call.reply.error(quoted_error("ERR CONFIG SET failed (possibly related to argument '", call.argv[i],
                                            "') - duplicate parameter"));
     }
+    if (name == "databases" && shows_all_databases(call) && call.argv[i + 1] == std::to_string(kDatabases)) continue;
     if (name != kEventsParameter) {
       changes.emplace_back(std::move(name), call.argv[i + 1]);
     } else if (events = parse_event_classes(call.argv[i + 1]); !events) {

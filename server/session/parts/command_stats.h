@@ -22,21 +22,21 @@ struct CommandStats {
   static constexpr size_t kSubcommandsMax = 512;
   static constexpr size_t kErrorKindsMax = 128, kErrorKindBytesMax = 128;
   struct Entry {
-    Counter calls;                            // Calls that passed the checks of name, arity and authentication.
-    Counter rejected;                         // Calls that were refused before they ran.
-    Counter failed;                           // Calls that ran and were answered with an error.
-    Counter us;                               // The time of all calls together. It stays 0 while timing is off.
-    std::unique_ptr<LatencyHistogram> times;  // Null until the first time is recorded.
+    Counter calls;                            // that passed the checks of name, arity and authentication
+    Counter rejected;                         // that did not
+    Counter failed;                           // answered with an error
+    Counter us;                               // their own time, all calls together; 0 while nothing is timed
+    std::unique_ptr<LatencyHistogram> times;  // null: none yet
   };
-  // The entries of command_table() come first, then those of subcommand_table(), each in the order of its table.
+  // By position in command_table(), then by position in subcommand_table().
   std::array<Entry, kCommandsMax + kSubcommandsMax> by_command;
-  Counter unknown;         // Calls of commands that do not exist.
-  Counter commands;        // INFO shows this as total_commands_processed.
-  Counter commit_waits;    // Writes that have waited for their commit in a range that this node leads.
-  Counter commit_wait_us;  // The time from the end of their evaluation to their reply, summed over these writes.
-  Counter error_replies;   // INFO shows this as total_error_replies.
-  std::map<std::string, uint64_t, std::less<>> errors;  // Counts error replies by their first word.
-  CommandTimes times;                                   // Latencies by command family. reset() leaves them alone.
+  Counter unknown;                                      // commands that do not exist
+  Counter commands;                                     // all, as INFO's total_commands_processed
+  Counter commit_waits;                                 // writes of ranges that this node leads
+  Counter commit_wait_us;                               // from the end of their evaluation to their reply
+  Counter error_replies;                                // as INFO's total_error_replies
+  std::map<std::string, uint64_t, std::less<>> errors;  // by their first word
+  CommandTimes times;                                   // by CommandFamilies; reset() leaves them alone
 
   Entry& of(const CommandSpec& spec, const SubcommandSpec* subcommand = nullptr) {
     return by_command[place(spec, subcommand)];
@@ -64,7 +64,7 @@ struct CommandStats {
         name, [](char c) { return c == ':' || c == '#' || c == '\r' || c == '\n'; }, '_');
     if (errors.size() < kErrorKindsMax || errors.contains(name)) errors[name] += number;
   }
-  // Counts the commands that a script has called. Their time is part of the script's time, and is not counted again.
+  // Their time is that of their script.
   void count_script_calls(const ScriptCommandStats& script) {
     for (const ScriptCommandStats::Count& count : script.counts()) {
       Entry& entry = of(*count.spec, count.subcommand);

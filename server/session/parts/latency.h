@@ -24,13 +24,12 @@ class LatencyHistogram {
   uint64_t count() const { return count_; }
   // Upper end in microseconds of the bucket that holds the `fraction` (0 to 1) quantile; 0 if nothing was recorded.
   uint64_t quantile_us(double fraction) const;
-  // Returns pairs of 2^k and the number of times below 2^k microseconds, for each k at which that number grows.
+  // (2^k, how many took less than 2^k microseconds) for each k at which that number grows.
   std::vector<std::pair<uint64_t, uint64_t>> by_powers_of_two() const;
 
  private:
   static constexpr size_t kBuckets = 256;
-  // Each value below 16 has its own bucket. Above, each power of two has eight. The last bucket takes all that is
-  // larger.
+  // Below 16 each value has its own; above, eight buckets to a power of two. The last takes what is above 2^33.
   static size_t bucket_of(uint64_t us) {
     if (us < 16) return static_cast<size_t>(us);
     const auto shift = static_cast<size_t>(std::bit_width(us)) - 4;
@@ -47,24 +46,24 @@ class LatencyHistogram {
   uint64_t count_ = 0;
 };
 
-// Keeps the spikes that LATENCY LATEST and HISTORY show: for each event the largest spike of a second, for the newest
-// 160 seconds that had one. The events are "command", "fast-command" for commands of constant time, and "commit" for
-// the waits of writes. Thread safety: none.
+// Spikes by event, as LATENCY LATEST and HISTORY show them: the largest of each second, the newest 160 seconds that had
+// one. Events are "command", for commands of constant time "fast-command", and for waits of writes "commit". Thread
+// safety: none.
 class LatencyMonitor {
  public:
   static constexpr size_t kSamplesMax = 160;
   struct Sample {
-    uint64_t second = 0;  // Unix time.
+    uint64_t second = 0;  // since 1970
     uint64_t ms = 0;
   };
   struct Event {
-    std::deque<Sample> samples;  // The oldest sample comes first.
-    uint64_t max_ms = 0;         // The largest spike since the last reset.
+    std::deque<Sample> samples;  // oldest first
+    uint64_t max_ms = 0;         // since the last reset
   };
   void record(std::string_view event, uint64_t second, uint64_t ms);
   const std::map<std::string, Event, std::less<>>& events() const { return events_; }
-  bool reset(std::string_view event);  // Returns false if there is no such event.
-  size_t reset_all();                  // Returns the number of events that there were.
+  bool reset(std::string_view event);  // false: there is no such event
+  size_t reset_all();                  // how many there were
 
  private:
   std::map<std::string, Event, std::less<>> events_;

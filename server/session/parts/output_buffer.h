@@ -16,25 +16,23 @@ namespace cairn::server {
 // slow client is neither copied when more comes nor moved when some of it leaves. Thread safety: none.
 class OutputBuffer {
  public:
-  // A command may take back what it has just written here. Other bytes leave only through consume().
-  std::string& tail() { return tail_; }
+  std::string& tail() { return tail_; }  // its end may be taken back while a command writes; the rest only by consume()
   size_t size() const { return segment_bytes_ + tail_.size() - sent_; }
   bool empty() const { return size() == 0; }
   size_t capacity() const { return segment_bytes_ + tail_.capacity(); }
 
-  // Turns a large tail into a segment. Call it only between two commands.
+  // Between two commands: a large tail becomes a segment.
   void set_aside() {
     if (tail_.size() >= kSegmentBytes) cut();
   }
-  // Adds a segment behind all that is buffered, without copying it.
+  // Behind everything that is there, without copying it.
   void append(std::string segment);
   void append(SharedBytes segment);
-  // Fills `out` with the first pieces of the output, and returns their number. They are valid until the next call that
-  // is not const.
+  // The pieces from the front, as many as there is room for; how many. Valid until the next call that is not const.
   size_t pieces(std::span<iovec> out) const;
-  std::string_view front() const;  // Returns the first piece of the output.
-  void consume(size_t bytes);      // Drops bytes from the front. Requires: bytes <= size().
-  std::string take();              // Returns all output, and leaves the buffer empty.
+  std::string_view front() const;  // the first of them
+  void consume(size_t bytes);      // at most size()
+  std::string take();              // everything
   void clear();
   // Gives back memory that an empty buffer keeps.
   void trim() {
@@ -43,17 +41,16 @@ class OutputBuffer {
 
  private:
   static constexpr size_t kSegmentBytes = 64 * 1024;
-  // `segments_` is compacted once more than so many of its entries, and half of them, have been sent.
-  static constexpr size_t kSegmentsGone = 64;
-  static constexpr size_t kKept = 32 * 1024;  // An empty tail may keep so much capacity.
+  static constexpr size_t kSegmentsGone = 64;  // above, if it is half of them, the places of gone ones are given up
+  static constexpr size_t kKept = 32 * 1024;   // of an empty tail
 
   void cut();
 
-  std::vector<SharedBytes> segments_;  // Only the entries from `first_` on are unsent.
+  std::vector<SharedBytes> segments_;  // from first_ on
   size_t first_ = 0;
   size_t segment_bytes_ = 0;
   std::string tail_;
-  size_t sent_ = 0;  // So many bytes of the first piece have been sent.
+  size_t sent_ = 0;  // of the first piece
 };
 
 }  // namespace cairn::server

@@ -15,29 +15,28 @@ namespace cairn::server {
 
 // How the replies of the parts of a scattered command become one.
 struct Gathering {
-  std::vector<uint32_t> part_of_key;  // For each key of the command, in their order, the part that answers it.
+  std::vector<uint32_t> part_of_key;  // in the order of the keys
   uint32_t parts = 0;
   uint32_t parts_left = 0;
   bool answers_each = false;            // The error of a part stands for each of its keys, and not for all.
   bool writes = false;                  // A part without an error may have changed data.
-  size_t bytes = 0;                     // The size of the parts' replies that have come so far.
-  std::vector<std::string_view> rests;  // During the merge, what is left of each part's reply.
+  size_t bytes = 0;                     // of the replies that came
+  std::vector<std::string_view> rests;  // scratch of the merge: what of each part was not used yet
 };
 
-// What the statistics need to know of a command when its late reply comes: what it was, and when it began.
+// What is to be known of a command when its reply has come: how long it took, and what it was.
 struct CommandTrace {
   struct Inner {
     const CommandSpec* spec = nullptr;
     const SubcommandSpec* subcommand = nullptr;
   };
-  const CommandSpec* spec = nullptr;  // Null if the command is not traced.
+  const CommandSpec* spec = nullptr;  // null: nobody asks
   const SubcommandSpec* subcommand = nullptr;
   Instant arrived = 0;
   Instant started = 0;
-  // When a write had done its work, and began to wait for its commit. It is 0 for a read, and for work on another node.
-  Instant handed_over = 0;
-  std::string arguments;     // As pack_arguments() writes them. Empty if the command cannot reach a log.
-  std::vector<Inner> inner;  // For EXEC, the commands of its transaction.
+  Instant handed_over = 0;   // its work was done then, and it waits for its commit; 0: it works elsewhere, or reads
+  std::string arguments;     // packed (slow_log.h); empty where nothing is logged
+  std::vector<Inner> inner;  // of EXEC
 };
 
 class ReplyObserver {
@@ -47,11 +46,10 @@ class ReplyObserver {
   virtual void late_reply(const CommandTrace& trace, std::string_view reply, Instant at) = 0;
 };
 
-// A ring of slots: one for each command whose reply cannot leave yet, and one for each part of a scattered command. A
-// slot is known by its sequence number. Slots keep their memory, so that a busy connection allocates nothing.
-// Invariants: replies reach the output in the order in which their slots were opened, and each slot takes only one
-// reply.
-// Thread safety: none. The queue owns the waiting replies; the output string is the session's.
+// A ring of slots, one for each command whose reply cannot leave yet and one for each part of a scattered
+// one. Slots keep their memory, so that a busy connection allocates nothing.
+//
+// Thread safety: none. Ownership: of the waiting replies; the output string is the session's.
 class ReplyQueue {
  public:
   // `observer` outlives this.
@@ -59,39 +57,38 @@ class ReplyQueue {
 
   // Replies of commands opened from now on are not sent (CLIENT REPLY).
   void set_muted(bool muted) { muted_ = muted; }
-  // Returns the trace of an open reply, for the caller to fill in. Requires: is_open().
+  // The trace of an open reply, to be filled in. It keeps its memory. Requires: is_open().
   CommandTrace& trace(uint64_t sequence) { return at(sequence).trace; }
 
   bool empty() const { return count_ == 0; }
   size_t size() const { return count_; }
-  uint64_t oldest() const { return head_; }  // The replies of all earlier sequences have reached the output.
-  // Returns the size of the replies that wait for an earlier one, plus that of the requests whose reply has not come.
+  uint64_t oldest() const { return head_; }  // replies of all earlier sequences have left
+  // Replies that wait for an earlier one, and requests whose reply has not come; in bytes.
   size_t held_bytes() const { return reply_bytes_ + request_bytes_; }
-  // Estimates the size of the replies that are still to come. Each is taken to be as large as the largest late reply so
-  // far, and that figure shrinks by a quarter with each smaller reply. A new connection begins with a large figure.
+  // What the replies that are still to come will take, by the size of those that came late so far: the largest,
+  // forgotten by a quarter with each smaller one. The first of a connection may be large.
   size_t expected_bytes() const { return waiting_ * late_bytes_; }
 
-  // Returns the string into which to write a reply that is known now: the output, or a slot behind those that wait.
-  // Call settle() afterwards.
+  // Where a reply that is known now is to be written: the output, or behind what is waiting. Call settle()
+  // afterwards.
   std::string& immediate();
-  // Queues a push message behind all replies so far, even if replies are muted.
-  void append_behind(std::string_view push);
+  void append_behind(std::string_view push);  // behind all replies so far, muted or not
   // The push follows the reply of `sequence`, or the oldest one. It may come at any time. Requires: !empty().
   void append_behind(uint64_t sequence, std::string_view push);
 
   // Reserves the place of a reply that may come later. `request_bytes` counts until it comes.
   uint64_t open(size_t request_bytes);
-  // Returns the string into which the reply of `sequence` may be written at once. That is the output if no reply is
-  // ahead of it. Requires: the slot was just opened.
+  // Where the reply of `sequence` may be written at once: the output if nothing is ahead of it. Requires:
+  // just opened.
   std::string& target(uint64_t sequence) {
     Slot& slot = at(sequence);
     return sequence == head_ && slot.parent == kNoParent && !slot.muted ? output_ : slot.bytes;
   }
-  // Marks the reply of `sequence`, which was written into target(), as complete.
+  // The reply of `sequence` is complete in its target.
   void finish(uint64_t sequence);
-  // Takes a late reply. It ignores the reply and returns false if `sequence` is unknown or was answered before.
+  // The reply of `sequence`, from elsewhere. Unknown or answered before: ignored, false.
   bool deliver(uint64_t sequence, std::string_view bytes, Instant when = 0);
-  // Whether the slot of `sequence` still waits for its reply.
+  // True until its reply is complete.
   bool is_open(uint64_t sequence) const { return contains(sequence) && !at(sequence).done; }
 
   // A scattered command: a parent slot followed by `parts` part slots (parent + 1 ...). The parent's reply is
@@ -99,7 +96,7 @@ class ReplyQueue {
   uint64_t open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes,
                         bool answers_each = false, bool writes = false);
 
-  // Frees the memory of the ring. Requires: empty().
+  // Gives its memory back. Requires: empty().
   void trim();
 
   // Accounts for what was written into immediate().
@@ -108,8 +105,8 @@ class ReplyQueue {
  private:
   struct Slot {
     std::string bytes;
-    size_t counted = 0;        // So much of `bytes` is counted in `reply_bytes_`.
-    size_t request_bytes = 0;  // This slot's share of `request_bytes_`.
+    size_t counted = 0;        // of `bytes`, in reply_bytes_
+    size_t request_bytes = 0;  // in request_bytes_
     uint64_t parent = kNoParent;
     std::unique_ptr<Gathering> scatter;
     CommandTrace trace;
@@ -135,20 +132,18 @@ class ReplyQueue {
   std::string& output_;
   ReplyObserver& observer_;
   bool muted_ = false;
-  std::string unheard_;  // A muted reply is written here, and thrown away.
+  std::string unheard_;  // where a muted reply is written
   std::unique_ptr<Slot[]> ring_;
-  size_t slots_ = 0;  // The size of the ring: a power of two, or 0.
-  // The sequence that maps to the ring's first slot. An empty ring starts there again, because that slot is in the
-  // processor's cache.
-  uint64_t first_ = 0;
-  uint64_t head_ = 0;  // The sequence of the oldest slot in use.
+  size_t slots_ = 0;    // a power of two, or 0
+  uint64_t first_ = 0;  // the sequence in the first slot. An empty ring begins there again: that one is in the cache.
+  uint64_t head_ = 0;   // sequence of the oldest slot
   size_t count_ = 0;
   size_t reply_bytes_ = 0;
   size_t request_bytes_ = 0;
-  size_t waiting_ = 0;  // The number of slots without a reply.
+  size_t waiting_ = 0;  // slots without a reply
   size_t late_bytes_ = 512 * 1024;
   std::vector<std::unique_ptr<Gathering>> spare_scatters_;
-  std::map<uint64_t, std::string> pushes_;  // Push messages, by the sequence of the reply that they follow.
+  std::map<uint64_t, std::string> pushes_;  // by the sequence of the reply that they follow
 };
 
 }  // namespace cairn::server

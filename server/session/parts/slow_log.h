@@ -12,28 +12,27 @@
 
 namespace cairn::server {
 
-// pack_arguments() shortens the arguments of a command as Redis does for its log: to at most 32, each of at most 128
-// bytes and then "... (N more bytes)". It packs them into one string, so that a slot of the reply queue can keep them
-// without allocating.
+// The arguments of one command, shortened as Redis shortens them for its log: at most 32, each at most 128 bytes and
+// then "... (N more bytes)". One string, so that a slot of the reply queue can keep it without allocating.
 inline constexpr size_t kLoggedArgumentsMax = 32;
 void pack_arguments(Argv argv, std::string& out, size_t arguments_max = kLoggedArgumentsMax);
 std::vector<std::string_view> unpack_arguments(std::string_view packed);
 
-// The log is bounded by its number of entries, and one entry takes at most some 5 KiB. Thread safety: none.
+// Bounded by its length; one entry takes at most some 5 KiB. Thread safety: none.
 class SlowLog {
  public:
   struct Entry {
     uint64_t id = 0;
-    uint64_t second = 0;    // The Unix time at which the command was answered.
-    uint64_t us = 0;        // The command's own time, without the wait for its commit.
-    std::string arguments;  // As pack_arguments() writes them.
-    std::string client;     // The address of the client.
-    std::string name;       // The name that the client has given its connection.
+    uint64_t second = 0;    // since 1970, when it was answered
+    uint64_t us = 0;        // its own time: without the wait for its commit
+    std::string arguments;  // packed
+    std::string client;     // address
+    std::string name;       // of the connection
   };
-  void add(Entry entry, uint64_t length_max);  // Gives the entry its id.
+  void add(Entry entry, uint64_t length_max);  // the id is given here
   void shorten(uint64_t length_max);
   void clear() { entries_.clear(); }
-  const std::deque<Entry>& entries() const { return entries_; }  // The newest entry comes first.
+  const std::deque<Entry>& entries() const { return entries_; }  // newest first
 
  private:
   std::deque<Entry> entries_;

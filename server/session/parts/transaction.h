@@ -19,14 +19,11 @@ struct QueuedCommand {
   const CommandSpec* spec = nullptr;
   const SubcommandSpec* subcommand = nullptr;
   std::string words;  // as append_words() writes them
-  // The command concerns whole databases, as SELECT and SWAPDB do, and their leader runs it.
   bool of_databases = false;
-  Selection selected = {};  // The database that is selected when the command runs.
+  Selection selected = {};  // when it runs
 
-  // Whether the leader of a range runs the command.
-  bool in_range() const { return of_databases || spec->place != CommandPlace::kConnection; }
-  // Whether the connection writes the command's reply itself.
-  bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }
+  bool in_range() const { return of_databases || spec->place != CommandPlace::kConnection; }  // the leader runs it
+  bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }  // the connection answers it
 };
 
 // Thread safety: none; part of its session.
@@ -35,19 +32,18 @@ class Transaction {
   bool open() const { return open_; }
   bool failed() const { return failed_; }
   const std::vector<QueuedCommand>& commands() const { return commands_; }
-  // Maps a key and its database to the encoded WatchMark.
-  using Watched = std::map<std::pair<std::string, uint8_t>, std::string>;
+  using Watched = std::map<std::pair<std::string, uint8_t>, std::string>;  // key, database -> encoded WatchMark
   const Watched& watched() const { return watched_; }
-  size_t bytes() const { return bytes_; }  // Returns the memory that the queued commands and the watched keys take.
-  // Returns the common place of all keys of the transaction, watched ones included, or nothing while it has no keys.
+  size_t bytes() const { return bytes_; }  // of commands and watched keys
+  // Of all its keys, the watched ones included; none while there are no keys.
   std::optional<KeyPlace> place() const { return place_; }
-  const std::string& key() const { return key_; }  // In an ordered keyspace, the key that has fixed place().
-  // Returns what the last SELECT among the queued commands has chosen, if there is one.
+  const std::string& key() const { return key_; }  // in an ordered keyspace
+  // By the last SELECT among its commands.
   const std::optional<Selection>& selected() const { return selected_; }
   void select(const Selection& selection) { selected_ = selection; }
 
   void begin() { open_ = true; }
-  void end() { *this = {}; }  // Ends the transaction, and forgets the watched keys too.
+  void end() { *this = {}; }  // nothing is watched any more
   void fail() { failed_ = open_; }
   void unwatch() {
     for (const auto& [key, mark] : watched_) bytes_ -= key.first.size() + mark.size();
