@@ -8,7 +8,6 @@
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/commands/databases.h"
-#include "server/commands/scripting/keyless_commands.h"
 #include "server/replica/leadership.h"
 #include "server/resp/messages.h"
 
@@ -38,14 +37,13 @@ constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the comma
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
     : replica_(replica),
       leadership_(leadership),
-      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop,
-                 {leadership.term(), ++replica.leaderships, replica.audience.get(),
-                  replica.convergent() ? &replica.host.row_steps() : nullptr,
-                  [this](std::string_view key) {
-                    if (key == kEveryKey) return queues_.all().empty() && participant_.holds_nothing();
-                    return queues_.may_use(evaluating_, key) && !participant_.locks(key);
-                  },
-                  replica.script_us, replica.evaluations}),
+      evaluator_(
+          replica.tablet, replica.shape, replica.options, replica.loop,
+          {leadership.term(), ++replica.leaderships, replica.audience.get(),
+           replica.convergent() ? &replica.host.row_steps() : nullptr,
+           [this](std::string_view key) { return queues_.may_use(evaluating_, key) && !participant_.locks(key); },
+           [this] { return queues_.all().empty() && participant_.holds_nothing(); }, replica.script_us,
+           replica.evaluations}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
 

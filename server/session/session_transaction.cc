@@ -10,7 +10,6 @@
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
 #include "server/commands/keys.h"
-#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
@@ -205,9 +204,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   if (!client_.transaction.place() && first_script != queued.end() && !CAIRN_PLANTED("exec-ignores-select"))
     place.keyspace = first_script->selected.keyspace;
   // Only the locks of a transaction protect what a command has read without naming it.
-  const auto reads_unnamed = [](const QueuedCommand& one) {
-    return lists_keys(*one.spec) || reads_by_pattern(*one.spec);
-  };
+  const auto reads_unnamed = [](const QueuedCommand& one) { return reads_by_pattern(*one.spec); };
   if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, reads_unnamed))
     sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {

@@ -181,6 +181,30 @@ def upgrade(workspace):
     expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
 
 
+def one_range(workspace):
+    """No leader of the released build gets a command that is marked for a sole range, whichever node leads."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 1}, binary=RELEASED).start()
+    script, moves = "redis.call('decr', KEYS[1]) return redis.call('incr', 'undeclared')", 0
+    if level_of(cluster.nodes[0]) < 10:  # That release has no transactions across ranges.
+        return
+
+    def move_through_each_node():
+        nonlocal moves
+        for node in cluster.nodes * 20:
+            moves += 1
+            expect(ask(node, "EVAL", script, 1, "declared") == moves, "script number %d has another reply" % moves)
+    for node in cluster.nodes:
+        move_through_each_node()
+        node.terminate()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"])
+        cluster.wait_ready()
+    move_through_each_node()
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    move_through_each_node()
+    expect(ask(cluster.nodes[0], "GET", "declared") == b"%d" % -moves, "a script has run in part")
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -191,6 +215,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("level_of_new_cluster", new_cluster)
     runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
     runner.finish()
 
 

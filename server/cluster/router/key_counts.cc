@@ -18,7 +18,7 @@ constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisec
 
 void KeyCounter::tick() {
   if (loop_.now() < next_look_) return;
-  next_look_ = loop_.now() + kLookEvery;
+  next_look_ = loop_.now() + kLookEvery + ranges_.all().size() * kMillisecond;  // An idle node stays idle.
   std::erase_if(countings_, [this](const auto& one) { return ranges_.find(one.first) == nullptr; });
   for (const auto& [range, replica] : ranges_.all()) {
     if (range == kSystemRange || replica->blank()) continue;

@@ -187,6 +187,9 @@ class RowView : public RowLimits {
   // Scripts and rules of time series call use_key() before they use a key that the command may not have named. False:
   // another command holds it, so they give up.
   virtual bool use_key(std::string_view /*key*/) { return true; }
+  // A script in a sole range asks this before it reads keys that nobody can name beforehand. True: no other command
+  // can come between its reads and its writes, and none that came earlier still waits.
+  virtual bool use_all_keys() { return false; }
   // A script has called use_key() for all keys of its next command. The view may fetch them together.
   virtual void await_used_keys() {}
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result

@@ -7,13 +7,6 @@ namespace cairn::server {
 
 bool lists_keys(const CommandSpec& spec);  // KEYS, SCAN, DBSIZE and RANDOMKEY do.
 
-// A pseudo key that stands for all keys. A script in a keyspace's only range passes it to RowView::use_key() before it
-// reads keys that nobody can name beforehand. That succeeds only on the event loop, and only if no command waits in the
-// range and no transaction holds a key there.
-inline constexpr std::string_view kEveryKey =
-    "\xff\xff\xff\xff\x01"
-    "every key";
-
 // Evaluates a command without keys for a script. Its name and arity must have been checked. `whole` says that the range
 // has all keys. A command that lists keys requires a view with all keys of its keyspace.
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole);

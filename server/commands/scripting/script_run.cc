@@ -76,7 +76,7 @@ class ScriptRun final : private lua::Host {
     }
     if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
     const bool reads_unnamed = lists_keys(*spec) || !pattern_heads(*spec, argv).empty();
-    if (reads_unnamed && ctx_.rows.has_all_keys && has(ScriptCall::kMayLeave) && !ctx_.rows.use_key(kEveryKey))
+    if (reads_unnamed && ctx_.rows.has_all_keys && has(ScriptCall::kMayLeave) && !ctx_.rows.use_all_keys())
       return leave();
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};

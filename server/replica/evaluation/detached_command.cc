@@ -6,7 +6,6 @@
 #include "server/commands/collection/collection.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/subscriber_counts.h"
-#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
@@ -79,7 +78,6 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
 }
 
 bool DetachedCommand::use_key(std::string_view key) {
-  if (key == kEveryKey) return false;
   if (!used_keys_.contains(key)) used_keys_.emplace(key);
   return true;
 }

@@ -74,6 +74,7 @@ class Evaluator final : private ReplicaView {
     const SubscriberCounts* audience = nullptr;
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
     std::function<bool(std::string_view key)> may_use;  // Says whether the running script may use a key.
+    std::function<bool()> is_alone;    // Says whether no command waits in the range, and no transaction holds a key.
     uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
   };
 
@@ -170,6 +171,7 @@ class Evaluator final : private ReplicaView {
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
   bool use_key(std::string_view key) override;
+  bool use_all_keys() override { return setting_.is_alone(); }
   bool script_may_go_on() override;
   uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
