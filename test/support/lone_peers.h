@@ -18,6 +18,12 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
   }
   void tell(NodeId, const server::Notice&) override {}
   void when_heard(Task done) override { done(); }
+  void ask_about_clients(std::string /*words*/, Duration /*limit*/,
+                         std::function<void(server::PeerAnswers)> done) override {
+    done({});
+  }
+  void count_keys(std::function<void(server::KeyCounts)> done) override { done({}); }
+  server::KeyCounts count_keys_here() const override { return {}; }
   void stamp(server::Notice&, uint64_t) override {}
   void kill_scripts(server::ReplyDone done) override { done(":0\r\n"); }
 

@@ -7,7 +7,8 @@ namespace {
 
 struct QueuesFixture {
   uint64_t shard_bytes = 0;
-  CommandQueues queues{{.waiting_bytes_max = 1000}, shard_bytes};
+  CommandQueues queues{ReplicaOptions{{}, ReplicaOptions().batch_bytes_max, 1000},
+                       shard_bytes};  // So many bytes may wait.
 
   WaitingCommand* add(std::string_view key, uint64_t session = 1) {
     const std::string_view argv[] = {"INCR", key};
