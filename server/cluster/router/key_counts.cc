@@ -21,7 +21,7 @@ void KeyCounter::tick() {
   next_look_ = loop_.now() + kLookEvery + ranges_.all().size() * kMillisecond;  // An idle node stays idle.
   std::erase_if(countings_, [this](const auto& one) { return ranges_.find(one.first) == nullptr; });
   for (const auto& [range, replica] : ranges_.all()) {
-    if (range == kSystemRange || replica->blank()) continue;
+    if (replica->shape().generation <= 1 || replica->blank()) continue;  // Only splits and merges lose the count.
     const uint64_t generation = replica->shape().generation;
     const auto [counting, is_new] = countings_.try_emplace(range, Counting{generation});
     if (!is_new && counting->second.generation == generation) continue;
@@ -35,11 +35,12 @@ void KeyCounter::tick() {
 
 std::string KeyCounter::report() const {
   std::string report;
-  for (const auto& [range, counting] : countings_) {
-    Replica* replica = ranges_.find(range);
-    if (!counting.done || replica == nullptr || replica->blank() || replica->shape().generation != counting.generation)
-      continue;
+  for (const auto& [range, replica] : ranges_.all()) {
     const sharding::RangeDescriptor& shape = replica->shape();
+    const auto counting = countings_.find(range);
+    const bool counted =
+        counting != countings_.end() && counting->second.done && counting->second.generation == shape.generation;
+    if (range == kSystemRange || replica->blank() || (shape.generation > 1 && !counted)) continue;
     const storage::RowSum sum =
         replica->keyspace() == kCursorKeyspace ? storage::RowSum() : replica->tablet().row_sum();
     for (const uint64_t part : {range.value, uint64_t{shape.number}, shape.generation, replica->applied().value})

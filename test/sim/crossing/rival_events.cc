@@ -150,7 +150,6 @@ std::optional<Happening> rename_and_list(const Scene& scene) {
     for _, key in ipairs(listed) do both = both + (scanned[key] and redis.call('EXISTS', key) or 0) end
     return {#listed, both, math.min(redis.call('DBSIZE'), #listed)})";
   constexpr uint64_t kKeys = 4, kRounds = 3, kTags = 1000;
-  if (scene.flushes || scene.kills_scripts) return std::nullopt;
   Stage& stage = scene.stage;
   const Rival mover = rival_in(stage, stage.number()), counter = rival_in(stage, stage.number());
   Words keys;
@@ -164,10 +163,11 @@ std::optional<Happening> rename_and_list(const Scene& scene) {
     counts.push_back(
         {"EVAL", kCount, "0", fmt::format("*{}moves*", kEventKey), std::to_string(stage.random().between(1, 30))});
   }
+  if (scene.kills_scripts) counts.clear();  // SCRIPT KILL would answer otherwise than on the plain node.
   stage.subject().settle();
-  // The trial may restart a node. Whichever renames fail by that, the number of keys stays.
-  const auto check = [=, &stage] {
-    bool failed = false;
+  // The trial may restart a node. Whichever renames fail by that, the number of keys stays, unless the trial flushes.
+  const auto check = [=, &stage, flushes = scene.flushes] {
+    bool failed = flushes;
     for (const Words& rename : renames) {
       const Reply reply = mover->receive();
       failed = failed || reply.not_applied() || reply.in_doubt();
@@ -176,7 +176,7 @@ std::optional<Happening> rename_and_list(const Scene& scene) {
     for (size_t left = counts.size(); left > 0; --left) {
       const Reply reply = counter->receive();
       const auto is_right = [](const Reply& count) { return count.number == kKeys; };
-      if (!reply.not_applied() && !reply.in_doubt() && std::ranges::count_if(reply.items, is_right) != 3)
+      if (!flushes && !reply.not_applied() && !reply.in_doubt() && std::ranges::count_if(reply.items, is_right) != 3)
         throw Violation(fmt::format("while {} keys are renamed, a script counts {}", kKeys, to_text(reply)));
     }
     delete_keys(stage, keys);

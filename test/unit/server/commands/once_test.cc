@@ -72,8 +72,8 @@ TEST_CASE("CAIRN.ONCE has the documented row, which lasts ten minutes from the f
   const auto [row_key, value] = *h.sink.rows.rows().begin();
   const std::string meta = meta_key_of({}, "k"), prefix = meta.substr(0, meta.size() - 1);
   CHECK(row_key == prefix + "A" + std::string(8, '\0') + "tM");
-  CHECK(value.front() == 'A');
-  CHECK(value.substr(17) == "\x02:0\r\n");
+  CHECK(value.front() == 'B');
+  CHECK(value.substr(25) == "\x02:0\r\n");
   CHECK(row_expiry(row_key, value) == end_ms);
   CHECK(row_expiry(prefix + "E" + std::string(12, '\1'), value) == 0);  // a field may have these bytes
   CHECK(!classify_row(row_key, value).counted);

@@ -189,7 +189,7 @@ TEST_CASE("INFO has Redis' order, our sections last, and no field twice") {
 TEST_CASE("CONFIG") {
   SessionHarness h;
   CHECK(h({"CONFIG", "GET", "save"}) == "*2\r\n" + bulk("save") + bulk(""));
-  CHECK(h({"CONFIG", "GET", "DataBases"}) == "*2\r\n" + bulk("DataBases") + bulk("1"));
+  CHECK(h({"CONFIG", "GET", "DataBases"}) == "*2\r\n" + bulk("DataBases") + bulk("16"));
   CHECK(h({"CONFIG", "GET", "maxmemory*"}) ==
         "*4\r\n" + bulk("maxmemory") + bulk("0") + bulk("maxmemory-policy") + bulk("noeviction"));
   CHECK(h({"CONFIG", "GET", "nosuch"}) == "*0\r\n");

@@ -112,6 +112,7 @@ TEST_CASE_METHOD(SoleRange, "a read that a split sends back does not hold up its
   for (int after = 0; after < 5; after += has_split() ? 1 : 0) {
     const Commands commands{{"MGET", "a", "b"}, {"MSET", "a", "1", "b", "1"}, {"EXISTS", "a", "b"}, {"GET", "b"}};
     send(session, commands);
+    h.run_for(kMillisecond);
     REQUIRE(replies(session, commands.size()).back() == text_reply("1"));
   }
 }
