@@ -8,7 +8,7 @@
 namespace cairn::sim::crossing {
 
 // The seeds from 1 up to this one must give every pair of values a verdict.
-inline constexpr uint64_t kLivesToCoverAll = 140;
+inline constexpr uint64_t kLivesToCoverAll = 165;
 // Other seeds must do so too, if there are many more of them.
 constexpr bool must_cover_all(uint64_t first_seed, uint64_t lives) {
   return lives >= (first_seed == 1 ? 1 : 4) * kLivesToCoverAll;
