@@ -27,7 +27,7 @@ def counts(workspace):
                 shares.append(key_counts(of_cluster).get(0, (0, 0))[0])
         expect(sum(shares) == 300 and max(shares) < 300, "the shares are %s" % shares)
         cluster.nodes[2].process.send_signal(signal.SIGSTOP)
-        expect(0 < key_counts(client)[0][0] <= 300, "INFO waits for a node that stands still")
+        expect(0 < key_counts(client)[0][0] < 300, "INFO waits for a node that stands still")
 
 
 def clients(workspace):

@@ -70,7 +70,7 @@ KeyCounts KeyCounter::sum(std::span<const std::string> reports) const {
   }
   const auto is_counted = [&](const auto& row) {
     const auto found = newest.find(row.first);
-    return row.first == kSystemRange || (found != newest.end() && found->second.generation == row.second.generation);
+    return row.second.generation <= 1 || (found != newest.end() && found->second.generation == row.second.generation);
   };
   if (!std::ranges::all_of(node_.directory.ranges(), is_counted))
     return loop_.now() < complete_until_ ? complete_ : counts;
