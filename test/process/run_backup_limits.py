@@ -132,7 +132,7 @@ def long_stream_elsewhere(workspace):
     site.send([("SELECT", 3), *(("XADD", "x", "%d-1" % (i + 1), "f", "v" * 3000) for i in range(500))])
     saved = dumps(site, 3)
     site.run("backup create")
-    site.run("export %s %s" % (source(site.asked), file))
+    site.run("export %s --for redis-7.0 %s" % (source(site.asked), file))
     for way in "backup restore", "import %s %s" % (to(site.asked), file):
         site.send([("FLUSHALL",)])
         site.run(way)
