@@ -22,8 +22,8 @@ class KeyCounter {
 
   void tick();                 // Makes the tablets that a split or merge has created count their keys.
   std::string report() const;  // Returns the counts of all replicas on this node, for sum() on any node.
-  // Counts each range once, by the replica that has applied most. A range that no report names counts as empty, unless
-  // the sum was complete within the last minute.
+  // Counts each range once, by the replica that has applied most. A range that no report names counts as empty. If a
+  // split or merge has made that range, a complete sum of the last minute is returned instead.
   KeyCounts sum(std::span<const std::string> reports) const;
 
  private:
