@@ -20,6 +20,8 @@ inline constexpr uint32_t kTransferLevel = 13;      // Continuous imports, consi
 inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/operating/upgrading.md lists for it
 // The leader of a keyspace's only range runs commands of any slots, and scripts may list keys.
 inline constexpr uint32_t kSoleRangeLevel = 15;
-inline constexpr uint32_t kBuildLevel = kSoleRangeLevel;
+// A keyspace may have a size limit and evict keys, and a command may be traced across nodes.
+inline constexpr uint32_t kEvictionLevel = 16;
+inline constexpr uint32_t kBuildLevel = kEvictionLevel;
 
 }  // namespace cairn::server
