@@ -1,0 +1,119 @@
+// The ledger of a node's memory (docs/operating/memory.md).
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace cairn {
+
+enum class MemoryConsumer : uint8_t {
+  kMemtables,
+  kBlockCache,
+  kKeyCaches,
+  kTableIndexes,
+  kCompactions,
+  kLogEntries,
+  kCommands,
+  kQueries,
+  kScripts,
+  kTransactions,
+  kBackups,
+  kConnections,
+  kOther,  // What the process holds beside all of the above: code, stacks, replicas, and gaps between allocations.
+};
+// The names that metrics and errors use, in the order of MemoryConsumer.
+inline constexpr std::array<std::string_view, 13> kMemoryConsumerNames{
+    "memtables", "block_cache", "key_caches",   "table_indexes", "compactions", "log_entries", "commands",
+    "queries",   "scripts",     "transactions", "backups",       "connections", "other"};
+
+class MemoryBudget;
+
+// Memory that one piece of work has taken from a MemoryBudget, until this object ends. Thread safety: one thread at a
+// time, any.
+class MemoryReservation {
+ public:
+  MemoryReservation() = default;
+  MemoryReservation(MemoryReservation&& other) noexcept { *this = std::move(other); }
+  MemoryReservation& operator=(MemoryReservation&& other) noexcept;
+  ~MemoryReservation() { release(); }
+  uint64_t bytes() const { return bytes_; }
+
+ private:
+  friend class MemoryBudget;
+  void release();
+
+  std::shared_ptr<MemoryBudget> budget_;
+  MemoryConsumer consumer_ = MemoryConsumer::kOther;
+  bool admitted_ = false;  // MemoryBudget::admit() has made it.
+  uint64_t bytes_ = 0;
+};
+
+// Knows how much memory each consumer holds. Consumers that the node bounds by other means are measured. Work whose
+// size a client decides makes a reservation, and waits or is refused if the budget has no room.
+//
+// The block cache gets what the others leave, and gives it back when they need it. So it never counts against them.
+//
+// Invariant: each consumer may always reserve an eighth of the budget, so that no other consumer can starve it.
+// Ownership: shared. Thread safety: any thread, unless a function says otherwise.
+class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
+ public:
+  static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
+  static constexpr uint64_t kSmallBytes = 1U << 20;  // A reservation up to this size is never refused.
+
+  explicit MemoryBudget(uint64_t total) : total_(total) {}
+  static MemoryBudget& or_unlimited(MemoryBudget* budget);  // `budget` is null where a part runs without a node.
+
+  uint64_t total() const { return total_; }
+  uint64_t used(MemoryConsumer consumer) const;
+  uint64_t committed() const;  // The memory of all consumers but the block cache.
+  // What the block cache may hold. A sixteenth of the budget stays free for what grows between two measurements.
+  uint64_t left() const;
+  bool exhausted() const { return committed() >= total_; }
+  uint64_t waits(MemoryConsumer consumer) const { return account(consumer).waits; }
+  uint64_t refusals(MemoryConsumer consumer) const { return account(consumer).refusals; }
+
+  void set_measured(MemoryConsumer consumer, uint64_t bytes) { account(consumer).measured = bytes; }
+  // Makes `reservation` hold `bytes`, whether or not the budget has room.
+  void reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes);
+  // The same if there is room. False: the reservation is unchanged, and the work has to end with refuse().
+  bool try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes);
+  // Counts a refusal, and returns its error without the leading '-'.
+  std::string refuse(MemoryConsumer consumer);
+
+  // Work that needs only a thread to end may wait for memory instead. `start` runs inside this call if there is room,
+  // and else inside a later admit_waiting(), in the order of arrival. Such work holds a sixteenth of the budget at
+  // most, but two pieces may always run. These three are for the node's event loop only.
+  using Start = std::move_only_function<void(MemoryReservation)>;
+  void admit(MemoryConsumer consumer, uint64_t bytes, Start start);
+  void admit_waiting();
+  void drop_waiting() { waiting_.clear(); }
+
+ private:
+  friend class MemoryReservation;
+  struct Account {
+    std::atomic<uint64_t> measured = 0, reserved = 0, waits = 0, refusals = 0;
+  };
+  struct Waiting {
+    MemoryConsumer consumer;
+    uint64_t bytes;
+    Start start;
+  };
+  Account& account(MemoryConsumer consumer) { return accounts_.at(static_cast<size_t>(consumer)); }
+  const Account& account(MemoryConsumer consumer) const { return accounts_.at(static_cast<size_t>(consumer)); }
+  bool has_room_for(MemoryConsumer consumer, uint64_t bytes) const;
+  void begin(Waiting work);
+
+  const uint64_t total_;
+  std::array<Account, kMemoryConsumerNames.size()> accounts_;
+  std::atomic<uint64_t> admitted_ = 0;  // The number of living reservations that admit() has made.
+  std::deque<Waiting> waiting_;
+};
+
+}  // namespace cairn

@@ -1,0 +1,62 @@
+#include "base/memory_budget.h"
+
+#include <catch2/catch.hpp>
+#include <vector>
+
+namespace cairn {
+namespace {
+
+constexpr uint64_t kBudgetMiB = 1U << 20;
+using enum MemoryConsumer;
+
+TEST_CASE("the block cache gets what others leave, and never counts against them") {
+  const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB);
+  budget->set_measured(kMemtables, 50 * kBudgetMiB);
+  budget->set_measured(kBlockCache, 100 * kBudgetMiB);
+  CHECK(budget->left() == 100 * kBudgetMiB);
+  {
+    MemoryReservation query;
+    CHECK(budget->try_reserve(query, kQueries, 100 * kBudgetMiB));
+    CHECK(budget->left() == 0);
+    CHECK(!budget->try_reserve(query, kQueries, 101 * kBudgetMiB));
+    const MemoryReservation moved = std::move(query);
+    CHECK(budget->used(kQueries) == 100 * kBudgetMiB);
+  }
+  CHECK(budget->left() == 100 * kBudgetMiB);
+}
+
+TEST_CASE("an exhausted budget leaves each consumer an eighth, and refuses nothing small") {
+  const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB);
+  budget->set_measured(kTableIndexes, 200 * kBudgetMiB);
+  MemoryReservation first, second, script;
+  CHECK(budget->try_reserve(first, kQueries, 20 * kBudgetMiB));
+  CHECK(budget->try_reserve(second, kQueries, kBudgetMiB));
+  CHECK(!budget->try_reserve(second, kQueries, 2 * kBudgetMiB));
+  CHECK(budget->try_reserve(first, kQueries, 19 * kBudgetMiB));
+  CHECK(budget->try_reserve(script, kScripts, 20 * kBudgetMiB));
+  CHECK(budget->refuse(kQueries) ==
+        "OOM the node's memory.budget of 167772160 bytes has no more room for queries; nothing was changed");
+  CHECK(budget->refusals(kQueries) == 1);
+}
+
+TEST_CASE("work that waits for memory begins in its order, and two pieces always run") {
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  const bool exhausted = GENERATE(false, true);
+  if (exhausted) budget->set_measured(kOther, 64 * kBudgetMiB);
+  const size_t at_once = exhausted ? 2 : 4;
+  std::vector<MemoryReservation> begun;
+  for (size_t i = 0; i < 10; ++i) {
+    budget->admit(kCommands, kBudgetMiB, [&, i](MemoryReservation memory) {
+      CHECK(begun.size() == i);
+      begun.push_back(std::move(memory));
+    });
+  }
+  for (size_t ended = 0; ended + at_once <= 10; begun.at(ended++) = {}) {
+    budget->admit_waiting();
+    CHECK(begun.size() == ended + at_once);
+  }
+  CHECK(budget->waits(kCommands) == 10 - at_once);
+}
+
+}  // namespace
+}  // namespace cairn
