@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 
+#include "config/memory_budget.h"
 #include "config/sources.h"
 #include "config/text.h"
 
@@ -203,6 +204,10 @@ Result<void> validate(const NodeConfig& config) {
     const char* key = by_max ? "storage.io_bytes_per_second_max" : "storage.io_bytes_per_second_min";
     return invalid(origin(key), "`storage.io_bytes_per_second_min` is above `storage.io_bytes_per_second_max`");
   }
+  if (const auto budget = memory_budget_bytes(config.node.memory_budget, {}); !budget) {
+    return invalid(origin("memory.budget"),
+                   "`memory.budget` is '" + visible(config.node.memory_budget) + "'; " + budget.error().message);
+  }
   if (const auto stores = parse_stores(config.backup.stores); !stores)
     return invalid(origin("backup.stores"), "`backup.stores`: " + stores.error().message);
   CAIRN_TRY_VOID(check_tls_port(config, origin));
@@ -250,6 +255,7 @@ Result<NodeConfig> load(const LoadRequest& request) {
     return Error{ErrorCode::kInvalidArgument, config.warnings.front()};
   }
   if (const auto valid = validate(config); !valid) return valid.error();
+  divide_memory_budget(config, request.memory);
   return config;
 }
 

@@ -101,6 +101,11 @@ inline bool is_text(KeyKind kind) {
   return kind == KeyKind::kText || kind == KeyKind::kSecret || kind == KeyKind::kAddress || kind == KeyKind::kChoice;
 }
 
+struct MachineMemory {
+  uint64_t bytes = uint64_t{16} << 30;  // A caller that starts no node need not know it.
+  uint64_t limit_bytes = UINT64_MAX;    // The limit of the process's control group.
+};
+
 struct LoadRequest {
   static constexpr std::string_view kUnknownHost = "?";
 
@@ -109,6 +114,7 @@ struct LoadRequest {
   std::vector<std::pair<std::string, std::string>> environment;  // NAME, value; only CAIRN_* are looked at
   // The host that other nodes are told if this one listens on all addresses; empty: unknown.
   std::string own_host = {};  // kUnknownHost: the kernel does not tell
+  MachineMemory memory = {};
 };
 
 // Errors (kInvalidArgument) name file and line, or flag, or variable, the key and, for an unknown one, the nearest key.

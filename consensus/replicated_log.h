@@ -62,6 +62,8 @@ struct Applied {
 };  // the state machine has applied up to here
 struct Compact {
   LogIndex up_to;
+  // Applied entries that no known peer lacks also lose their payloads, until the log holds no more than this.
+  uint64_t held_bytes_max = UINT64_MAX;
 };  // entries up to here may be forgotten (durable in the state machine)
 struct Read {
   uint64_t id;

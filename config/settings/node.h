@@ -37,6 +37,11 @@ struct NodeSettings {
   uint64_t log_budget_bytes = 512u << 20;  // above it the tablets that pin the oldest segment are flushed
   Duration scrub_interval = 7 * 24 * 3600 * kSecond;  // between two scrubs of all replicas; 0: only on request
   storage::TabletStoreOptions store;
+  // These two are as the configuration states them. The two below, and the sizes in `store`, follow from them.
+  std::string memory_budget = "auto";
+  uint64_t fixed_cache_bytes = 0;     // 0: the block cache gets what the budget leaves.
+  uint64_t memory_budget_bytes = 0;   // 0: the node has no budget.
+  bool cache_follows_budget = false;  // The block cache gets what the budget leaves, up to store.block_cache_bytes.
 };
 
 }  // namespace cairn::config

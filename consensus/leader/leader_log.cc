@@ -97,7 +97,7 @@ void LeaderLog::step(Instant now, const Input& input, Output& out) {
         if constexpr (std::is_same_v<T, Propose>) on_propose(in.proposal);
         if constexpr (std::is_same_v<T, StorageDone>) on_storage_done(in.up_to);
         if constexpr (std::is_same_v<T, Applied>) applied_ = std::max(applied_, std::min(in.applied, commit_));
-        if constexpr (std::is_same_v<T, Compact>) on_compact(in.up_to);
+        if constexpr (std::is_same_v<T, Compact>) on_compact(in);
         if constexpr (std::is_same_v<T, Read>) on_read(in.id);
         if constexpr (std::is_same_v<T, ChangeConfig>) on_change_config(in);
         if constexpr (std::is_same_v<T, Transfer>) on_transfer(in.to);
@@ -158,9 +158,10 @@ void LeaderLog::on_storage_done(WriteSeq up_to) {
   if (as_leader()) maybe_commit();
 }
 
-void LeaderLog::on_compact(LogIndex up_to) {
+void LeaderLog::on_compact(const Compact& input) {
+  release_log(input.held_bytes_max);
   // Only what the state machine has, and what this disk has: a log may never end before its state machine.
-  up_to = std::min({up_to, applied_, delivered_, durable_index_});
+  const LogIndex up_to = std::min({input.up_to, applied_, delivered_, durable_index_});
   if (up_to <= log_.start_index()) return;
   log_.compact_to(up_to);
   while (configurations_.size() > 1 && configurations_[1].first <= up_to) configurations_.pop_front();
@@ -368,18 +369,18 @@ void LeaderLog::finish_step() {
   if (out_->writes.size() > writes_begin_ && commit_.value >= hard_.commit.value + kCommitWriteEvery) {
     save_hard_state(false);
   }
-  release_log();
+  release_log(options_.held_bytes_max);
 }
 
 // The state machine has what is applied. Payloads are kept for peers only: all that one of them lacks, and some more
 // for those of a later leader. Who needs older ones gets a snapshot.
-void LeaderLog::release_log() {
-  if (log_.bytes() <= options_.held_bytes_max) return;
+void LeaderLog::release_log(uint64_t bytes_max) {
+  if (log_.bytes() <= bytes_max) return;
   LogIndex up_to = std::min({applied_, delivered_, durable_index_});
   if (const Leader* lead = as_leader()) {
     for (const Progress& peer : lead->peers) up_to = std::min(up_to, peer.match);
   }
-  log_.release(up_to, options_.held_bytes_max);
+  log_.release(up_to, bytes_max);
 }
 
 void LeaderLog::send(NodeId to, Message message) { out_->send_now.push_back({to, std::move(message)}); }

@@ -87,13 +87,13 @@ class LeaderLog : public ReplicatedLog {
     issued_ = issued_.next();
   }
   void save_hard_state(bool urgent);
-  void release_log();
+  void release_log(uint64_t bytes_max);
   void truncate_log(LogIndex from);
   void on_storage_done(WriteSeq up_to);
   void on_time();
   void on_liveness(NodeId node);
   void on_received(NodeId from, const Message& message);
-  void on_compact(LogIndex up_to);
+  void on_compact(const Compact& input);
   void on_suspect(std::string reason);
   void on_damaged();
   void mended();

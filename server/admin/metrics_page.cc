@@ -442,16 +442,31 @@ void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& ho
     page.gauge("cairn_disk_bytes", "Bytes on disk by kind.", number(bytes), fmt::format("kind=\"{}\"", kind));
   }
   page.gauge("cairn_log_live_bytes", "Bytes of the log on disk that are still needed.", number(used.log_live));
-  const uint64_t known = used.memory() + host.allocator.free();
-  for (const auto& [subsystem, bytes] :
-       {std::pair("memtables", used.memtables), std::pair("block_cache", used.block_cache),
-        std::pair("log_entries", used.log_entries), std::pair("connections", used.connections),
-        std::pair("allocator_free", host.allocator.free()),
-        std::pair("other", host.process.rss_bytes - std::min(host.process.rss_bytes, known))}) {
+  page.gauge("cairn_lsm_open_sstables", "Open files of SSTables.", number(used.open_tables));
+  page.counter("cairn_lsm_sstables_closed_total", "Files of SSTables that were closed to keep the limit of open files.",
+               number(used.closed_tables));
+  page.gauge("cairn_memory_budget_bytes", "What memory.budget allows the process.", number(used.budget));
+  const auto subsystem = [](std::string_view name) { return fmt::format("subsystem=\"{}\"", name); };
+  const auto part = [&](std::string_view name, uint64_t bytes) {
     page.gauge("cairn_memory_bytes",
-               "Memory by subsystem; allocator_free: kept for reuse; other: code, stacks, indexes and filters of "
-               "SSTables, and the rest.",
-               number(bytes), fmt::format("subsystem=\"{}\"", subsystem));
+               "Memory by subsystem; allocator_free: kept for reuse; other: code, stacks, replicas, and the rest.",
+               number(bytes), subsystem(name));
+  };
+  uint64_t known = host.allocator.free();
+  for (size_t i = 0; i < static_cast<size_t>(MemoryConsumer::kOther); ++i) {
+    part(kMemoryConsumerNames.at(i), used.consumers.at(i).bytes);
+    known += used.consumers.at(i).bytes;
+  }
+  part("allocator_free", host.allocator.free());
+  part("other", host.process.rss_bytes - std::min(host.process.rss_bytes, known));
+  using enum MemoryConsumer;
+  page.counter("cairn_memory_waits_total", "Reads from disk that have waited for room in memory.budget.",
+               number(used.consumers.at(static_cast<size_t>(kCommands)).waits));
+  for (const MemoryConsumer consumer : {kCommands, kQueries, kScripts, kTransactions, kConnections}) {
+    const auto i = static_cast<size_t>(consumer);
+    page.counter("cairn_memory_refusals_total",
+                 "Commands that were refused, and connections that were closed, for memory.budget.",
+                 number(used.consumers.at(i).refusals), subsystem(kMemoryConsumerNames.at(i)));
   }
 }
 

@@ -144,6 +144,7 @@ void add_reads(MetricsText& page, const ShardFacts& shard) {
   lookups("row", store.hot_row_hits, store.hot_row_misses);
   lookups("block", store.cache_hits, store.cache_misses);
   lookups("page", store.page_hits, store.page_misses);
+  page.counter("cairn_lsm_direct_reads_total", "Blocks that were read past the page cache.", store.direct_reads);
   page.counter("cairn_lsm_cache_packed_hits_total", "Block cache hits on blocks that are still compressed.",
                store.cache_packed_hits);
   page.counter("cairn_lsm_filter_true_positive_total", "Sorted runs that passed their filter and had the key.",

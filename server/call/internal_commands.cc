@@ -83,7 +83,7 @@ const CommandSpec* find_any_command(std::string_view name) {
   static constexpr std::array kOfIndexing{&indexing::kQueryPageCommand,   &indexing::kQueryKeysCommand,
                                           &indexing::kDeletePageCommand,  &indexing::kTermOwnersCommand,
                                           &indexing::kIndexStatusCommand, &indexing::kIndexPassCommand,
-                                          &indexing::kIndexDrainCommand};
+                                          &indexing::kIndexDrainCommand,  &indexing::kQueryRanksCommand};
   if (!is_internal(name)) return find_command(name);
   using Family = std::span<const CommandSpec* const>;
   for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfRanges, kOfKeys,

@@ -31,6 +31,7 @@
 #include "server/commands/table/commands_page.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/daemon.h"
+#include "server/daemon/process_fields.h"
 #include "server/net/own_addresses.h"
 #include "server/runtime/event_loop.h"
 #include "storage/io/real_file_system.h"
@@ -44,7 +45,7 @@ constexpr uint32_t kInitialNodesMax = 100;
 
 config::LoadRequest request(const std::string& file, const CliInput& input) {
   return {file.empty() ? file : std::filesystem::absolute(file).string(), input.settings, process_environment(),
-          own_host()};
+          own_host(), machine_memory()};
 }
 
 int wrong_argument(const std::string& why) {

@@ -7,13 +7,6 @@
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
-namespace {
-// Payloads, and the place of every entry.
-uint64_t log_memory(const consensus::ReplicatedLog& log) {
-  const uint64_t entries = log.last_index().next().value - log.first_index().value;
-  return log.log_bytes() + entries * sizeof(consensus::Entry);
-}
-}  // namespace
 
 Footprint disk_footprint(const Node& node) {
   Footprint f;
@@ -27,15 +20,29 @@ Footprint disk_footprint(const Node& node) {
   return f;
 }
 
+// The budget has measured at the last tick. What changes with every command is measured anew.
 Footprint footprint(const Node& node) {
+  using enum MemoryConsumer;
   Footprint f = disk_footprint(node);
-  for (const auto& shard : node.shards()) {
-    const storage::StoreGauges gauges = shard->store().gauges();
-    f.memtables += shard->store().memtable_bytes();
-    f.block_cache += gauges.cache_packed_bytes + gauges.cache_unpacked_bytes;
-    for (const auto& [id, session] : shard->router().hub().sessions()) f.connections += session->memory_bytes();
+  const MemoryBudget& budget = node.memory_budget();
+  f.budget = budget.total();
+  for (size_t i = 0; i < f.consumers.size(); ++i) {
+    const auto consumer = static_cast<MemoryConsumer>(i);
+    f.consumers.at(i) = {budget.used(consumer), budget.waits(consumer), budget.refusals(consumer)};
   }
-  for (const auto& [id, replica] : node.replicas()) f.log_entries += log_memory(replica->core());
+  for (const MemoryConsumer consumer : {kMemtables, kBlockCache, kConnections, kLogEntries, kOther})
+    f.memory(consumer) = 0;
+  for (const auto& shard : node.shards()) {
+    const storage::StoreResources store = shard->store().resources();
+    f.memory(kMemtables) += shard->store().memtable_bytes();
+    f.memory(kBlockCache) += store.cache_bytes;
+    f.block_cache_max += store.cache_capacity;
+    f.open_tables += store.open_tables;
+    f.closed_tables += store.closed_tables;
+    for (const auto& [id, session] : shard->router().hub().sessions())
+      f.memory(kConnections) += session->memory_bytes();
+  }
+  for (const auto& [id, replica] : node.replicas()) f.memory(kLogEntries) += log_memory(replica->core());
   return f;
 }
 

@@ -1,7 +1,10 @@
-// The disk space and the memory that a node uses, by purpose. All figures are bytes.
+// The disk space and the memory that a node uses, by purpose. All sizes are bytes.
 #pragma once
 
+#include <array>
 #include <cstdint>
+
+#include "base/memory_budget.h"
 
 namespace cairn::server {
 
@@ -15,13 +18,18 @@ struct Footprint {
   uint64_t log_live = 0;    // The part of `log` that is written and still needed.
   uint64_t reserve = 0;     // Space that is kept back for when the disk is full.
   // Memory.
-  uint64_t memtables = 0;
-  uint64_t block_cache = 0;
-  uint64_t log_entries = 0;  // The log entries that ranges keep for followers until their tablets are flushed.
-  uint64_t connections = 0;  // The buffers of client connections.
+  struct Consumer {
+    uint64_t bytes = 0, waits = 0, refusals = 0;
+  };
+  std::array<Consumer, kMemoryConsumerNames.size()> consumers = {};  // Indexed by MemoryConsumer. kOther has no bytes.
+  uint64_t budget = 0;
+  uint64_t block_cache_max = 0;
+  // Files.
+  uint64_t open_tables = 0, closed_tables = 0;  // See storage::StoreResources.
 
   uint64_t disk() const { return tables + unfinished + log + reserve; }
-  uint64_t memory() const { return memtables + block_cache + log_entries + connections; }
+  uint64_t& memory(MemoryConsumer consumer) { return consumers.at(static_cast<size_t>(consumer)).bytes; }
+  uint64_t memory(MemoryConsumer consumer) const { return consumers.at(static_cast<size_t>(consumer)).bytes; }
 };
 
 // Measures disk and memory. Call it on the range loop.

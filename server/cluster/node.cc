@@ -34,6 +34,7 @@ void Node::tick() {
   for (const auto& shard : shards_) shard->repairs().tick();
   health_.tick(now);
   scrubs_.tick();
+  memory_.tick();
   loop_.run_after(shards_.logs_rest() ? kRestingTick : kTick, [this] { tick(); });
 }
 

@@ -15,6 +15,7 @@
 #include "base/result.h"
 #include "server/cluster/duties/leadership_transfers.h"
 #include "server/cluster/duties/link_driver.h"
+#include "server/cluster/duties/memory_governor.h"
 #include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_stats_reporter.h"
@@ -32,7 +33,10 @@ namespace cairn::server {
 class Node final : private ShardHost {
  public:
   Node(const NodeEnvironment& env, NodeOptions options);
-  ~Node() override { loop_.stop(); }
+  ~Node() override {
+    loop_.stop();
+    state_.memory->drop_waiting();
+  }
 
   // Reads IDENTITY, logs and manifests. Joins or bootstraps if the directory is new. The loops may run before or after.
   // Errors: kInUse (directory), kCorruption, kInvalidArgument (neither data nor bootstrap nor join).
@@ -65,6 +69,8 @@ class Node final : private ShardHost {
 
   BootstrapCheck& founding() { return founding_; }
   NodeAdmin& admin() { return admin_; }
+  MemoryGovernor& memory() { return memory_; }
+  MemoryBudget& memory_budget() const { return *state_.memory; }
   const Identity& identity() const { return state_.identity; }
   const NodeOptions& options() const { return state_.options; }
   const Directory& directory() const { return state_.directory; }
@@ -124,6 +130,7 @@ class Node final : private ShardHost {
   PlannerDriver planner_{part_, health_, reports_};
   LeadershipTransfers leaderships_{part_, health_};
   ScrubScheduler scrubs_{part_};
+  MemoryGovernor memory_{part_};
   QuorumLossRecovery recovery_{part_, planner_, joining_};
   NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, recovery_};
   bool removed_ = false;

@@ -220,11 +220,13 @@ InfoSections Node::info_sections() const {
                                         {"waiters_at_leaders", std::to_string(clients.waiters)}}));
   sections.push_back(fields("memory", {}));
   auto& memory = sections.back().second;
-  memory.emplace_back("mem_clients_normal", std::to_string(used.connections));
+  memory.emplace_back("mem_clients_normal", std::to_string(used.memory(MemoryConsumer::kConnections)));
   memory.emplace_back("number_of_cached_scripts", std::to_string(clients.scripts));
-  memory.emplace_back("mem_memtables", std::to_string(used.memtables));
-  memory.emplace_back("mem_block_cache", std::to_string(used.block_cache));
-  memory.emplace_back("mem_log_entries", std::to_string(used.log_entries));
+  memory.emplace_back("mem_memtables", std::to_string(used.memory(MemoryConsumer::kMemtables)));
+  memory.emplace_back("mem_block_cache", std::to_string(used.memory(MemoryConsumer::kBlockCache)));
+  memory.emplace_back("mem_log_entries", std::to_string(used.memory(MemoryConsumer::kLogEntries)));
+  memory.emplace_back("mem_block_cache_max", std::to_string(used.block_cache_max));
+  memory.emplace_back("mem_budget", std::to_string(used.budget));
   const BackupCatalog backups = BackupCatalog::of(state_.directory);
   const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
   const bool saved =

@@ -20,6 +20,7 @@
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
+#include "server/daemon/memory_trimmer.h"
 #include "server/daemon/node_locks.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
@@ -33,16 +34,17 @@
 #include "server/net/peer_transport.h"
 #include "server/observe/logging.h"
 #include "server/observe/process_facts.h"
+#include "server/runtime/aio_reader.h"
 #include "server/runtime/background_pool.h"
 #include "server/runtime/event_loop.h"
 #include "server/runtime/polled_reads.h"
-#include "server/runtime/spare_memory_purger.h"
 #include "server/runtime/thread_coroutines.h"
 #include "server/runtime/thread_priority.h"
 #include "server/runtime/thread_writer.h"
 #include "server/runtime/uring_reader.h"
 #include "server/runtime/uring_writer.h"
 #include "storage/io/real_file_system.h"
+#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
@@ -102,6 +104,7 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   NodeOptions options;
   options.cluster_address = std::move(cluster_address);
   static_cast<config::NodeSettings&>(options) = config.node;
+  options.open_tables_at_start = descriptors_for_tables(config.connections.clients_max);
   options.data_dir = config.data_dir;
   options.asks_for_users = true;
   options.addresses = {config.peer_advertise, config.has_plain_port() ? config.client_advertise : "",
@@ -149,35 +152,6 @@ std::string client_ports_text(const config::NodeConfig& config) {
   if (!config.has_tls_port()) return config.client_listen;
   return (config.has_plain_port() ? config.client_listen + " and " : "") + config.client_tls_listen + " with TLS";
 }
-
-// Gives back the memory that the allocator does not need.
-class MemoryTrimmer {
- public:
-  bool wants_huge_pages() const { return huge_pages_.wanted(); }
-
-  void trim(BackgroundPool& pool, Instant now) {
-    const AllocatorFacts memory = allocator_facts();
-    uint64_t spare = memory.unused;
-    if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
-      spare += std::max(resident_bytes(), memory.resident) - memory.resident;
-    }
-    const bool had_huge_pages = huge_pages_.wanted();
-    const bool spared = spare_memory_.spared(spare, now);
-    huge_pages_.look(memory.allocated);
-    if (spared) huge_pages_.give_back(memory.allocated);
-    if (huge_pages_.wanted() != had_huge_pages) allow_huge_pages(huge_pages_.wanted());
-    const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
-    if (!spared && !huge_pages_ended) return;
-    pool.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
-      give_back();
-      return false;
-    });
-  }
-
- private:
-  SpareMemoryPurger spare_memory_;
-  HugePages huge_pages_;
-};
 
 // A change of users was judged at the node that took it. What it means here depends on this node's configuration.
 void log_opened_access(const acl::AccessSettings& before, const acl::AccessSettings& after) {
@@ -270,7 +244,7 @@ class Daemon {
       const auto listen = [this](const std::string& address) { return clients_.listen_for_cluster_clients(address); };
       return cluster_port(config_).open(directory, self, listen, log_line);
     };
-    allow_huge_pages(memory_.wants_huge_pages());
+    node_.memory().process_bytes = [this] { return memory_.keep_within_budget(); };
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
   }
 
@@ -305,6 +279,9 @@ class Daemon {
       admin_thread.join();
       return give_up(loaded.error());
     }
+    clients_.on_connections = [this](size_t count) {
+      shard_.store().set_open_tables_max(descriptors_for_tables(count));
+    };
     clients_.serve(std::move(clients));
     signals_.stop.async_wait([this](const boost::system::error_code& error, int) {
       if (!error) shut_down();
@@ -449,6 +426,8 @@ class Daemon {
     env.writer = writer_.get();
     reader_ = UringReader::create(loop_, thread_reader_);
     env.reader = reader_.get();
+    if (!reader_) reader_ = AioReader::create(loop_, thread_reader_);
+    env.direct_reader = reader_.get();
     if (config_.runtime_polled_reads && usable_processors() >= 2) env.cached_reader = &polled_reads_;
     env.data = &data_net_;
     env.log = log_line;
@@ -626,7 +605,7 @@ class Daemon {
     facts_.sample();
     if (!stopping_) credentials_.watch().look(config_, node_.admin(), data_net_);
     credentials_.report_to(node_.admin());
-    memory_.trim(pool_, clock_.now());
+    memory_.trim(clock_.now());
     loop_.run_after(500 * kMillisecond, [this] { sample(); });
   }
 
@@ -644,19 +623,20 @@ class Daemon {
   ScriptThreads script_threads_;
   std::unique_ptr<storage::DurableWriter> writer_;
   storage::BackgroundReader thread_reader_{pool_, loop_};
-  std::unique_ptr<UringReader> reader_;
+  std::unique_ptr<storage::AsyncReader> reader_;  // Null if the kernel offers neither io_uring nor AIO.
   PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
   std::optional<StartupResponder> early_calls_;
   Credentials credentials_;
   PeerTransport data_net_, link_net_;
   CommandStats stats_;
-  MemoryTrimmer memory_;
+  MemoryTrimmer memory_{pool_, config_.node.memory_budget_bytes};
   UserRecords records_{config_.data_dir, clock_};
   bool stopping_ = false;
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
   backup::BackupService backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,
-                                  config_.backup, [this] { return node_.shards().leads_system(); }}};
+                                  config_.backup, [this] { return node_.shards().leads_system(); },
+                                  node_.memory_budget()}};
   ClientServer clients_;
   PeerListener listener_;
   HttpServer http_;

@@ -10,6 +10,7 @@
 
 #include "base/version.h"
 #include "server/observe/process_facts.h"
+#include "server/runtime/control_groups.h"
 #include "server/runtime/spare_memory_purger.h"
 
 namespace cairn::server {
@@ -41,6 +42,8 @@ uint64_t system_memory() {
 }
 
 }  // namespace
+
+config::MachineMemory machine_memory() { return {system_memory(), control_group_memory_limit()}; }
 
 void ProcessFields::sample() {
   before_ = last_;
@@ -93,7 +96,6 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("memory", "allocator_active", std::to_string(allocator.active));
   add("memory", "allocator_resident", std::to_string(allocator.resident));
   add("memory", "mem_allocator_free", std::to_string(allocator.free()));
-  add("memory", "mem_block_cache_max", std::to_string(config.node.store.block_cache_bytes));
 
   add("stats", "total_connections_received", std::to_string(net.accepted.get()));
   add("stats", "instantaneous_ops_per_sec", fmt::format("{:.0f}", rate(last_.commands, before_.commands)));

@@ -12,6 +12,8 @@
 
 namespace cairn::server {
 
+config::MachineMemory machine_memory();
+
 // Thread safety: on the range loop. The sources outlive it.
 class ProcessFields {
  public:

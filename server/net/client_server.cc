@@ -1,16 +1,20 @@
 #include "server/net/client_server.h"
 
+#include <fmt/format.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <boost/asio/steady_timer.hpp>
+#include <map>
 
+#include "base/memory_budget.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/net/client_socket.h"
 #include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
+#include "server/observe/logging.h"
 
 namespace cairn::server {
 
@@ -20,6 +24,7 @@ using ErrorCodeT = boost::system::error_code;
 
 namespace {
 constexpr Duration kTick = 250 * kMillisecond;
+constexpr Duration kStalledMax = 2 * kSecond;
 constexpr Duration kEndTick = 5 * kMillisecond;
 constexpr Duration kEndGrace = 100 * kMillisecond;  // of silence: the client has seen the end, or does not look
 constexpr Duration kIdle = kSecond;  // of silence: a connection gives back what it keeps for the next command
@@ -53,8 +58,9 @@ struct ClientServer::Connection {
   bool ending = false;       // the client was told that nothing more comes; what it still sends is thrown away
   Instant silent_since = 0;  // while it is ending
   bool closed = false;
-  Instant soft_since = 0;   // above the soft output limit since then; 0: below
-  uint64_t soft_taken = 0;  // bytes that the client took in that time
+  Instant soft_since = 0;          // above the soft output limit since then; 0: below
+  Instant stalled_since = kNever;  // Since then the client has had output to take, and has taken none.
+  uint64_t soft_taken = 0;         // bytes that the client took in that time
 };
 
 ClientServer::ClientServer(EventLoop& loop, CommandRouter& router, CommandStats* stats, const Options& options)
@@ -88,6 +94,8 @@ void ClientServer::set_options(const Options& options) {
 
 void ClientServer::tell_room() {
   if (door_) door_->set_room(options_.clients_max - std::min(options_.clients_max, connections_.size()));
+  // The thread for TLS handshakes accepts by itself, as long as there is room.
+  if (on_connections) on_connections(std::max(connections_.size(), door_ ? options_.clients_max : 0));
 }
 
 Result<void> ClientServer::listen_for_cluster_clients(const std::string& address) {
@@ -366,9 +374,36 @@ void ClientServer::tick() {
     if (connection->tls) connection->tls->trim();
   }
   for (const auto& connection : broken) (void)enforce(connection, now);
+  keep_memory_budget(now);
   loop_.run_after(kTick, [this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) tick();
   });
+}
+
+// If connections have used up the budget, those go first that hold the most for a client that does not read.
+void ClientServer::keep_memory_budget(Instant now) {
+  MemoryBudget& budget = router_.memory_budget();
+  uint64_t bytes = 0;
+  std::multimap<uint64_t, std::shared_ptr<Connection>, std::greater<>> stalled;
+  for (const auto& [id, connection] : connections_) {
+    const uint64_t held = connection->session.memory_bytes();
+    bytes += held;
+    if (!connection->writing) continue;
+    connection->stalled_since = std::min(connection->stalled_since, now);
+    const Instant active = std::max(connection->stalled_since, connection->session.last_input());
+    if (held > MemoryBudget::kSmallBytes && now >= active + kStalledMax) stalled.emplace(held, connection);
+  }
+  budget.set_measured(MemoryConsumer::kConnections, bytes);
+  for (const auto& [held, connection] : stalled) {
+    if (!budget.exhausted() || bytes <= budget.total() / 4) break;
+    log_line(LogLevel::kWarn,
+             fmt::format("client {} has not read {} bytes of replies, and is disconnected: memory.budget is used up",
+                         connection->session.client().peer_address, held));
+    (void)budget.refuse(MemoryConsumer::kConnections);
+    router_.hub().limits.output_buffer.add_owned();
+    close(connection);
+    budget.set_measured(MemoryConsumer::kConnections, bytes -= held);
+  }
 }
 
 Counter* ClientServer::broken_limit(Connection& connection, Instant now) {
@@ -432,6 +467,7 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
     const Sent sent = send_pieces(connection->fd, connection->tls.get(), output, bytes);
     metrics_.bytes_out.add_owned(bytes);
     connection->soft_taken += bytes;
+    if (bytes > 0) connection->stalled_since = kNever;
     if (sent == Sent::kFailed) return close(connection);
     if (!output.empty()) {
       if (output.size() > options_.unauthenticated_output && enforce(connection, router_.now())) return;

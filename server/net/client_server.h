@@ -2,6 +2,7 @@
 #pragma once
 
 #include <boost/asio/ip/tcp.hpp>
+#include <functional>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -57,6 +58,9 @@ class ClientServer {
   // Of one turn: clients that have something to run after that wait for the next one, so that replies leave in between.
   static constexpr Duration kTurn = 10 * kMillisecond;
 
+  // Is told how many descriptors clients may hold until the next call. Set it before serve().
+  std::function<void(size_t)> on_connections;
+
   size_t connections() const { return connections_.size(); }
   size_t clients_max() const { return options_.clients_max; }
   const ClientNetMetrics& metrics() const { return metrics_; }
@@ -97,6 +101,7 @@ class ClientServer {
   bool enforce(const std::shared_ptr<Connection>& connection, Instant now);
   Counter* broken_limit(Connection& connection, Instant now);  // which counts; null: none
   bool over_output_limit(Connection& connection, Instant now);
+  void keep_memory_budget(Instant now);
 
   EventLoop& loop_;
   CommandRouter& router_;

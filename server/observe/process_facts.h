@@ -18,5 +18,7 @@ void raise_descriptor_limit();
 uint64_t descriptor_limit();
 // Of these, those that are not set aside for files and peers: a quarter, 512 at most.
 uint64_t descriptors_for_clients();
+// Returns how many SSTable files may be open beside so many client connections.
+uint64_t descriptors_for_tables(uint64_t clients);
 
 }  // namespace cairn::server

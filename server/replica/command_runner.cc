@@ -27,6 +27,10 @@ constexpr std::string_view kTooManyFetches =
     "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
 // Each may bring strings of 32 MiB, or a whole hash; the others wait.
 constexpr size_t kPageFetchesMax = 16;
+// What a fetch of pages takes from the memory budget before it begins. The second is for pages without a limit.
+constexpr uint64_t kPageFetchBytes = 1U << 20, kLargePageFetchBytes = 8U << 20;
+// The budget never refuses a command so much, so that every value can be read.
+constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 // Of waiting commands that can go on; then others have their turn.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
@@ -172,19 +176,34 @@ void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
     fetches_waiting_.emplace_back(id, std::move(request));
     return;
   }
-  page_fetches_ += pages ? 1 : 0;
+  if (!pages) return read_from_disk(id, std::move(request), {});
+  ++page_fetches_;
+  const bool large = std::ranges::any_of(request.prefixes, [](const storage::RowPage& page) {
+    return page.rows_max == ~0ull && page.bytes_max > kLargePageFetchBytes;
+  });
+  MemoryBudget::or_unlimited(replica_.options.memory)
+      .admit(MemoryConsumer::kCommands, large ? kLargePageFetchBytes : kPageFetchBytes,
+             life_.guard([this, id, request = std::move(request)](MemoryReservation memory) mutable {
+               read_from_disk(id, std::move(request), std::move(memory));
+             }));
+}
+
+void CommandRunner::read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory) {
   replica_.metrics.row_fetches.add_owned();
   storage::FetchRequest asked{request.rows, request.prefixes, nullptr};
-  auto done = life_.guard([this, id, pages, asked = std::move(asked)](Result<storage::FetchResult> result) mutable {
-    if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
-    if (!pages || ended()) return;
-    CAIRN_ASSERT(page_fetches_ > 0 && page_fetches_ <= kPageFetchesMax);
-    --page_fetches_;
-    if (fetches_waiting_.empty()) return;
-    auto [next, wanted] = std::move(fetches_waiting_.front());
-    fetches_waiting_.pop_front();
-    fetch(next, std::move(wanted));
-  });
+  auto done = life_.guard(
+      [this, id, asked = std::move(asked), memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
+        const bool pages = !asked.prefixes.empty();
+        memory = {};
+        if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
+        if (!pages || ended()) return;
+        CAIRN_ASSERT(page_fetches_ > 0 && page_fetches_ <= kPageFetchesMax);
+        --page_fetches_;
+        if (fetches_waiting_.empty()) return;
+        auto [next, wanted] = std::move(fetches_waiting_.front());
+        fetches_waiting_.pop_front();
+        fetch(next, std::move(wanted));
+      });
   replica_.tablet.fetch(std::move(request), std::move(done));
 }
 
@@ -194,6 +213,12 @@ void CommandRunner::fetch_done(WaitingCommand& waiting, storage::FetchRequest re
   if (!result) return fetch_failed(waiting, result.error());
   waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
   if (waiting.state.fetched.too_large()) return answer(waiting, kTooMuchFetched);
+  if (const uint64_t bytes = waiting.state.fetched.bytes(); bytes > kPageFetchBytes) {
+    MemoryBudget& budget = MemoryBudget::or_unlimited(replica_.options.memory);
+    budget.reserve(waiting.fetched_memory, MemoryConsumer::kCommands, std::min(bytes, kFetchedBytesGranted));
+    if (!budget.try_reserve(waiting.fetched_memory, MemoryConsumer::kCommands, bytes))
+      return answer(waiting, error_reply(budget.refuse(MemoryConsumer::kCommands)));
+  }
   if (waiting.state.rounds > kFetchRoundsMax) return answer(waiting, kTooManyFetches);
   start_again(waiting);
 }

@@ -96,6 +96,7 @@ class CommandRunner {
   bool bring_up_to_date(WaitingCommand& waiting);
   void start_fetch(WaitingCommand& waiting);
   void fetch(uint64_t id, storage::FetchRequest request);
+  void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
   void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
   void run_ready();
   void run_one(WaitingCommand& waiting);

@@ -158,10 +158,12 @@ void Replica::choose_to_tell() {
   log_.tell_in_memory(rule_.mode == Durability::kSemiSync && std::cmp_less_equal(distance, rule_.followers));
 }
 
-void Replica::compact_log(bool force) {
+void Replica::compact_log(bool force, uint64_t bytes_max) {
+  if (core().log_bytes() > bytes_max) step(consensus::Compact{{}, bytes_max});
   LogIndex up_to = tablet().flushed().index;
   if (!force) {
-    const uint64_t limit = keeps_log_ ? state_.options.snapshot_catchup_bytes : state_.options.catchup_bytes;
+    const uint64_t limit =
+        keeps_log_ ? state_.options.snapshot_catchup_bytes : std::min(state_.options.catchup_bytes, bytes_max);
     if (core().role() == consensus::Role::kLeader && core().log_bytes() < limit) {
       for (const consensus::PeerStatus& peer : core().status().peers) up_to = std::min(up_to, peer.match);
     } else if (core().role() != consensus::Role::kLeader) {

@@ -107,8 +107,9 @@ class Replica final : private LogDriverOwner {
   // Of the host: it will end the turn of this replica. Returns what was set before.
   bool set_touched(bool touched) { return std::exchange(touched_, touched); }
 
-  // The tablet's flushed position moved, or the log wants room (`force`).
-  void compact_log(bool force);
+  // The tablet's flushed position moved, or the log wants room (`force`). The node's memory budget may lower what the
+  // replica keeps for followers to `bytes_max`.
+  void compact_log(bool force, uint64_t bytes_max = UINT64_MAX);
   // A follower receives a snapshot, and will need what is written meanwhile.
   void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
   // The tablet's files are damaged, the log is not: serves nothing until a snapshot is installed.

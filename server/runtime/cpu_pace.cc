@@ -7,6 +7,8 @@
 #include <fstream>
 #include <string>
 
+#include "server/runtime/control_groups.h"
+
 namespace cairn::server {
 namespace {
 
@@ -17,14 +19,6 @@ double quota_of(const std::string& dir) {
   std::ifstream first(dir + "/cpu.cfs_quota_us"), second(dir + "/cpu.cfs_period_us");
   if (first >> quota && second >> period && quota > 0 && period > 0) return quota / period;
   return INFINITY;
-}
-
-// The smallest of a group and those that it is in.
-double quota_up_from(const std::string& root, const std::string& group) {
-  double smallest = INFINITY;
-  std::string dir = root + group;
-  for (; dir.size() >= root.size(); dir.resize(dir.rfind('/'))) smallest = std::min(smallest, quota_of(dir));
-  return smallest;
 }
 
 }  // namespace
@@ -50,15 +44,8 @@ Duration CpuPace::rest(Instant now, Duration longest, Duration all, Duration bac
 double usable_processors(const std::string& memberships, const std::string& groups) {
   cpu_set_t set;
   double processors = ::sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : 1;
-  std::ifstream lines(memberships);
-  for (std::string line; std::getline(lines, line);) {  // "0::/path", "4:cpu,cpuacct:/path"
-    const size_t name = line.find(':'), path = line.find(':', name + 1);
-    if (path == std::string::npos) continue;
-    const std::string controllers = line.substr(name + 1, path - name - 1), at = line.substr(path + 1);
-    if (controllers.empty()) processors = std::min(processors, quota_up_from(groups, at));
-    if (("," + controllers + ",").find(",cpu,") != std::string::npos)
-      processors = std::min(processors, quota_up_from(groups + "/cpu", at));
-  }
+  for (const std::string& dir : control_group_directories("cpu", memberships, groups))
+    processors = std::min(processors, quota_of(dir));
   return processors;
 }
 

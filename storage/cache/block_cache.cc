@@ -39,6 +39,13 @@ BlockCache::~BlockCache() {
   }
 }
 
+void BlockCache::set_capacity(uint64_t bytes_max) {
+  if (bytes_max > bytes_max_ && bytes() < bytes_max / 8 * 7) full_ = false;
+  bytes_max_ = bytes_max;
+  bytes_kept_ = kept_of(bytes_max);
+  make_room();
+}
+
 void BlockCache::offer(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal,
                        std::shared_ptr<const Block> block) {
   if (wants(*table, ordinal) == BlockForm::kNone) return passed_by(*table, ordinal);

@@ -34,6 +34,9 @@ class BlockCache {
   BlockCache(const BlockCache&) = delete;
   BlockCache& operator=(const BlockCache&) = delete;
   ~BlockCache();
+  // Evicts at once what no longer fits. Requires: `bytes_max` is at most that of the constructor.
+  void set_capacity(uint64_t bytes_max);
+  uint64_t capacity() const { return bytes_max_; }
 
   // An unpacked block; null: it is not there in this form. Valid until the next insert() or forget().
   const Block* find(const TableBlocks& table, uint32_t ordinal, BlockUse use) {

@@ -30,6 +30,7 @@ struct CachedBlock {
 class TableBlocks {
  public:
   explicit TableBlocks(uint32_t blocks) : slots_(blocks), places_(blocks) {}
+  size_t memory_bytes() const { return slots_.size() * (sizeof(Slot) + sizeof(places_[0])); }
 
  private:
   friend class BlockCache;

@@ -200,7 +200,8 @@ Result<void> OutputJob::close_writer() {
 Result<void> OutputJob::check_slice() {
   if (check_table_ == tables_.size()) {
     const uint64_t number = numbers_[check_table_];
-    CAIRN_TRY(auto table, Sstable::open(*plan_.fs, sstable_path(plan_.dir, number), number));
+    CAIRN_TRY(auto table,
+              Sstable::open(*plan_.fs, sstable_path(plan_.dir, number), number, OpenMode::kRead, plan_.tables));
     tables_.push_back(std::move(table));
     check_block_ = 0;
     check_ahead_ = {};

@@ -64,6 +64,7 @@ class TempBytes {
 struct OutputPlan {
   FileSystem* fs = nullptr;
   std::string dir;
+  std::shared_ptr<TableCache> tables;    // Null: the new tables keep their files open.
   std::function<uint64_t()> new_number;  // thread safe
   SstableWriterOptions writer;
   uint64_t table_bytes_max = ~0ull;

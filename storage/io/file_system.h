@@ -32,6 +32,10 @@ class File {
   virtual int read_descriptor() const { return -1; }
   // The same for read_cached(), which reads from it with RWF_NOWAIT.
   virtual int cached_descriptor() const { return -1; }
+  // False: read_cached() finds nothing, even if the bytes are in memory.
+  virtual bool can_read_cached() const { return true; }
+  // Offset, size and buffer of a read from read_descriptor() must be multiples of this power of two.
+  virtual uint32_t read_alignment() const { return 1; }
   virtual Result<void> write_at(uint64_t offset, std::string_view data) = 0;
   // Write and make durable in one call. On a kLog file offset and size are multiples of 4096 and the data is
   // 4096-aligned.

@@ -63,10 +63,23 @@ bool lives_in_memory(int fd) {
   return info.f_type == TMPFS_MAGIC || info.f_type == RAMFS_MAGIC;
 }
 
+uint32_t direct_alignment([[maybe_unused]] int fd) {
+#ifdef STATX_DIOALIGN
+  struct statx info {};
+  const bool told = ::statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &info) == 0 && (info.stx_mask & STATX_DIOALIGN) != 0;
+  if (told && info.stx_dio_offset_align != 0) return std::max(info.stx_dio_offset_align, info.stx_dio_mem_align);
+#endif
+  return kDirectAlignment;
+}
+
 class RealFile final : public File {
  public:
   RealFile(int fd, std::string path, bool dsync, bool direct)
-      : fd_(fd), path_(std::move(path)), dsync_(dsync), direct_(direct) {}
+      : fd_(fd),
+        path_(std::move(path)),
+        dsync_(dsync),
+        direct_(direct),
+        alignment_(direct ? direct_alignment(fd) : 1) {}
 
   Result<size_t> read_at(uint64_t offset, std::span<char> out) const override {
     return direct_ ? read_aligned(offset, out) : read_plain(offset, out);
@@ -136,6 +149,9 @@ class RealFile final : public File {
     return direct_ || mode_.load(std::memory_order_relaxed) != CachedMode::kNowait ? -1 : fd_.get();
   }
 
+  bool can_read_cached() const override { return mode_.load(std::memory_order_relaxed) != CachedMode::kNever; }
+  uint32_t read_alignment() const override { return alignment_; }
+
   Result<void> write_at(uint64_t offset, std::string_view data) override {
     const uint64_t bytes = data.size();
     while (!data.empty()) {
@@ -199,8 +215,9 @@ class RealFile final : public File {
   enum class CachedMode : uint8_t { kNowait, kPlain, kNever };
   Descriptor fd_;
   std::string path_;
-  bool dsync_;              // every write is durable by itself
-  bool direct_;             // reads by read_aligned() only
+  bool dsync_;   // every write is durable by itself
+  bool direct_;  // reads by read_aligned() only
+  uint32_t alignment_;
   uint64_t unstarted_ = 0;  // bytes of large writes since the device was last told to go ahead
   mutable std::atomic<CachedMode> mode_{CachedMode::kNowait};
 };

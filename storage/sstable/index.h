@@ -24,6 +24,9 @@ class TableIndex {
   }
   uint32_t find(std::string_view key) const;  // the only block that may hold it; size() = none
   std::string separator(uint32_t block) const { return shared_ + std::string(rest(block)); }
+  size_t memory_bytes() const {
+    return rests_.size() + size() * (sizeof(heads_[0]) + sizeof(ends_[0]) + sizeof(offsets_[0]));
+  }
 
  private:
   struct Separators;  // while they are parsed

@@ -5,15 +5,18 @@
 #include "base/bytes.h"
 
 namespace cairn::storage {
-Result<std::shared_ptr<Sstable>> Sstable::open(FileSystem& fs, const std::string& path, uint64_t number,
-                                               OpenMode mode) {
-  auto table = std::shared_ptr<Sstable>(new Sstable(fs, path, number));
-  CAIRN_TRY_VOID(table->load(mode));
+Result<std::shared_ptr<Sstable>> Sstable::open(FileSystem& fs, const std::string& path, uint64_t number, OpenMode mode,
+                                               std::shared_ptr<TableCache> cache) {
+  if (!cache) cache = std::make_shared<TableCache>();
+  auto table = std::shared_ptr<Sstable>(new Sstable(fs, path, number, mode, std::move(cache)));
+  CAIRN_TRY_VOID(table->load());
   return table;
 }
 
 Sstable::~Sstable() {
-  file_.reset();
+  cache_->add_index_bytes(-index_bytes_);
+  file_.close();
+  direct_file_.close();
   if (!retired_.load(std::memory_order_relaxed)) return;
   if (deleter_) {
     deleter_->add(path_);
@@ -26,12 +29,36 @@ void Sstable::retire(std::shared_ptr<PacedDeleter> deleter) {
   if (!retired_.exchange(true, std::memory_order_relaxed)) deleter_ = std::move(deleter);
 }
 
-Result<void> Sstable::load(OpenMode mode) {
-  CAIRN_TRY(file_, fs_.open(path_, mode));
-  CAIRN_TRY(file_bytes_, file_->size());
+Result<std::shared_ptr<const File>> Sstable::file() const {
+  auto file = file_.open();
+  if (!file && file.error().code == ErrorCode::kNotFound) return corrupt(path_, "is missing");
+  return file;
+}
+
+// While the file is open the kernel keeps its name and inode in memory, so a second opening waits for no device.
+std::shared_ptr<const File> Sstable::direct_file() const {
+  if (auto direct = direct_file_.if_open()) return direct;
+  const auto buffered = file_.if_open();
+  return buffered ? direct_file_.open_if_room() : nullptr;
+}
+
+Result<size_t> Sstable::read_at(uint64_t offset, std::span<char> out) const {
+  CAIRN_TRY(const auto opened, file());
+  return opened->read_at(offset, out);
+}
+
+Result<std::optional<size_t>> Sstable::read_cached(CachedReader& cached, uint64_t offset, std::span<char> out) const {
+  const auto opened = file_.if_open();
+  if (!opened) return std::optional<size_t>();
+  return cached.read(*opened, offset, out);
+}
+
+Result<void> Sstable::load() {
+  CAIRN_TRY(const auto opened, file_.open());
+  CAIRN_TRY(file_bytes_, opened->size());
   if (file_bytes_ < kFooterBytes) return corrupt(path_, "shorter than a footer");
   char raw[kFooterBytes];
-  CAIRN_TRY(const size_t got, file_->read_at(file_bytes_ - kFooterBytes, raw));
+  CAIRN_TRY(const size_t got, read_at(file_bytes_ - kFooterBytes, raw));
   CAIRN_TRY(const Footer footer, parse_footer({raw, got}, path_));
   seed_ = footer.seed;
   CAIRN_TRY(const std::string properties, read_meta(footer.properties));
@@ -49,6 +76,8 @@ Result<void> Sstable::load(OpenMode mode) {
     CAIRN_TRY(const std::string list, read_meta(properties_.prefix_tombstones));
     CAIRN_TRY(prefixes_, parse_prefix_tombstones(list, path_));
   }
+  index_bytes_ = static_cast<int64_t>(index_.memory_bytes() + cached_->memory_bytes() + properties_.filter.size);
+  cache_->add_index_bytes(index_bytes_);
   return {};
 }
 
@@ -61,7 +90,7 @@ Result<std::string> Sstable::read_meta(const BlockHandle& handle) const {
     return corrupt(path_, "a block lies outside of the file");
   }
   std::string stored(handle.size, '\0');
-  CAIRN_TRY(const size_t got, file_->read_at(handle.offset, stored));
+  CAIRN_TRY(const size_t got, read_at(handle.offset, stored));
   if (got != handle.size) return cut_off(handle);
   return open_block(stored, seed_, handle.offset, path_);
 }
@@ -110,7 +139,7 @@ Result<std::shared_ptr<const Block>> Sstable::unpack_or_reread(uint32_t ordinal,
 Result<std::shared_ptr<const Block>> Sstable::read_block(uint32_t ordinal) const {
   const BlockHandle handle = index_.handle(ordinal);
   std::string stored = unfilled_string(handle.size);
-  CAIRN_TRY(const size_t got, file_->read_at(handle.offset, stored));
+  CAIRN_TRY(const size_t got, read_at(handle.offset, stored));
   return unpack_or_reread(ordinal, std::string_view(stored).substr(0, got));
 }
 
@@ -132,7 +161,7 @@ Result<std::shared_ptr<const Block>> Sstable::read_block(uint32_t ordinal, bool 
     }
     ahead.offset = begin;
     ahead.bytes.resize(end - begin);
-    const auto got = file_->read_at(begin, ahead.bytes);
+    const auto got = read_at(begin, ahead.bytes);
     ahead.bytes.resize(got ? *got : 0);
     if (!got) return Error(got.error());
     if (!held()) return unpack(ordinal, {});  // cut off
@@ -155,7 +184,7 @@ Result<std::optional<StoredBlock>> Sstable::read_stored_cached(uint32_t ordinal,
                                                                std::string& buffer) const {
   const BlockHandle handle = index_.handle(ordinal);
   buffer = unfilled_string(handle.size);
-  CAIRN_TRY(const auto got, cached.read(*file_, handle.offset, buffer));
+  CAIRN_TRY(const auto got, read_cached(cached, handle.offset, buffer));
   if (!got) return std::optional<StoredBlock>();
   const auto block = check(ordinal, std::string_view(buffer).substr(0, *got));
   // Whoever reads from the device will tell whether it is so.
@@ -166,7 +195,7 @@ Result<std::optional<StoredBlock>> Sstable::read_stored_cached(uint32_t ordinal,
 
 Result<const BlockRows*> Sstable::read_rows_cached(uint32_t ordinal, CachedReader& cached, PointReader& reader) const {
   const BlockHandle handle = index_.handle(ordinal);
-  CAIRN_TRY(const auto got, cached.read(*file_, handle.offset, reader.buffer(handle.size)));
+  CAIRN_TRY(const auto got, read_cached(cached, handle.offset, reader.buffer(handle.size)));
   if (!got) return nullptr;
   if (*got != handle.size) return cut_off(handle);
   auto rows = reader.open(*got, seed_, handle.offset, path_);

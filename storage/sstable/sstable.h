@@ -10,6 +10,7 @@
 #include "storage/cache/table_blocks.h"
 #include "storage/io/cached_reader.h"
 #include "storage/io/paced_deleter.h"
+#include "storage/io/table_cache.h"
 #include "storage/sstable/block.h"
 #include "storage/sstable/filter.h"
 #include "storage/sstable/format.h"
@@ -30,9 +31,11 @@ struct ReadAhead {
 // Thread safety: any thread. Ownership: shared; once retire() was called the file goes with the last owner.
 class Sstable {
  public:
-  // Reads footer, properties, index, filter and prefix tombstones; checks them and the checksums.
+  // Reads footer, properties, index, filter and prefix tombstones; checks them and the checksums. Without a `cache` the
+  // file stays open.
   static Result<std::shared_ptr<Sstable>> open(FileSystem& fs, const std::string& path, uint64_t number,
-                                               OpenMode mode = OpenMode::kRead);
+                                               OpenMode mode = OpenMode::kRead,
+                                               std::shared_ptr<TableCache> cache = nullptr);
   ~Sstable();
   // `deleter`: who unlinks the file then; null: whoever was the last owner.
   void retire(std::shared_ptr<PacedDeleter> deleter);
@@ -73,7 +76,10 @@ class Sstable {
   uint32_t stored_bytes(uint32_t ordinal) const { return handle(ordinal).size; }
 
   // For who reads a block by itself: where it lies, and what its stored bytes hold.
-  const File& file() const { return *file_; }
+  Result<std::shared_ptr<const File>> file() const;  // This may wait for the device. kCorruption: the file is gone.
+  std::shared_ptr<const File> file_if_open() const { return file_.if_open(); }
+  // The file for reads that bypass the page cache. Null: it cannot be had without waiting, or without closing another.
+  std::shared_ptr<const File> direct_file() const;
   BlockHandle handle(uint32_t ordinal) const { return index_.handle(ordinal); }
   std::string separator(uint32_t ordinal) const { return index_.separator(ordinal); }
   Result<StoredBlock> check(uint32_t ordinal, std::string_view stored) const;
@@ -81,8 +87,11 @@ class Sstable {
   Result<const BlockRows*> unpack(const StoredBlock& block, PointReader& reader) const;
 
  private:
-  Sstable(FileSystem& fs, std::string path, uint64_t number) : fs_(fs), path_(std::move(path)), number_(number) {}
-  Result<void> load(OpenMode mode);
+  Sstable(FileSystem& fs, std::string path, uint64_t number, OpenMode mode, std::shared_ptr<TableCache> cache)
+      : fs_(fs), path_(std::move(path)), number_(number), cache_(std::move(cache)), file_(fs, path_, mode, *cache_) {}
+  Result<void> load();
+  Result<size_t> read_at(uint64_t offset, std::span<char> out) const;
+  Result<std::optional<size_t>> read_cached(CachedReader& cached, uint64_t offset, std::span<char> out) const;
   Error cut_off(const BlockHandle& handle) const;
   Result<std::string> read_meta(const BlockHandle& handle) const;
   Result<std::shared_ptr<const Block>> unpack(uint32_t ordinal, std::string_view stored) const;
@@ -91,7 +100,9 @@ class Sstable {
   FileSystem& fs_;
   std::string path_;
   uint64_t number_;
-  std::unique_ptr<File> file_;
+  std::shared_ptr<TableCache> cache_;
+  CachedFile file_, direct_file_{fs_, path_, OpenMode::kReadDirect, *cache_};
+  int64_t index_bytes_ = 0;  // The memory that `cache_` counts for this table.
   uint64_t file_bytes_ = 0;
   uint64_t seed_ = 0;
   std::optional<RowStamp> stamp_;

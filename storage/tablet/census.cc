@@ -251,7 +251,7 @@ void TabletCensus::scan() {
     });
   };
   if (uncounted_.empty()) {
-    return reads_.store().submit_paced([scan, ended] {
+    return reads_.store().jobs().submit(JobKind::kScan, [scan, ended] {
       const PacedSlice slice = scan->step();
       if (!slice.more) ended();
       return slice;

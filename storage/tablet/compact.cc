@@ -16,7 +16,8 @@ namespace cairn::storage {
 namespace {
 
 constexpr uint64_t kKeptMax = 16u << 20;  // bytes of blocks that one job brings to the cache: well below a millisecond
-constexpr uint64_t kFreshMs = 10'000;     // of estimates: rows expire meanwhile
+constexpr uint64_t kLongCompactionBytes = 256U << 20;
+constexpr uint64_t kFreshMs = 10'000;  // of estimates: rows expire meanwhile
 
 bool contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::ranges::find(ids, id) != ids.end(); }
 
@@ -155,8 +156,9 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   auto cursor = std::make_unique<CompactionCursor>(version_, plan.inputs);
   const CompactionCursor* const source = cursor.get();  // lives as long as the job
   auto job = std::make_shared<OutputJob>(std::move(output), std::move(cursor));
-  store_.submit_paced([job, source, moved = uint64_t{0}, plan = std::move(plan), loop = store_.env().loop,
-                       weak = weak_from_this(), life = life_]() mutable -> PacedSlice {
+  const JobKind kind = bytes_out > kLongCompactionBytes ? JobKind::kLongCompaction : JobKind::kCompaction;
+  auto step = [job, source, moved = uint64_t{0}, plan = std::move(plan), loop = store_.env().loop,
+               weak = weak_from_this(), life = life_]() mutable -> PacedSlice {
     if (weak.expired()) return {};
     const bool more = job->step();
     const uint64_t now = std::max(moved, source->bytes_read() + job->bytes_so_far());
@@ -167,7 +169,8 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
       if (self && self->life_ == life && !self->dropped_) self->compaction_done(job, plan);
     });
     return {false, bytes};
-  });
+  };
+  store_.jobs().submit(kind, std::move(step));
 }
 
 OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_in) const {
@@ -192,6 +195,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   OutputPlan output;
   output.fs = shared->fs;
   output.dir = shared->sst_dir;
+  output.tables = shared->tables;
   output.new_number = [shared] { return shared->new_number(); };
   // The oldest run stays for long, and most of the bytes are in it. So does every merged run of blocks.
   const bool blocks = is_block_run(plan.output_run);
@@ -208,7 +212,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.prefixes = prefixes.list();
   output.version = version_;
   output.sequences = sequences;
-  output.keep_bytes = std::min(store_.cache().room(), kKeptMax);
+  output.keep_bytes = std::min(store_.cache().room() / 4, kKeptMax);  // Up to four compactions run at once.
   output.temp = TempBytes(shared->temp_bytes);
   return output;
 }

@@ -201,9 +201,7 @@ void TabletImpl::fetch(FetchRequest request, std::move_only_function<void(Result
   store_.mutable_metrics().disk_fetches.add();
   if (request.prefixes.empty() && !request.visit && request.rows.size() <= RowFetch::kRowsMax) {
     const std::shared_ptr<TabletReads> reads(shared_from_this(), this);
-    const auto fetch = std::make_shared<RowFetch>(reads, std::move(request), std::move(done));
-    store_.env().loop->post([fetch] { fetch->look(); });
-    return;
+    return std::make_shared<RowFetch>(reads, std::move(request), std::move(done))->start();
   }
   fetch_pinned(std::move(request), std::move(done));
 }

@@ -50,20 +50,21 @@ void TabletImpl::build(int attempt) {
   OutputPlan plan;
   plan.fs = shared->fs;
   plan.dir = shared->sst_dir;
+  plan.tables = shared->tables;
   plan.new_number = [shared] { return shared->new_number(); };
   plan.writer = store_.writer_options(fast_compression());
   plan.version = version_;
   auto job =
       std::make_shared<FlushJob>(std::move(plan), front.table, store_.options().families, front.position.time_ms);
-  store_.env().background->submit(JobPriority::kHigh,
-                                  [job, attempt, loop = store_.env().loop, weak = weak_from_this(), life = life_] {
-                                    if (job->step()) return true;
-                                    loop->post([job, attempt, weak, life] {
-                                      const auto self = weak.lock();
-                                      if (self && self->life_ == life && !self->dropped_) self->built(job, attempt);
-                                    });
-                                    return false;
-                                  });
+  auto step = [job, attempt, loop = store_.env().loop, weak = weak_from_this(), life = life_]() -> PacedSlice {
+    if (job->step()) return {.more = true};
+    loop->post([job, attempt, weak, life] {
+      const auto self = weak.lock();
+      if (self && self->life_ == life && !self->dropped_) self->built(job, attempt);
+    });
+    return {};
+  };
+  store_.jobs().submit(JobKind::kFlush, std::move(step));
 }
 
 void TabletImpl::built(const std::shared_ptr<FlushJob>& job, int attempt) {

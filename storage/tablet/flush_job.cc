@@ -49,6 +49,7 @@ std::unique_ptr<OutputJob> FlushJob::job_for(Family family) {
   OutputPlan plan;
   plan.fs = plan_.fs;
   plan.dir = plan_.dir;
+  plan.tables = plan_.tables;
   plan.new_number = plan_.new_number;
   plan.writer = plan_.writer;
   plan.version = plan_.version;

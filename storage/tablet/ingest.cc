@@ -100,7 +100,7 @@ Result<void> IngestJob::link() {
   info.ingested = true;
   const std::string path = sstable_path(shared_->sst_dir, info.id);
   CAIRN_TRY_VOID(link_or_copy(fs, paths_[next_], path));
-  auto opened = open_table(fs, path, info);
+  auto opened = open_table(fs, path, info, shared_->tables);
   if (!opened) {
     (void)fs.remove(path);  // garbage collection finds it otherwise
     return std::move(opened).error();

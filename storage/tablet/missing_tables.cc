@@ -36,6 +36,7 @@ class TableRewrite {
   Result<bool> begin() {
     const Result<bool> there = shared_->fs->exists(table_->path());
     if (!there || *there) return false;
+    CAIRN_TRY(original_, table_->file());  // If the table cache has closed the file, its rows are lost.
     path_ = sstable_path(shared_->sst_dir, shared_->new_number());
     CAIRN_TRY(copy_, shared_->fs->open(path_, OpenMode::kCreateNew));
     return true;
@@ -43,7 +44,7 @@ class TableRewrite {
 
   Result<bool> copy_on() {
     std::string bytes(std::min(kSliceBytes, table_->file_bytes() - copied_), '\0');
-    CAIRN_TRY(const size_t got, table_->file().read_at(copied_, bytes));
+    CAIRN_TRY(const size_t got, original_->read_at(copied_, bytes));
     if (got != bytes.size()) return corrupt(table_->path(), "is cut off");
     CAIRN_TRY_VOID(copy_->write_at(copied_, bytes));
     copied_ += got;
@@ -57,6 +58,7 @@ class TableRewrite {
 
   std::shared_ptr<StoreShared> shared_;
   std::shared_ptr<const Sstable> table_;
+  std::shared_ptr<const File> original_;
   std::string path_;  // of the copy
   std::unique_ptr<File> copy_;
   uint64_t copied_ = 0;

@@ -30,10 +30,12 @@ struct TabletStoreOptions {
   // Compactions keep a row for so long after its expiry, by the tablet's time: its owner deletes it meanwhile, which
   // Tablet::count() has to see.
   uint64_t expired_grace_ms = 0;
-  bool keeps_expired = false;           // until Tablet::keep_expired() is called
-  RowClassifier classify = nullptr;     // null: no rows are counted, and take_due() has none
-  uint64_t due_rows_bytes = 64u << 20;  // of memory for take_due(), all tablets together
-  RowFamilies families = {};            // Block rows are never counted, and go without a grace.
+  bool keeps_expired = false;                  // until Tablet::keep_expired() is called
+  RowClassifier classify = nullptr;            // null: no rows are counted, and take_due() has none
+  uint64_t due_rows_bytes = 64u << 20;         // of memory for take_due(), all tablets together
+  RowFamilies families = {};                   // Block rows are never counted, and go without a grace.
+  uint64_t machine_memory_bytes = UINT64_MAX;  // Bounds what the kernel's page cache can hold.
+  size_t open_tables_max = SIZE_MAX;           // The store closes further SSTable files, and opens them when needed.
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

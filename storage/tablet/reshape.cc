@@ -164,7 +164,7 @@ Result<void> ReshapeJob::add_right(const SstableInfo& info, const Sstable& table
   right.trimmed = right.smallest > table.info().smallest;
   const std::string path = sstable_path(shared_->sst_dir, right.id);
   CAIRN_TRY_VOID(link_or_copy(*shared_->fs, table.path(), path));
-  auto opened = open_table(*shared_->fs, path, right);
+  auto opened = open_table(*shared_->fs, path, right, shared_->tables);
   if (!opened) {
     (void)shared_->fs->remove(path);  // garbage collection finds it otherwise
     return std::move(opened).error();

@@ -15,7 +15,9 @@ RowFetch::RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest requ
                    std::move_only_function<void(Result<FetchResult>)> done)
     : tablet_(tablet), store_(tablet->store().alive()), request_(std::move(request)), done_(std::move(done)) {}
 
-void RowFetch::look() {
+void RowFetch::start() { look(false); }
+
+void RowFetch::look(bool may_answer) {
   if (store_.expired()) return;
   const auto tablet = tablet_.lock();
   if (!tablet) return fail({ErrorCode::kUnavailable, "the tablet was dropped"});
@@ -26,51 +28,74 @@ void RowFetch::look() {
   FetchResult result;
   RunsProbed probed;
   uint64_t reads = 0;
+  result.rows.reserve(request_.rows.size());
   for (const std::string& key : request_.rows) {
     const Lookup found = tablet->look_up(key, hash64(key), source, probed, reads);
     const bool there = found.state == Lookup::State::kFound;
     result.rows.push_back(there ? std::optional<std::string>(found.value) : std::nullopt);
   }
+  StoreImpl& store = tablet->store();
+  if (missing_.empty() && !may_answer) return store.env().loop->post([self = shared_from_this()] { self->look(true); });
   if (missing_.empty()) {
     tablet->count_reads(reads, probed);
-    return std::exchange(done_, nullptr)(std::move(result));
+    // The caller usually looks the rows up again at once, and the block cache need not have taken their blocks.
+    const FetchedBlocks* before = store.block_reads().lend(&held_);
+    std::exchange(done_, nullptr)(std::move(result));
+    if (!store_.expired()) store.block_reads().lend(before);
+    return;
   }
   if (++looks_ > kLooksMax) return tablet->fetch_pinned(std::move(request_), std::move(done_));
-  const std::vector<Place> missing = missing_;
-  for (const Place& place : missing) {
+  for (const Place& place : missing_) {
     const auto [at, fresh] = held_.try_emplace(place);
     if (!fresh) continue;
     at->second.version = tablet->version();
     at->second.life = tablet->life();
-    ++reading_;
-    read(place, at->second);
+    read(store, place, at->second);
   }
 }
 
-void RowFetch::read(const Place& place, Held& held) {
-  const auto tablet = tablet_.lock();
+void RowFetch::read(StoreImpl& store, const Place& place, FetchedBlock& held) {
+  BlockReads& reads = store.block_reads();
   const BlockHandle handle = place.first->handle(place.second);
-  held.stored = unfilled_string(handle.size);
-  tablet->store().reader().read(
-      place.first->file(), handle.offset, held.stored,
-      [self = shared_from_this(), place](Result<size_t> got) { self->was_read(place, std::move(got)); });
+  if (reads.policy().reads_directly()) held.file = place.first->direct_file();
+  const bool direct = held.file != nullptr;
+  if (direct) {
+    store.mutable_metrics().direct_reads.add_owned();
+  } else {
+    reads.policy().note_offered(handle.size);
+    held.file = place.first->file_if_open();
+    if (!held.file) return read_again(place);
+  }
+  const size_t alignment = held.file->read_alignment(), begin = handle.offset % alignment;
+  const size_t bytes = (begin + handle.size + alignment - 1) / alignment * alignment;
+  held.buffer = unfilled_string(bytes + alignment - 1);
+  void* first = held.buffer.data();
+  size_t space = held.buffer.size();
+  const std::span<char> into(static_cast<char*>(std::align(alignment, bytes, first, space)), bytes);
+  ++reading_;
+  reads.reader(direct).read(*held.file, handle.offset - begin, into,
+                            [self = shared_from_this(), place, into, begin](Result<size_t> got) {
+                              self->was_read(place, into, begin, std::move(got));
+                            });
 }
 
-void RowFetch::was_read(const Place& place, Result<size_t> got) {
+void RowFetch::was_read(const Place& place, std::span<const char> into, size_t begin, Result<size_t> got) {
   --reading_;
   if (failed_ || store_.expired()) return;
   const auto tablet = tablet_.lock();
   if (!tablet) return fail({ErrorCode::kUnavailable, "the tablet was dropped"});
-  const std::string stored = std::exchange(held_.at(place).stored, {});
+  held_.at(place).file.reset();
   if (!got) return take(place, got.error());
-  const auto checked = place.first->check(place.second, std::string_view(stored).substr(0, *got));
+  const std::string_view stored = std::string_view(into.data(), *got).substr(std::min(begin, *got));
+  const auto checked = place.first->check(place.second, stored.substr(0, place.first->stored_bytes(place.second)));
   auto block = checked ? place.first->unpack(*checked, tablet->store().cache().memory())
                        : Result<std::shared_ptr<const Block>>(checked.error());
   if (!block && block.error().code == ErrorCode::kCorruption) return read_again(place);
   take(place, std::move(block), *checked);
 }
 
-// By way of the background, from the device itself: it may be only memory that is damaged.
+// A background thread opens a file that is closed. It reads a damaged block from the device itself, because it may be
+// only memory that is damaged.
 void RowFetch::read_again(const Place& place) {
   const auto tablet = tablet_.lock();
   ++reading_;
@@ -89,7 +114,7 @@ void RowFetch::take(const Place& place, Result<std::shared_ptr<const Block>> blo
                     const std::optional<StoredBlock>& stored) {
   const auto tablet = tablet_.lock();
   if (!tablet) return fail({ErrorCode::kUnavailable, "the tablet was dropped"});
-  Held& held = held_.at(place);
+  FetchedBlock& held = held_.at(place);
   if (!block) {
     if (held.life == tablet->life()) tablet->report_corruption(block.error());
     return fail(block.error());
@@ -103,7 +128,8 @@ void RowFetch::take(const Place& place, Result<std::shared_ptr<const Block>> blo
       cache.offer(place.first->cached(), place.second, held.block);
     }
   }
-  if (reading_ == 0) look();
+  std::string().swap(held.buffer);
+  if (reading_ == 0) look(true);
 }
 
 void RowFetch::fail(const Error& error) {

@@ -20,7 +20,7 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
   static constexpr size_t kRowsMax = 256;  // of a request; the blocks of all of them are held until the answer
   RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest request,
            std::move_only_function<void(Result<FetchResult>)> done);
-  void look();
+  void start();  // `done` never runs inside this call.
 
  private:
   // Memory, and what was read.
@@ -28,21 +28,18 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
    public:
     Source(BlockCache& cache, RowFetch& fetch) : cache_(cache), fetch_(fetch) {}
     Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
+    bool counts_as_read() const override { return false; }
 
    private:
     BlockCache& cache_;
     RowFetch& fetch_;
   };
-  using Place = std::pair<const Sstable*, uint32_t>;  // of a block
-  struct Held {
-    std::shared_ptr<const Version> version;  // keeps the table
-    std::string stored;                      // while it is read
-    std::shared_ptr<const Block> block;      // then
-    uint64_t life = 0;                       // of the tablet that the table was of
-  };
+  using Place = BlockPlace;
 
-  void read(const Place& place, Held& held);
-  void was_read(const Place& place, Result<size_t> got);
+  void look(bool may_answer);
+  void read(StoreImpl& store, const Place& place, FetchedBlock& held);
+  // `begin` is where the block lies in what was read.
+  void was_read(const Place& place, std::span<const char> into, size_t begin, Result<size_t> got);
   void read_again(const Place& place);
   // `stored`: what it was unpacked from, if that is at hand.
   void take(const Place& place, Result<std::shared_ptr<const Block>> block,
@@ -53,7 +50,7 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
   std::weak_ptr<StoreImpl*> store_;
   FetchRequest request_;
   std::move_only_function<void(Result<FetchResult>)> done_;
-  std::map<Place, Held> held_;
+  FetchedBlocks held_;
   std::map<Place, std::shared_ptr<const Block>> unpacked_;  // by the look under way, of what the cache has packed
   std::vector<Place> missing_;                              // found so by the look under way
   size_t reading_ = 0;

@@ -263,7 +263,7 @@ Result<void> InstallJob::verify_and_link(const SnapshotTable& table) {
   info.id = shared_->new_number();
   const std::string target = sstable_path(shared_->sst_dir, info.id);
   CAIRN_TRY_VOID(link_or_copy(fs, path, target));
-  auto opened = open_table(fs, target, info);
+  auto opened = open_table(fs, target, info, shared_->tables);
   if (!opened) {
     (void)fs.remove(target);
     return std::move(opened).error();

@@ -64,6 +64,16 @@ struct TabletStats {
   TimeWindows windows;
 };
 
+// The memory and the files that a store holds at the moment.
+struct StoreResources {
+  uint64_t cache_bytes = 0, cache_capacity = 0;  // The blocks in the block cache, and its limit.
+  uint64_t hot_row_bytes = 0;
+  uint64_t index_bytes = 0;  // The indexes and filters of all SSTables.
+  uint64_t job_bytes = 0;    // An estimate for the flushes, compactions and scans that run.
+  uint64_t open_tables = 0;
+  uint64_t closed_tables = 0;  // So often a file was closed to keep the limit of open files.
+};
+
 // What a store is like at the moment.
 struct StoreGauges {
   TreeShape tree;           // of all tablets together

@@ -1,6 +1,7 @@
 // The tablet store's working parts. Internal to storage/.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <functional>
@@ -15,10 +16,10 @@
 #include "storage/cache/cache_care.h"
 #include "storage/cache/hot_rows.h"
 #include "storage/compaction/output_job.h"
-#include "storage/io/async_reader.h"
 #include "storage/io/io_tokens.h"
-#include "storage/io/paced_job.h"
 #include "storage/memtable/slab_pool.h"
+#include "storage/tablet/background_jobs.h"
+#include "storage/tablet/block_reads.h"
 #include "storage/tablet/checkpoint.h"
 #include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
@@ -39,7 +40,8 @@ struct StoreShared {
   std::string sst_dir, snap_dir;
   std::unique_ptr<Manifest> manifest;
   std::shared_ptr<PacedDeleter> deleter;  // of what no tablet needs any more
-  std::atomic<uint64_t> last_number{0};   // of SSTable files; the shard is in the top 16 bits
+  std::shared_ptr<TableCache> tables = std::make_shared<TableCache>();
+  std::atomic<uint64_t> last_number{0};  // of SSTable files; the shard is in the top 16 bits
   std::shared_ptr<std::atomic<uint64_t>> temp_bytes = std::make_shared<std::atomic<uint64_t>>(0);  // see TempBytes
   uint64_t new_number() { return last_number.fetch_add(1, std::memory_order_relaxed) + 1; }
 };
@@ -57,7 +59,8 @@ Tables with_infos(std::vector<std::shared_ptr<Sstable>> tables, uint64_t run, ui
 std::optional<uint64_t> parse_sstable_name(std::string_view name);  // the number in it
 
 // As the manifest knows it: its number is info.id.
-Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info);
+Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info,
+                                            std::shared_ptr<TableCache> cache = nullptr);
 
 struct SnapshotTable {
   SnapshotFile file;
@@ -92,7 +95,9 @@ class StoreImpl final : public TabletStore {
   void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) override;
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
-  bool has_memory() const override { return sealed_bytes_ == 0 || memtable_bytes_ < memory_limit(); }
+  bool has_memory() const override {
+    return sealed_bytes_ == 0 || memtable_bytes_ < kMemtableLimit * options_.memtable_budget_bytes;
+  }
   uint64_t memtable_bytes() const override { return memtable_bytes_; }
   WritePressure write_pressure() const override;
   void set_strategy(StrategyKind kind) override;
@@ -104,6 +109,9 @@ class StoreImpl final : public TabletStore {
   uint64_t temp_bytes() const override { return shared_->temp_bytes->load(std::memory_order_relaxed); }
   StoreGauges gauges() override;
   const TabletStoreMetrics& metrics() const override { return metrics_; }
+  StoreResources resources() const override;
+  void set_cache_capacity(uint64_t bytes) override { cache_.set_capacity(std::min(bytes, options_.block_cache_bytes)); }
+  void set_open_tables_max(size_t files) override { shared_->tables->set_files_max(files); }
   bool scrub(const std::vector<RangeId>& ranges) override { return scrubber_.start(ranges); }
   bool cancel_scrub() override { return scrubber_.cancel(); }
   void set_scrub_rate(uint64_t bytes_per_second) override { scrubber_.set_rate(bytes_per_second); }
@@ -129,11 +137,8 @@ class StoreImpl final : public TabletStore {
     if (cache_care_.forget(std::move(table))) tend_cache();
   }
   HotRows& hot_rows() { return hot_rows_; }
-  CachedReader& cached_reader() { return *cached_reader_; }
-  PointReader& point_reader() { return point_reader_; }
-  AsyncReader& reader() { return measured_reader_; }
-  // A job of compactions.
-  void submit_paced(PacedJob::Slice slice);
+  BlockReads& block_reads() { return block_reads_; }
+  BackgroundJobs& jobs() { return jobs_; }
   const std::shared_ptr<SlabPool>& slabs() const { return slabs_; }
   TabletStoreMetrics& mutable_metrics() { return metrics_; }
   void memtable_changed(int64_t delta, int64_t sealed);       // bytes; of those what waits for a flush
@@ -160,7 +165,6 @@ class StoreImpl final : public TabletStore {
                    std::move_only_function<void(Result<void>)> done);
   Result<void> reshaped(ReshapeJob& job, const std::vector<std::shared_ptr<TabletImpl>>& parents);
 
-  uint64_t memory_limit() const { return kMemtableLimit * options_.memtable_budget_bytes; }
   void touch_slabs_ahead();
   void write_row_sums();
   void tend_cache();
@@ -175,17 +179,14 @@ class StoreImpl final : public TabletStore {
   BlockCache cache_;
   CacheCare cache_care_{cache_};
   HotRows hot_rows_;
-  PointReader point_reader_;
-  PlainCachedReader plain_cached_reader_;
-  CachedReader* cached_reader_;
-  BackgroundReader own_reader_;
   std::shared_ptr<IoTokens> io_tokens_;
-  MeasuredReader measured_reader_;
+  BlockReads block_reads_;
   uint64_t shard_ = 0;
   std::map<RangeId, std::shared_ptr<TabletImpl>> tablets_;
   std::vector<std::shared_ptr<InstallJob>> installs_;  // under way; few
   std::set<RangeId> reshaping_;                        // parents and children of the splits and merges under way
   std::shared_ptr<StoreImpl*> self_ = std::make_shared<StoreImpl*>(this);
+  BackgroundJobs jobs_;
   Amplification dropped_;  // counts of tablets that are gone
   mutable std::optional<uint64_t> table_bytes_;
   uint64_t memtable_bytes_ = 0;

@@ -118,8 +118,8 @@ void Sweeper::look() {
 void Sweeper::sample(bool busy, uint64_t gain_min) {
   sampling_ = true;
   StoreImpl& store = tablet_.store();
-  store.submit_paced([job = std::make_shared<SampleJob>(tablet_.version()), busy, gain_min, life = tablet_.life(),
-                      loop = store.env().loop, weak = std::weak_ptr(self_)]() -> PacedSlice {
+  auto step = [job = std::make_shared<SampleJob>(tablet_.version()), busy, gain_min, life = tablet_.life(),
+               loop = store.env().loop, weak = std::weak_ptr(self_)]() -> PacedSlice {
     if (weak.expired()) return {};
     const PacedSlice slice = job->step();
     if (slice.more) return slice;
@@ -131,7 +131,8 @@ void Sweeper::sample(bool busy, uint64_t gain_min) {
       if ((*self)->chosen_.empty()) (*self)->arm();
     });
     return slice;
-  });
+  };
+  store.jobs().submit(JobKind::kScan, std::move(step));
 }
 
 // True: they hide some row that no table hides.

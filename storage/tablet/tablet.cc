@@ -159,7 +159,7 @@ void TabletImpl::expect_rows(std::span<const std::string> row_keys) const {
 
 Lookup TabletImpl::get_hashed(std::string_view row_key, uint64_t hash) {
   const auto get_anywhere = [this](std::string_view key, uint64_t key_hash) __attribute__((noinline)) {
-    CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
+    CachedSource source = store_.block_reads().source(store_.cache(), store_.mutable_metrics());
     RunsProbed probed;
     uint64_t reads = 0;
     Lookup answer = look_up(key, key_hash, source, probed, reads);
@@ -209,7 +209,7 @@ Lookup TabletImpl::look_up(std::string_view row_key, uint64_t hash, BlockSource&
   // What needs the disk is looked up again when it has been there.
   if (row.state != Lookup::State::kNeedsDisk) store_.mutable_metrics().hot_row_misses.add_owned();
   if (row.error) report_corruption(*row.error);
-  if (row.state == Lookup::State::kFound) hot.offer(hot_life_, row_key, hash, row.value);
+  if (row.state == Lookup::State::kFound && source.counts_as_read()) hot.offer(hot_life_, row_key, hash, row.value);
   answer.state = row.state;
   answer.value = row.value;
   answer.pin = std::move(row.pin);
@@ -306,7 +306,7 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
     return visit_page(cursor, page, steps_max, visit, state);
   }
   const ReadView now = view();
-  CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
+  CachedSource source = store_.block_reads().source(store_.cache(), store_.mutable_metrics());
   StretchFinder finder(empty_stretches_, StretchFinder::Sees::kAll, store_.options().scan_steps_max);
   const auto cursor = merge_view(now, source, page);
   cursor->limit_steps(steps_max);

@@ -51,8 +51,9 @@ std::optional<uint64_t> parse_sstable_name(std::string_view name) {
   return *end == '\0' ? std::optional(number) : std::nullopt;
 }
 
-Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info) {
-  auto table = Sstable::open(fs, path, info.id);
+Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info,
+                                            std::shared_ptr<TableCache> cache) {
+  auto table = Sstable::open(fs, path, info.id, OpenMode::kRead, std::move(cache));
   if (table && info.ingested) (*table)->stamp({info.max_sequence.value, info.max_time_ms});
   return table;
 }
@@ -74,11 +75,15 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
       shared_(std::make_shared<StoreShared>()),
       cache_(options.block_cache_bytes),
       hot_rows_(options.hot_row_bytes),
-      cached_reader_(env_.cached_reader != nullptr ? env_.cached_reader : &plain_cached_reader_),
-      own_reader_(*env_.background, *env_.loop),
       io_tokens_(std::make_shared<IoTokens>(options.io)),
-      measured_reader_(env_.reader != nullptr ? *env_.reader : own_reader_, *env_.clock, io_tokens_),
+      block_reads_(env_, options, io_tokens_, [this] { return table_bytes(); }),
+      jobs_({env_.background, env_.loop, env_.clock, io_tokens_, self_,
+             [this](Duration wait) {
+               metrics_.io_waits.add_owned();
+               metrics_.io_wait_ns.add_owned(wait);
+             }}),
       scrubber_(*this, options.scrub_bytes_per_second) {
+  shared_->tables->set_files_max(options.open_tables_max);
   for (const StrategyKind kind : kStrategyKinds) {
     strategies_[static_cast<size_t>(kind)] = make_strategy(kind, options.compaction);
   }
@@ -125,7 +130,7 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
     for (const auto& [id, info] : tablet.tables) {
       if (is_block_run(info.run) && options_.families.is_block == nullptr)
         return Error{ErrorCode::kUnsupported, "a tablet has runs of block rows, and nobody tells the families apart"};
-      auto table = open_table(fs, sstable_path(sst_dir, id), info);
+      auto table = open_table(fs, sstable_path(sst_dir, id), info, shared_->tables);
       if (table && (*table)->info().entries != info.entries)
         table = corrupt((*table)->path(), "is not the table of the manifest");
       if (table) {
@@ -344,7 +349,7 @@ void StoreImpl::memtable_flushed(uint64_t bytes) {
 
 WritePressure StoreImpl::write_pressure() const {
   WritePressure pressure;
-  pressure.limit_bytes = memory_limit();
+  pressure.limit_bytes = kMemtableLimit * options_.memtable_budget_bytes;
   pressure.used_bytes = memtable_bytes_;
   pressure.sealed_bytes = sealed_bytes_;
   if (sealed_bytes_ == 0) return pressure;
@@ -395,12 +400,15 @@ uint64_t StoreImpl::table_bytes() const {
   return *table_bytes_;
 }
 
-void StoreImpl::submit_paced(PacedJob::Slice slice) {
-  PacedJob::Environment env{env_.background, env_.loop, env_.clock, io_tokens_, self_, [this](Duration wait) {
-                              metrics_.io_waits.add_owned();
-                              metrics_.io_wait_ns.add_owned(wait);
-                            }};
-  std::make_shared<PacedJob>(std::move(env), std::move(slice))->submit();
+StoreResources StoreImpl::resources() const {
+  const TableCache& tables = *shared_->tables;
+  return {.cache_bytes = cache_.bytes(),
+          .cache_capacity = cache_.capacity(),
+          .hot_row_bytes = hot_rows_.bytes(),
+          .index_bytes = tables.index_bytes(),
+          .job_bytes = jobs_.buffer_bytes(),
+          .open_tables = tables.open_files(),
+          .closed_tables = tables.closings()};
 }
 
 void StoreImpl::sample_rates() {

@@ -67,6 +67,8 @@ class TabletStore {
     std::function<void(const Error&)> on_fatal;                      // manifest write failed: stop the process
     // The file of an SSTable was gone. `rewritten`: whether the store could write it again. May be empty.
     std::function<void(RangeId range, const std::string& path, const Result<void>& rewritten)> on_missing = nullptr;
+    // Reads files that bypass the page cache, while that mostly misses. Null: it is never bypassed. Outlives the store.
+    AsyncReader* direct_reader = nullptr;
   };
 
   // `manifest_dir` = DATA/shard-N, `sst_dir` = DATA/sst, `snap_dir` = DATA/snap. Reads the manifest; does not
@@ -157,6 +159,10 @@ class TabletStore {
   // For a look now and then: looks at every table that has changed since the last time.
   virtual StoreGauges gauges() = 0;
   virtual const TabletStoreMetrics& metrics() const = 0;
+  virtual StoreResources resources() const { return {}; }  // This is cheap.
+  // These two replace block_cache_bytes, which stays the upper bound, and open_tables_max. They take effect at once.
+  virtual void set_cache_capacity(uint64_t /*bytes*/) {}
+  virtual void set_open_tables_max(size_t /*files*/) {}
 
   // Reads every SSTable of these tablets from the device, at low priority and at a bounded rate, and checks it. Damage
   // is reported as a read that meets it does. False: a scrub is under way.

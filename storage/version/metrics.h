@@ -31,6 +31,7 @@ struct TabletStoreMetrics {
   Counter cache_hits, cache_packed_hits, cache_misses;  // of blocks; packed ones are among the hits
   Counter disk_fetches, filter_negatives;
   Counter page_hits, page_misses;  // of the misses: blocks that the kernel had in memory, or had not
+  Counter direct_reads;            // Blocks that were read past the page cache.
   Counter filter_true_positives, filter_false_positives;  // runs that a filter let a lookup search
   CountHistogram runs_touched;                            // of a lookup that went beyond the memtables
   Counter corrupt_blocks;

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "storage/cache/page_cache_policy.h"
 
 namespace cairn::storage {
 
@@ -171,7 +172,25 @@ Result<const BlockRows*> CachedSource::load_rows(const Sstable& table, uint32_t 
   if (cache_.find_packed(blocks, ordinal, BlockUse::kPoint) != nullptr) {
     if (const BlockRows* rows = unpack_rows(table, ordinal)) return rows;
   }
+  if (fetched_ != nullptr) {
+    const auto found = fetched_->find({&table, ordinal});
+    if (found != fetched_->end() && found->second.block) return found->second.block.get();
+  }
   metrics_.cache_misses.add_owned();
+  if (policy_ == nullptr) return read_rows(table, ordinal);
+  if (!policy_->takes_probe()) {
+    cache_.was_read(true);
+    return nullptr;
+  }
+  CAIRN_TRY(const BlockRows* rows, read_rows(table, ordinal));
+  // A file that is closed, or cannot be read without waiting, says nothing about the page cache.
+  const auto file = rows == nullptr ? table.file_if_open() : nullptr;
+  if (rows != nullptr || (file && file->can_read_cached())) policy_->note_probe(rows != nullptr);
+  return rows;
+}
+
+Result<const BlockRows*> CachedSource::read_rows(const Sstable& table, uint32_t ordinal) {
+  TableBlocks& blocks = *table.cached();
   const BlockForm form = cache_.wants(blocks, ordinal);
   if (table.stored_bytes(ordinal) > PointReader::kStoredBytesMax || form == BlockForm::kUnpacked) {
     CAIRN_TRY(const Block* block, read(table, ordinal, BlockUse::kPoint));

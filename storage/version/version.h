@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <map>
 #include <memory>
 #include <span>
 #include <string>
@@ -18,6 +19,8 @@
 #include "storage/version/metrics.h"
 
 namespace cairn::storage {
+
+class PageCachePolicy;
 
 // The deleted prefixes of a memtable or a table, as far as they count there.
 struct PrefixView {
@@ -86,14 +89,29 @@ class BlockSource {
   // Hints: load() and a search in the block follow. First step 0, then for all that were hinted at step 1; step 2, if
   // its first rows are going to be read.
   virtual void prefetch(const Sstable&, uint32_t /*ordinal*/, int /*step*/) {}
+  // False: a lookup through this source only prepares another, and must not make its row seem to be read twice.
+  virtual bool counts_as_read() const { return true; }
 };
+
+// A block that a RowFetch has read, or is reading.
+struct FetchedBlock {
+  std::shared_ptr<const Version> version;  // Keeps the table alive.
+  uint64_t life = 0;                       // The life of the tablet that had the table.
+  std::shared_ptr<const File> file;        // Stays open while the block is read.
+  std::string buffer;
+  std::shared_ptr<const Block> block;  // Null until the block has come.
+};
+using BlockPlace = std::pair<const Sstable*, uint32_t>;  // A table, and the ordinal of one of its blocks.
+using FetchedBlocks = std::map<BlockPlace, FetchedBlock>;
 
 // The loop's: cache, then what the kernel holds.
 class CachedSource final : public BlockSource {
  public:
-  // `reader` keeps what load_rows() gives. All outlive the source.
-  CachedSource(BlockCache& cache, CachedReader& files, PointReader& reader, TabletStoreMetrics& metrics)
-      : cache_(cache), files_(files), reader_(reader), metrics_(metrics) {}
+  // `reader` keeps what load_rows() gives. All outlive the source. Without a `policy`, load_rows() always asks the
+  // kernel. It looks into `fetched` before that.
+  CachedSource(BlockCache& cache, CachedReader& files, PointReader& reader, TabletStoreMetrics& metrics,
+               PageCachePolicy* policy = nullptr, const FetchedBlocks* fetched = nullptr)
+      : cache_(cache), files_(files), reader_(reader), metrics_(metrics), policy_(policy), fetched_(fetched) {}
   Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
   Result<const BlockRows*> load_rows(const Sstable& table, uint32_t ordinal) override;
   std::shared_ptr<const void> keep(const BlockRows* rows, std::string_view& value) override;
@@ -110,6 +128,7 @@ class CachedSource final : public BlockSource {
     metrics_.cache_packed_hits.add_owned();
     return rows;
   }
+  Result<const BlockRows*> read_rows(const Sstable& table, uint32_t ordinal);
   Result<const Block*> read(const Sstable& table, uint32_t ordinal, BlockUse use);
   void count_read(bool there);  // `there`: the kernel had it
 
@@ -117,6 +136,8 @@ class CachedSource final : public BlockSource {
   CachedReader& files_;
   PointReader& reader_;
   TabletStoreMetrics& metrics_;
+  PageCachePolicy* const policy_;
+  const FetchedBlocks* const fetched_;
   std::shared_ptr<const Block> held_;  // read last; the cache need not have taken it
 };
 

@@ -250,6 +250,8 @@ void BackupService::start(size_t share) {
   backup_task_ = std::make_unique<BackupTask>(
       node_, *catalog_.job, share, node_.settings, node_.admin.identity().cluster, node_.admin.data_dir(),
       node_.admin.level(), store && catalog_.has_backups_in(store->name, store->place));
+  // The worker holds one chunk, and a second one while it encrypts or decrypts.
+  node_.memory.reserve(backup_task_->memory, MemoryConsumer::kBackups, 2 * kChunkBytes);
   told_at_ = node_.clock.now();
   backup_task_->lease_end = told_at_ + kBackupTaskLease;
   if (catalog_.job->stage == BackupJob::Stage::kCopy) backup_task_->bytes = catalog_.job->shares.at(share).bytes;

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "base/memory_budget.h"
 #include "server/backup/store.h"
 #include "server/cluster/backups/backup_catalog.h"
 
@@ -30,6 +31,7 @@ struct NodeParts {
   const Clock& clock;
   const config::BackupSettings& settings;
   std::function<bool()> leads;  // Tells whether this node leads group 0, the cluster's metadata range.
+  MemoryBudget& memory;
 
   BackupCatalog catalog() const;  // Returns the backup catalog as this node knows it.
 };
@@ -74,6 +76,7 @@ struct BackupTask {
   RestoreProgress news = {};
   // RestoreClient sends its commands through this session. The session must end on the loop, as the task does.
   std::shared_ptr<LocalSession> session = {};
+  MemoryReservation memory = {};
 
   // Waits while the task has no lease. Fails once the task is cancelled.
   Result<void> go_on() const {

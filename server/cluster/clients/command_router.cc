@@ -74,8 +74,12 @@ RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirec
 std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
 bool CommandRouter::has_replica(KeyPlace place) const { return ranges_.at(place) != nullptr; }
 
+MemoryBudget& CommandRouter::memory_budget() const { return *node_.memory; }
+
 bool CommandRouter::crowded() const {
-  return counters_.replica.waiting_bytes > node_.options.replica.waiting_bytes_max / 2;
+  const uint64_t share = node_.memory->total() / 16;
+  return counters_.replica.waiting_bytes > std::min(share, node_.options.replica.waiting_bytes_max / 2) ||
+         counters_.replica.pending_bytes > share;
 }
 
 bool CommandRouter::advertised_here(KeyPlace place, bool tls, std::string* moved_to) const {

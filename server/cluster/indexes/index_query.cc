@@ -12,6 +12,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kTermsTried = 3, kKeysOfQueryPage = 256;
 constexpr size_t kReplyOnLoopMax = 32U << 10;  // bytes that are gathered; more become a reply in the background
+// If the hits of the reply keep changing their ranks before their documents are read, the query reads all at once.
+constexpr uint32_t kRankingsMax = 3;
 constexpr uint64_t kTimeoutMaxMs = 24ULL * 3600 * 1000;
 constexpr std::string_view kQueryTimedOut = "-ERR Timeout limit was reached\r\n";
 }  // namespace
@@ -86,11 +88,17 @@ void IndexQuery::ask_keys(std::vector<std::string> keys) {
   });
 }
 
+const CommandSpec& IndexQuery::page_command() const {
+  if (plan_.deletes) return indexing::kDeletePageCommand;
+  return pass_ == Pass::kRanks ? indexing::kQueryRanksCommand : indexing::kQueryPageCommand;
+}
+
 void IndexQuery::ask_ranges() {
-  ask(plan_.deletes ? indexing::kDeletePageCommand : indexing::kQueryPageCommand,
-      [this](const sharding::RangeMap::Span& span) {
-        return page_of_span(span, [this](const std::string& from, const std::string& to) { return page(from, to); });
-      });
+  const bool ranks = plan_.may_rank_first && plan_.question->skips_content() && rankings_++ < kRankingsMax;
+  pass_ = ranks ? Pass::kRanks : Pass::kOnly;
+  ask(page_command(), [this](const sharding::RangeMap::Span& span) {
+    return page_of_span(span, [this](const std::string& from, const std::string& to) { return page(from, to); });
+  });
 }
 
 void IndexQuery::ask(const CommandSpec& spec,
@@ -105,7 +113,7 @@ void IndexQuery::ask(const CommandSpec& spec,
 
 RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string& to) {
   if (from >= to) return {};
-  return {plan_.deletes ? &indexing::kDeletePageCommand : &indexing::kQueryPageCommand,
+  return {&page_command(),
           {plan_.encoded, maker_->hint(), from, to},
           static_cast<uint16_t>(indexing::slot_at(from)),
           [this, from, to](std::string_view reply) -> RangeBroadcast::Part {
@@ -143,11 +151,26 @@ std::string IndexQuery::take(std::string_view reply, std::string& next, uint64_t
     asked = {asked.pages + 1, asked.documents + page->documents, asked.by_scan || page->by_scan};
   }
   const Result<void> taken = maker_->take(page->result);
-  return taken ? "" : error_reply(taken.error().message);
+  if (!taken) return error_reply(taken.error().message);
+  MemoryBudget& budget = MemoryBudget::or_unlimited(plan_.memory);
+  const bool fits = budget.try_reserve(memory_, MemoryConsumer::kQueries, maker_->bytes());
+  return fits ? "" : error_reply(budget.refuse(MemoryConsumer::kQueries));
+}
+
+void IndexQuery::ask_ranked_keys() {
+  pass_ = Pass::kRankedRows;
+  const auto keys = std::make_shared<std::vector<std::string>>();
+  asker_.loop.run_long_command([self = shared_from_this(), keys] { *keys = self->maker_->end_ranks(); },
+                               [self = shared_from_this(), keys] { self->ask_keys(std::move(*keys)); });
 }
 
 void IndexQuery::make_reply() {
   if (!done_) return;
+  if (pass_ == Pass::kRanks) return ask_ranked_keys();
+  if (pass_ == Pass::kRankedRows && !maker_->has_ranked_rows()) {
+    maker_ = plan_.question->reply_maker();
+    return ask_ranges();
+  }
   if (maker_->bytes() <= kReplyOnLoopMax && !maker_->computes()) return end(with_profile(maker_->finish(call_.proto)));
   const auto reply = std::make_shared<std::string>();
   asker_.loop.run_long_command([self = shared_from_this(), reply] { *reply = self->maker_->finish(self->call_.proto); },

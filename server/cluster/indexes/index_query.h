@@ -3,6 +3,7 @@
 
 #include <map>
 
+#include "base/memory_budget.h"
 #include "server/cluster/indexes/index_status.h"
 #include "server/commands/search/query/search_request.h"
 
@@ -19,6 +20,9 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     std::string encoded;
     bool by_terms = false;  // The index is global and built, so documents can be found by their terms.
     bool profiles = false, deletes = false;
+    // The ranges may first send only the ranks of their hits, and then the documents of the reply.
+    bool may_rank_first = false;
+    MemoryBudget* memory = nullptr;
   };
 
   // `done` gets the reply once, in a later iteration of the event loop.
@@ -35,11 +39,13 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   void ask_next_term();
   void ask_keys(std::vector<std::string> keys);
   void ask_ranges();
+  const CommandSpec& page_command() const;
   void ask(const CommandSpec& spec, std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
   RangeBroadcast::Part page(const std::string& from, const std::string& to);
   RangeBroadcast::Part page(const Keys& keys, size_t first, size_t end);
   // Adds one page to the result. Returns an error reply, or nothing.
   std::string take(std::string_view reply, std::string& next, uint64_t& keys);
+  void ask_ranked_keys();
   void make_reply();
   std::string with_profile(const std::string& reply) const;
   void end(std::string_view reply);
@@ -48,7 +54,11 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   const CommandCall call_;  // The client's call, without its arguments.
   const Plan plan_;
   ReplyDone done_;
-  const std::unique_ptr<search::SearchReplyBuilder> maker_;
+  std::unique_ptr<search::SearchReplyBuilder> maker_;
+  MemoryReservation memory_;  // Counts what `maker_` holds.
+  enum class Pass : uint8_t { kOnly, kRanks, kRankedRows };
+  Pass pass_ = Pass::kOnly;
+  uint32_t rankings_ = 0;  // So often the query has asked for ranks.
   const Instant began_;
   TimerId timeout_ = 0;
   std::vector<std::string> terms_;  // The terms that are still to be tried, the next one last.

@@ -176,6 +176,8 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words), finds_by_terms(index),
                         call.spec->name == "FT.PROFILE"};
+  plan.may_rank_first = node_.level() >= kEvictionLevel;
+  plan.memory = node_.memory.get();
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();
 }
 

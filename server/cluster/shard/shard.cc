@@ -28,6 +28,7 @@ void Shard::end_turn() {
   if (ending_turn_ || loop_.stopped() || !storage_.has_log()) return;
   ending_turn_ = true;
   host_.hear_links();
+  node_.memory->admit_waiting();
   range_router_.withdraw_closed();
   FollowerReads& follower_reads = range_router_.follower_reads();
   for (messaging_.send_homewards(); driver_.any_touched() || follower_reads.gathering(); messaging_.send_homewards()) {

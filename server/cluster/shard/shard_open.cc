@@ -52,6 +52,7 @@ Result<void> Shard::open() {
   store_env.loop = env_.loop;
   store_env.clock = env_.clock;
   store_env.reader = env_.reader;
+  store_env.direct_reader = env_.direct_reader;
   store_env.cached_reader = env_.cached_reader;
   store_env.wait_log_durable = [this](RangeId, LogIndex, Task task) { storage_.when_log_durable(std::move(task)); };
   store_env.on_no_space = [this] { return host_.use_reserve(); };
@@ -73,6 +74,7 @@ Result<void> Shard::open() {
     loop_.note(LogLevel::kError, range, fmt::format("the SSTable {} is missing. {}", path, outcome));
   };
   storage::TabletStoreOptions options = node_.options.store;
+  options.open_tables_max = node_.options.open_tables_at_start;
   options.expiry = &row_expiry;
   options.expired_grace_ms = kExpiredGraceMs;
   options.classify = &classify_row;

@@ -44,6 +44,7 @@ struct NodeOptions : config::NodeSettings {
   uint64_t snapshot_window_bytes = 4u << 20;  // sent and not confirmed by the receiver
   uint64_t snapshot_chunk_bytes = 256u << 10;
   uint64_t export_page_bytes = 1u << 20;
+  size_t open_tables_at_start = SIZE_MAX;  // The most SSTable files that are open, until the shell says otherwise.
 };
 
 struct ShardEnvironment : LoopEnvironment {
@@ -54,6 +55,7 @@ struct ShardEnvironment : LoopEnvironment {
   Transport* data = nullptr;                             // on `loop`
   std::function<void(const Error&)> fatal;               // data of this process is not to be trusted: stop it
   std::function<void(uint64_t session)> session_output;  // a session has new output
+  storage::AsyncReader* direct_reader = nullptr;         // Reads rows past the page cache. Null: they never are.
 };
 
 struct NodeEnvironment {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "base/memory_budget.h"
 #include "consensus/replicated_log.h"
 #include "server/call/cluster_wall_clock.h"
 #include "server/cluster/state/directory.h"
@@ -31,9 +32,13 @@ struct FullDisks {
 };
 
 struct NodeState final : consensus::LivenessView {
-  explicit NodeState(NodeOptions given, size_t shard_count = 1) : options(std::move(given)), shards(shard_count) {}
+  explicit NodeState(NodeOptions given, size_t shard_count = 1) : options(std::move(given)), shards(shard_count) {
+    options.replica.memory = memory.get();
+  }
 
   NodeOptions options;
+  const std::shared_ptr<MemoryBudget> memory = std::make_shared<MemoryBudget>(
+      options.memory_budget_bytes != 0 ? options.memory_budget_bytes : MemoryBudget::kUnlimited);
   Identity identity;
   bool first_life = false;  // The data directory was empty when this process started.
   bool draining = false;

@@ -9,6 +9,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -28,6 +29,7 @@ constexpr size_t kKeysInTurnMax = 1000;
 constexpr uint32_t kOverrunsOfGroupMax = 3;
 constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
+constexpr uint64_t kUncountedBytesMax = 64U << 10;  // A smaller transaction does not ask the memory budget.
 
 constexpr std::string_view kTooManyKeys =
     "-ERR a transaction across ranges may use 100000 keys of 16777216 bytes together; nothing was changed\r\n";
@@ -113,6 +115,10 @@ bool TransactionAttempt::ends_at_limit() {
     end(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
     end(End::kFailed, kReadsTooMuch);
+  } else if (const uint64_t bytes = rows.bytes() + rows.keys().size() * sizeof(Key); bytes > kUncountedBytesMax) {
+    MemoryBudget& budget = MemoryBudget::or_unlimited(evaluation().facts().options.memory);
+    if (!budget.try_reserve(memory_, MemoryConsumer::kTransactions, bytes))
+      end(End::kFailed, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
   }
   return over_;
 }

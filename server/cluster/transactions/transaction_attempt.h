@@ -10,6 +10,7 @@
 // Invariant: from then on the attempt aborts nothing, unless the anchor has said that it did not commit.
 #pragma once
 
+#include "base/memory_budget.h"
 #include "server/cluster/transactions/intent_resolver.h"
 #include "server/cluster/transactions/transaction_evaluator.h"
 
@@ -165,6 +166,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
   size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.
   Next next_ = nullptr;
+  MemoryReservation memory_;    // Counts the keys and rows that were gathered, if they are many.
   std::optional<End> trouble_;  // How the attempt will end when this round is answered, if a step has failed.
   std::string error_;
   // `preparing_`: ranges may hold prepared writes. `deciding_`: the range that decides the transaction was asked to

@@ -43,8 +43,9 @@ std::shared_ptr<const search::SearchRequest> question_of(std::string_view encode
 // It goes on behind a document that is not in memory, so that one fetch brings them all.
 class PageWalk {
  public:
-  PageWalk(EvalContext& ctx, const search::SearchRequest& question, std::string_view hint, bool deletes)
-      : ctx_(ctx), question_(question), maker_(question.page_maker(hint)), deletes_(deletes) {}
+  PageWalk(EvalContext& ctx, const search::SearchRequest& question, std::string_view hint, bool deletes,
+           search::PageContent content = search::PageContent::kRows)
+      : ctx_(ctx), question_(question), maker_(question.page_maker(hint, content)), deletes_(deletes) {}
 
   void walk(std::string_view from, std::string_view to) {
     const Wanted wanted{ValueType::kHash, question_.by_scan() ? nullptr : &question_.index(), &question_.lookup()};
@@ -118,12 +119,12 @@ class PageWalk {
   std::string error_;
 };
 
-template <bool kDeletes>
+template <bool kDeletes, search::PageContent kContent = search::PageContent::kRows>
 EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
   const auto question = argv.size() == 5 ? question_of(argv[1]) : nullptr;
   if (question == nullptr) return fail(ctx, kUnreadableQuestion);
   if (!ctx.rows.range->contains_slot(slot_at(argv[3]))) return fail(ctx, kRangeReshaped);
-  PageWalk walk(ctx, *question, argv[2], kDeletes);
+  PageWalk walk(ctx, *question, argv[2], kDeletes, kContent);
   walk.walk(argv[3], std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1)));
   return walk.finish();
 }
@@ -188,6 +189,8 @@ std::optional<QueryPage> QueryPage::decode(std::string_view bytes) {
 
 const CommandSpec kQueryPageCommand =
     internal_command("\x01QUERYPAGE", 5, kReadOnly | kWorksLong, &evaluate_query_page<false>);
+const CommandSpec kQueryRanksCommand = internal_command("\x01QUERYRANKS", 5, kReadOnly | kWorksLong,
+                                                        &evaluate_query_page<false, search::PageContent::kRanks>);
 const CommandSpec kQueryKeysCommand =
     with_keys(internal_command("\x01QUERYKEYS", -4, kReadOnly | kWorksLong, &evaluate_query_keys), 3, -1);
 const CommandSpec kDeletePageCommand = internal_command("\x01QUERYDEL", 5, kWrite, &evaluate_query_page<true>);

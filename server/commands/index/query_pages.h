@@ -23,9 +23,10 @@ struct QueryPage {
   static std::optional<QueryPage> decode(std::string_view bytes);
 };
 
-// The arguments of the next three commands begin with encode_question() and the SearchReplyBuilder's hint. Their reply
+// The arguments of the next four commands begin with encode_question() and the SearchReplyBuilder's hint. Their reply
 // is a bulk string with a QueryPage.
 extern const CommandSpec kQueryPageCommand;   // Two positions follow the hint.
+extern const CommandSpec kQueryRanksCommand;  // Works as kQueryPageCommand, but sends only ranks and keys.
 extern const CommandSpec kQueryKeysCommand;   // Keys follow the hint, sorted by slot.
 extern const CommandSpec kDeletePageCommand;  // Works as kQueryPageCommand, but deletes the documents of the index.
 

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 
+#include "base/memory_budget.h"
 #include "server/commands/acl/authorize.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
@@ -90,6 +91,13 @@ class ScriptRun final : private lua::Host {
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
     return status == EvalStatus::kDone && end_command() && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
+  }
+
+  bool take_memory(size_t bytes) override {
+    MemoryBudget& budget = MemoryBudget::or_unlimited(ctx_.rows.memory);
+    if (budget.try_reserve(memory_, MemoryConsumer::kScripts, bytes)) return true;
+    refusal_ = error_reply(budget.refuse(MemoryConsumer::kScripts));
+    return false;
   }
 
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
@@ -239,7 +247,8 @@ class ScriptRun final : private lua::Host {
   ScriptCommandStats calls_;
   std::optional<uint16_t> first_slot_;  // The first key that the script has used has this slot.
   bool placed_ = false;                 // it has used a key
-  std::string refusal_;                 // a whole reply
+  MemoryReservation memory_;
+  std::string refusal_;  // a whole reply
 };
 
 }  // namespace

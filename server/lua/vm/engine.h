@@ -46,6 +46,8 @@ class Host {
   // The run has done, or is about to do, so much work. A step is one instruction of Lua, about 3 ns. A few instructions
   // take far longer, so a host needs a clock too. The steps of a small run do not depend on earlier runs.
   virtual bool spend(uint64_t steps) = 0;
+  // The run is about to hold so much memory. It is told in steps of a mebibyte, and only beyond the first one.
+  virtual bool take_memory(size_t /*bytes*/) { return true; }
   virtual void log(int level, std::string_view text) = 0;  // redis.log: 0 debug, 1 verbose, 2 notice, 3 warning
   virtual std::string check_command(Words argv) = 0;       // redis.acl_check_cmd: the error to raise, or nothing
   virtual bool may_run(Words /*argv*/) { return true; }    // redis.acl_check_cmd: its answer if there is no error

@@ -13,6 +13,7 @@ constexpr uint64_t kStepsPerAllocation = 30;  // with the collector's work and t
 // little on earlier runs. With this allowance the steps of a small run do not.
 constexpr uint64_t kAllocationStepsFree = 20'000;
 constexpr size_t kCollectionGapBytesMin = 1u << 20;
+constexpr size_t kGrantBytes = 1U << 20;
 constexpr size_t kStringBytesPerHook = 2u << 20;
 
 void on_hook(lua_State* state, lua_Debug*) {
@@ -36,6 +37,10 @@ void note_new_block(size_t bytes) {
 void admit_allocation(size_t growth_bytes, size_t new_bytes) {
   meter.halted_in_allocation = true;
   if (growth_bytes > meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes)) halt(Halt::kNoMemory);
+  if (meter.used_bytes + growth_bytes > meter.granted_bytes) {
+    meter.granted_bytes = meter.used_bytes + growth_bytes + kGrantBytes;
+    if (!meter.host->take_memory(meter.granted_bytes - (meter.limit_bytes - kMemoryBytesMax))) halt(Halt::kByHost);
+  }
   const uint64_t steps = kStepsPerAllocation + new_bytes / kCopiedBytesPerStep;
   const uint64_t free_steps = std::min(steps, meter.allocation_steps_free);
   meter.allocation_steps_free -= free_steps;
@@ -52,7 +57,8 @@ void start_meter(Host& host, lua_State* state) {
            .allocation_steps_free = kAllocationStepsFree,
            .used_bytes = meter.used_bytes,
            .limit_bytes = meter.used_bytes + kMemoryBytesMax,
-           .collect_at_bytes = meter.used_bytes + kMemoryBytesMax / 2};
+           .collect_at_bytes = meter.used_bytes + kMemoryBytesMax / 2,
+           .granted_bytes = meter.used_bytes + kGrantBytes};
   count_instructions_of(state);
 }
 

@@ -26,6 +26,7 @@ struct Meter {
   size_t used_bytes = 0;  // by this thread's Lua state, garbage included, and by every Text
   size_t limit_bytes = 0;
   size_t collect_at_bytes = 0;
+  size_t granted_bytes = 0;  // The host is asked again when `used_bytes` exceeds this.
   Halt halt = Halt::kNone;
   bool halted_in_allocation = false;  // Lua was in the middle of something, so its state is not used again
 };

@@ -219,6 +219,7 @@ bool ProposalBatcher::append(std::string payload) {
   closed_round_ = replica_.last_round;
   pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
+  replica_.metrics.pending_bytes += bytes;
   gate_.proposed(pending_.back().number, *index, now, answerable ? term : Term());
   replica_.metrics.entries_proposed.add_owned();
   return true;
@@ -246,6 +247,7 @@ void ProposalBatcher::commit_oldest() {
   replica_.metrics.commit_duration.record_owned(now - batch.at);
   CAIRN_ASSERT(pending_bytes_ >= batch.bytes);
   pending_bytes_ -= batch.bytes;
+  replica_.metrics.pending_bytes -= batch.bytes;
   gate_.committed(now);
 }
 

@@ -21,6 +21,8 @@ class ProposalBatcher {
   // `refused` must end `life`.
   ProposalBatcher(ReplicaState& replica, Evaluator& evaluator, ReplyGate& gate, const Lifetime& life, Task refused)
       : replica_(replica), evaluator_(evaluator), gate_(gate), life_(life), refused_(std::move(refused)) {}
+  ProposalBatcher(const ProposalBatcher&) = delete;
+  ~ProposalBatcher() { replica_.metrics.pending_bytes -= pending_bytes_; }
 
   void begin_turn();
   // Asks a majority to confirm this leadership (a read round), if reads of this event loop iteration wait for that.

@@ -49,6 +49,7 @@ struct ReplicaMetrics {
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
   uint64_t waiting_bytes = 0;  // The size of all commands that wait in replicas. Only the range loop may read it.
+  uint64_t pending_bytes = 0;  // The effects that leaders have proposed and not committed. Likewise.
 };
 
 // The services of a node for its replicas. ReplicaDriver implements them. Thread safety: on the range loop.

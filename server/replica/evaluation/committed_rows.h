@@ -32,6 +32,7 @@ class FetchedRows {
   void forget(std::string_view key) { rows_.erase(std::string(key)); }
   // More than one command may hold: pages may lack rows, and it is refused.
   bool too_large() const { return bytes_ >= kFetchedBytesMax; }
+  uint64_t bytes() const { return bytes_; }
   // Null: not fetched. Null inside: the row is absent.
   const std::optional<std::string>* row(std::string_view key) const;
   const PageRows* page(const storage::RowPage& page) const;

@@ -10,8 +10,9 @@ namespace cairn::server {
 
 struct ReplicaOptions : RowLimits {
   uint64_t batch_bytes_max = 1u << 20;  // A fuller batch is proposed at once.
-  // The most bytes of commands that may wait in one replica. Further commands are refused. Above half of this in all
-  // replicas together, connections that wait for replies are not read from.
+  // The most bytes of commands that may wait in one replica. Further commands are refused. So many may also wait in all
+  // replicas together, or a quarter of the memory budget if that is more. Above half of this in all replicas, or a
+  // sixteenth of the budget, connections that wait for replies are not read from.
   uint64_t waiting_bytes_max = 192u << 20;
   uint64_t catchup_bytes = 16u << 20;            // So much log is kept in memory for followers that are behind.
   uint64_t snapshot_catchup_bytes = 128u << 20;  // So much log is kept while a follower receives a snapshot.

@@ -16,7 +16,7 @@ void CommandQueues::recount(uint64_t before, uint64_t after) {
 
 WaitingCommand* CommandQueues::add(const CommandCall& call) {
   OwnedCommand command(call);
-  if (bytes_ + command.size() > bytes_max_) return nullptr;
+  if (bytes_ + command.size() > bytes_max_ || shard_bytes_ + command.size() > shard_bytes_max_) return nullptr;
   WaitingCommand& waiting = commands_[next_id_];
   waiting.id = next_id_++;
   waiting.command_bytes = command.size();

@@ -1,12 +1,14 @@
 // The commands that wait in a replica: what each one waits for, and which one runs next. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <vector>
 
 #include "base/lazy_queue.h"
+#include "base/memory_budget.h"
 #include "server/call/command_call.h"
 #include "server/replica/evaluation/evaluator.h"
 #include "server/replica/waiting/key_queues.h"
@@ -45,6 +47,7 @@ struct WaitingCommand {
   // it names.
   KeyNames partners;
   uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
+  MemoryReservation fetched_memory;  // Counts the rows that were fetched for the command, if they are many.
 };
 
 // Invariant: a command is in at most one of the queues for memory, the log and locks, and its `waits_for` names that
@@ -56,7 +59,10 @@ class CommandQueues {
 
   // The queues also count their bytes in `shard_bytes`, which outlives them.
   CommandQueues(const ReplicaOptions& options, uint64_t& shard_bytes)
-      : bytes_max_(options.waiting_bytes_max), shard_bytes_(shard_bytes), keys_(options.arguments_here_max / 8) {}
+      : bytes_max_(options.waiting_bytes_max),
+        shard_bytes_max_(std::max(bytes_max_, MemoryBudget::or_unlimited(options.memory).total() / 4)),
+        shard_bytes_(shard_bytes),
+        keys_(options.arguments_here_max / 8) {}
 
   // True: the call has to queue behind a waiting command, as when they share a key.
   bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.conflicts(call); }
@@ -118,7 +124,7 @@ class CommandQueues {
   }
   void recount(uint64_t before, uint64_t after);
 
-  const uint64_t bytes_max_;
+  const uint64_t bytes_max_, shard_bytes_max_;
   uint64_t bytes_ = 0;
   uint64_t& shard_bytes_;
   uint64_t next_id_ = 1;

@@ -63,7 +63,8 @@ bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& 
 }
 
 void KeyQueues::add(uint64_t id, const CommandCall& call) {
-  CAIRN_ASSERT(places_.empty() || places_.rbegin()->first < id);
+  CAIRN_ASSERT(places_.empty() || last_id_ < id);
+  last_id_ = id;
   size_t count = 0;
   for_each_held_key(call, [&](std::string_view) { ++count; });
   Place place;

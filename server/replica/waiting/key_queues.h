@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "base/checksum.h"
@@ -76,10 +77,16 @@ class KeyQueues {
     size_t before = 0;                 // In how many queues and lists of successors the command still waits.
   };
 
+  struct KeyHash {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
+    size_t operator()(std::string_view key) const { return hash64(key); }
+  };
+
   size_t keys_max_;
-  std::map<uint64_t, Place> places_;
+  uint64_t last_id_ = 0;
+  std::unordered_map<uint64_t, Place> places_;
   // For each key, the ids of the commands that hold it or wait for it, in order.
-  std::map<std::string, std::list<uint64_t>, std::less<>> queues_;
+  std::unordered_map<std::string, std::list<uint64_t>, KeyHash, std::equal_to<>> queues_;
   std::map<Connection, uint64_t> ordering_;  // For each connection, its last waiting script or message.
   std::map<uint64_t, const KeySet*> many_;   // The KeySet of each command that has one.
 };

@@ -71,6 +71,9 @@ server::NodeOptions Stage::subject_options() {
     replica.origin_rows_max = static_cast<uint32_t>(random_.between(1, 8));
     options.store.scan_steps_max = random_.between(2, 30);
     options.store.due_rows_bytes = random_.between(500, 4000);
+    options.memory_budget_bytes = 256 << 10;
+    options.cache_follows_budget = true;
+    options.open_tables_at_start = 2;
   }
   return options;
 }

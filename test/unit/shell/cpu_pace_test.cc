@@ -8,6 +8,8 @@
 #include <fstream>
 #include <string>
 
+#include "server/runtime/control_groups.h"
+
 namespace cairn::server {
 namespace {
 
@@ -110,6 +112,16 @@ TEST_CASE("usable processors: the smallest quota of the groups that a process is
   CHECK(usable("5:cpuacct:/one\n4:cpu,cpuset:/one\n") == 0.1);
   CHECK(usable("4:cpuset:/one\n") == bound_to);
   CHECK(usable("4:cpu:/two\n") == bound_to);
+  const auto memory_limit = [&](const std::string& memberships) {
+    file("/self", memberships);
+    return control_group_memory_limit(dir + "/self", dir);
+  };
+  file("/a/memory.max", "3000\n");
+  file("/a/b/memory.max", "max\n");
+  file("/memory/memory.limit_in_bytes", "5000\n");
+  CHECK(memory_limit("0::/a/b\n") == 3000);
+  CHECK(memory_limit("0::/\n") == UINT64_MAX);
+  CHECK(memory_limit("4:memory:/docker/hidden\n0::/\n") == 5000);
   CHECK(usable("garbage\n4:cpu\n") == bound_to);
   std::filesystem::remove_all(dir);
 }

@@ -70,7 +70,7 @@ TEST_CASE("a stored block of which any bit has changed on the device is neither 
   f.pack();
   const BlockHandle handle = f.table->handle(0);
   std::string stored(handle.size, '\0');
-  REQUIRE(f.table->file().read_at(handle.offset, stored));
+  REQUIRE(f.table->file_if_open()->read_at(handle.offset, stored));
   REQUIRE((static_cast<Compression>(stored[stored.size() - kTrailerBytes]) == compression));
   for (uint64_t bit = handle.offset * 8; bit < (handle.offset + handle.size) * 8; ++bit) {
     INFO("bit " << bit);

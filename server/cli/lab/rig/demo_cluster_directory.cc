@@ -10,8 +10,9 @@
 #include <ctime>
 #include <fstream>
 
-#include "config/node_config.h"
+#include "config/memory_budget.h"
 #include "server/cli/parts/service_environment.h"
+#include "server/daemon/process_fields.h"
 #include "server/tls/certs_folder.h"
 #include "server/tls/node_tls.h"
 
@@ -200,17 +201,20 @@ Result<void> DemoClusterDirectory::read_node(unsigned i) {
     if (count_ == 1 || !origin.starts_with("environment ")) continue;
     return wrong_demo(fmt::format("{} is set, and every node needs a `{}` of its own: unset it", origin, own));
   }
+  const uint64_t share = *config::memory_budget_bytes("auto", machine_memory()) / count_ >> 20 << 20;
   token_ = loaded->admin_token;
   hosts_ = loaded->admin_hosts;
-  nodes_.push_back({.file = file(i).string(),
-                    .log = (file(i).parent_path() / "log").string(),
-                    .data_dir = loaded->data_dir,
-                    .site = loaded->node.zone,
-                    .client = on_loopback(port_ + i - 1),
-                    .peer = on_loopback(port_ + kDemoPeerPorts + i - 1),
-                    .admin = on_loopback(port_ + kDemoAdminPorts + i - 1),
-                    .behind_relay = on_loopback(port_ + kDemoLabPorts + i),
-                    .tls = !loaded->has_plain_port()});
+  nodes_.push_back(
+      {.file = file(i).string(),
+       .log = (file(i).parent_path() / "log").string(),
+       .data_dir = loaded->data_dir,
+       .site = loaded->node.zone,
+       .client = on_loopback(port_ + i - 1),
+       .peer = on_loopback(port_ + kDemoPeerPorts + i - 1),
+       .admin = on_loopback(port_ + kDemoAdminPorts + i - 1),
+       .behind_relay = on_loopback(port_ + kDemoLabPorts + i),
+       .tls = !loaded->has_plain_port(),
+       .memory_budget = loaded->node.memory_budget != "auto" ? 0 : std::max(share, config::kMemoryBudgetMin)});
   return {};
 }
 

@@ -35,8 +35,9 @@ struct DemoOptions {
 struct DemoNode {
   std::string file, log, data_dir, site;
   std::string client, peer, admin;  // HOST:PORT
-  std::string behind_relay;  // In a lab the node listens for peers here, because its relay takes the address `peer`.
-  bool tls = false;          // The address `client` needs TLS.
+  std::string behind_relay;    // In a lab the node listens for peers here, because its relay takes the address `peer`.
+  bool tls = false;            // The address `client` needs TLS.
+  uint64_t memory_budget = 0;  // The node's share of the default memory budget. 0: its configuration names a budget.
 };
 
 std::string on_loopback(unsigned port);

@@ -112,6 +112,7 @@ Result<void> LabCluster::spawn(RigNode& node) {
   } else {
     arguments.insert(arguments.end(), {"--join", nodes_[0].place.peer});
   }
+  if (node.place.memory_budget != 0) arguments.push_back("--memory.budget=" + std::to_string(node.place.memory_budget));
   if (!node.relay) return node.process.start(arguments, SIGTERM);
   arguments.insert(arguments.end(),
                    {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});

@@ -18,6 +18,7 @@ class Gathering {
   // if the row is among the best so far; the caller must then call keep().
   bool admit(Row& row, std::string_view order, Work& work);
   void keep(const Row& row, Work& work);
+  void keep_key(std::string_view key) { insert(rank_, std::string(key)); }  // Keeps it in the place of the row.
 
   std::string page() const;
   bool merge(std::string_view page);  // False: the page is damaged.
@@ -25,6 +26,7 @@ class Gathering {
   size_t bytes() const { return bytes_; }
   // The number of rows or groups before LIMIT cuts them.
   uint64_t total() const { return stage_.groups ? groups_.size() : passed_; }
+  const RankedRows& rows() const { return rows_; }
   RankedRows finish();  // Returns the rows that go on to the next stage.
 
  private:

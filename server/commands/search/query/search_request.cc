@@ -1,6 +1,7 @@
 #include "server/commands/search/query/search_request.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/commands/search/query/query_matcher.h"
 #include "server/commands/search/query/reply.h"
@@ -10,13 +11,15 @@
 namespace cairn::server::search {
 namespace {
 
+constexpr size_t kSkippedHitsMin = 32;  // Fewer cost less than a second trip to the ranges.
 constexpr std::string_view kGathersTooMuch = "ERR the query would gather more than 268435456 bytes; ask for less";
 
 class PlanPageMaker final : public SearchPageBuilder {
  public:
-  PlanPageMaker(const Definition& index, const Plan& plan, std::string_view hint)
+  PlanPageMaker(const Definition& index, const Plan& plan, std::string_view hint, PageContent content)
       : index_(index),
         plan_(plan),
+        content_(content),
         judge_(index, plan.query),
         gathering_(plan.stages[0], hint),
         row_(plan.stages[0].width) {}
@@ -28,8 +31,13 @@ class PlanPageMaker final : public SearchPageBuilder {
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
     if (!judge_.accepts(document, work)) return 1 + work.done;
-    if (load(document, true, work) && gathering_.admit(row_, document.key(), work) && load(document, false, work))
-      gathering_.keep(row_, work);
+    if (load(document, true, work) && gathering_.admit(row_, document.key(), work)) {
+      if (content_ == PageContent::kRanks) {
+        gathering_.keep_key(document.key());
+      } else if (load(document, false, work)) {
+        gathering_.keep(row_, work);
+      }
+    }
     failure_ = gathering_.bytes() > kGatheredBytesMax ? kGathersTooMuch : work.failure;
     return 1 + work.done;
   }
@@ -90,6 +98,7 @@ class PlanPageMaker final : public SearchPageBuilder {
 
   const Definition& index_;
   const Plan& plan_;
+  const PageContent content_;
   QueryMatcher judge_;
   Gathering gathering_;
   Row row_;
@@ -99,27 +108,39 @@ class PlanPageMaker final : public SearchPageBuilder {
 
 class PlanReplyMaker final : public SearchReplyBuilder {
  public:
-  explicit PlanReplyMaker(const Plan& plan) : plan_(plan), first_(plan.stages[0]) {}
+  explicit PlanReplyMaker(const Plan& plan) : plan_(plan), first_(std::in_place, plan.stages[0]) {}
 
   Result<void> take(std::string_view page) override {
-    if (!failure_ && !first_.merge(page)) failure_ = {ErrorCode::kCorruption, "ERR a range sent a damaged page"};
+    if (!failure_ && !first_->merge(page)) failure_ = {ErrorCode::kCorruption, "ERR a range sent a damaged page"};
     if (!failure_ && bytes() > kGatheredBytesMax)
       failure_ = {ErrorCode::kInvalidArgument, std::string(kGathersTooMuch)};
     if (failure_) return *failure_;
     return {};
   }
 
-  std::string hint() const override { return first_.hint(); }
-  size_t bytes() const override { return first_.bytes(); }
+  std::string hint() const override { return first_->hint(); }
+  size_t bytes() const override { return first_->bytes(); }
   bool computes() const override {
     return std::ranges::any_of(std::span(plan_.stages).subspan(1),
                                [](const Stage& stage) { return !stage.steps.empty() || stage.groups; });
   }
 
+  std::vector<std::string> end_ranks() override {
+    ranked_total_ = first_->total();
+    ranked_ = first_->finish();
+    first_.emplace(uncut_);
+    std::vector<std::string> keys;
+    for (const auto& [rank, key] : ranked_) keys.push_back(key);
+    return keys;
+  }
+  bool has_ranked_rows() const override {
+    return std::ranges::equal(std::views::keys(ranked_), std::views::keys(first_->rows()));
+  }
+
   std::string finish(int proto) override {
     if (failure_) return error_reply(failure_->message);
-    uint64_t total = first_.total();
-    RankedRows rows = first_.finish();
+    uint64_t total = ranked_total_.value_or(first_->total());
+    RankedRows rows = first_->finish();
     Work work{kReplyWorkMax};
     for (const Stage& stage : std::span(plan_.stages).subspan(1)) {
       Gathering gathering(stage);
@@ -142,7 +163,10 @@ class PlanReplyMaker final : public SearchReplyBuilder {
 
  private:
   const Plan& plan_;
-  Gathering first_;
+  const Stage uncut_{};  // Gathers the rows of `ranked_`, and drops none of them.
+  std::optional<Gathering> first_;
+  RankedRows ranked_;  // The key of each rank that the reply has.
+  std::optional<uint64_t> ranked_total_;
   std::optional<Error> failure_;
 };
 
@@ -161,8 +185,13 @@ class PlannedQuestion final : public SearchRequest {
     explain_clause(index_, plan_.query, 0, lines);
     return lines;
   }
-  std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint) const override {
-    return std::make_unique<PlanPageMaker>(index_, plan_, hint);
+  bool skips_content() const override {
+    const Stage& first = plan_.stages[0];
+    const auto is_content = [](const Source& source) { return !source.early && source.kind != Source::Kind::kKey; };
+    return !first.groups && first.from >= kSkippedHitsMin && std::ranges::any_of(plan_.sources, is_content);
+  }
+  std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint, PageContent content) const override {
+    return std::make_unique<PlanPageMaker>(index_, plan_, hint, content);
   }
   std::unique_ptr<SearchReplyBuilder> reply_maker() const override { return std::make_unique<PlanReplyMaker>(plan_); }
 

@@ -11,6 +11,9 @@ namespace cairn::server::search {
 // The most that the node of the connection holds for one reply.
 inline constexpr size_t kGatheredBytesMax = size_t{256} << 20;
 
+// With kRanks a page has only the rank and the key of each hit.
+enum class PageContent : uint8_t { kRows, kRanks };
+
 // Makes one page of a search in a range. It gets each document at most once.
 class SearchPageBuilder {
  public:
@@ -32,6 +35,10 @@ class SearchReplyBuilder {
   virtual std::string hint() const = 0;  // Tells later pages which rows can no longer enter the reply.
   virtual size_t bytes() const = 0;      // Estimates the memory that this builder holds.
   virtual bool computes() const = 0;     // True: finish() may take long, however little this builder holds.
+  // These two are for a builder that has begun with ranks. end_ranks() returns the keys of the reply, and may run on
+  // another thread. The builder then takes whole pages of these keys. False: the documents have changed in between.
+  virtual std::vector<std::string> end_ranks() = 0;
+  virtual bool has_ranked_rows() const = 0;
   // The whole reply, which may be an error. It may run on another thread.
   virtual std::string finish(int proto) = 0;
 };
@@ -51,7 +58,11 @@ class SearchRequest {
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.
   virtual std::string explain() const = 0;  // Returns the tree of the query, as lines that each end with \n.
 
-  virtual std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint) const = 0;
+  // True: LIMIT skips many hits whose content would be read. It pays to find the ranks of all hits first.
+  virtual bool skips_content() const = 0;
+
+  virtual std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint,
+                                                        PageContent content = PageContent::kRows) const = 0;
   virtual std::unique_ptr<SearchReplyBuilder> reply_maker() const = 0;
 };
 

@@ -1,0 +1,49 @@
+#include "config/memory_budget.h"
+
+#include <algorithm>
+#include <charconv>
+
+namespace cairn::config {
+
+Result<uint64_t> memory_budget_bytes(std::string_view text, const MachineMemory& machine) {
+  constexpr uint64_t kBudgetMax = uint64_t{64} << 40;
+  const Error wrong{ErrorCode::kInvalidArgument, "allowed: auto, 1% to 100%, or a size in [64MiB, 64TiB]"};
+  const bool limited = machine.limit_bytes < machine.bytes;
+  const uint64_t most = limited ? machine.limit_bytes / 4 * 3 : machine.bytes;
+  if (text == "auto") return std::max(limited ? most : machine.bytes / 4, kMemoryBudgetMin);
+  if (text.ends_with('%')) {
+    uint64_t percent = 0;
+    const auto [end, error] = std::from_chars(text.data(), &text.back(), percent);
+    if (error != std::errc() || end != &text.back() || percent < 1 || percent > 100) return wrong;
+    return std::max(std::min(machine.bytes / 100 * percent, most), kMemoryBudgetMin);
+  }
+  const Result<uint64_t> bytes = parse_bytes(text);
+  if (!bytes || *bytes < kMemoryBudgetMin || *bytes > kBudgetMax) return wrong;
+  return bytes;
+}
+
+void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
+  constexpr uint64_t kWholeMebibytes = ~((uint64_t{1} << 20) - 1);
+  const uint64_t budget = *memory_budget_bytes(config.node.memory_budget, machine);
+  const auto cap = [&](std::string_view key, uint64_t& bytes, uint64_t parts) {
+    if (!config.is_stated(key)) bytes = std::min(bytes, budget / parts & kWholeMebibytes);
+  };
+  NodeSettings& node = config.node;
+  storage::TabletStoreOptions& store = node.store;
+  cap("storage.memtable_budget_bytes", store.memtable_budget_bytes, 8);
+  // A stated size of all memtables wins over the budget for a single one too.
+  if (!config.is_stated("storage.memtable_budget_bytes")) cap("storage.memtable_bytes", store.memtable_bytes, 16);
+  cap("storage.hot_row_bytes", store.hot_row_bytes, 64);
+  cap("storage.log_budget_bytes", node.log_budget_bytes, 2);  // A node that starts holds its log in memory.
+  store.due_rows_bytes = std::min(store.due_rows_bytes, budget / 32);
+  store.machine_memory_bytes = std::min(machine.bytes, machine.limit_bytes);
+
+  // Stated sizes may ask for more than the budget has. All other consumers then keep a quarter of it.
+  const uint64_t fixed =
+      node.fixed_cache_bytes + storage::kMemtableLimit * store.memtable_budget_bytes + store.hot_row_bytes;
+  node.memory_budget_bytes = std::max(budget, fixed + budget / 4);
+  node.cache_follows_budget = node.fixed_cache_bytes == 0;
+  store.block_cache_bytes = node.cache_follows_budget ? budget : node.fixed_cache_bytes;
+}
+
+}  // namespace cairn::config

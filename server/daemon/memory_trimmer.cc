@@ -1,0 +1,60 @@
+#include "server/daemon/memory_trimmer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/observe/process_facts.h"
+
+namespace cairn::server {
+namespace {
+// Huge pages round what each thread and each size of allocation takes up to 2 MiB. A smaller budget cannot afford that.
+constexpr uint64_t kBudgetForHugePages = 512U << 20;
+constexpr uint64_t kUnusedWorthAPurge = 2U << 20;
+}  // namespace
+
+MemoryTrimmer::MemoryTrimmer(BackgroundExecutor& pool, uint64_t budget_bytes)
+    : pool_(pool), budget_bytes_(budget_bytes) {
+  allow_huge_pages(false);
+}
+
+void MemoryTrimmer::follow_huge_pages() {
+  const bool wanted = huge_pages_.wanted() && !near_budget_ && budget_bytes_ >= kBudgetForHugePages;
+  if (std::exchange(has_huge_pages_, wanted) != wanted) allow_huge_pages(wanted);
+}
+
+void MemoryTrimmer::trim(Instant now) {
+  const AllocatorFacts memory = allocator_facts();
+  uint64_t spare = unused_bytes_ = memory.unused;
+  if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
+    spare += std::max(resident_bytes(), memory.resident) - memory.resident;
+  }
+  const bool had_huge_pages = huge_pages_.wanted();
+  const bool spared = spare_memory_.spared(spare, now);
+  huge_pages_.look(memory.allocated);
+  if (spared) huge_pages_.give_back(memory.allocated);
+  follow_huge_pages();
+  const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
+  if (!spared && !huge_pages_ended) return;
+  pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
+    give_back();
+    return false;
+  });
+}
+
+uint64_t MemoryTrimmer::keep_within_budget() {
+  const uint64_t resident = resident_bytes();
+  if (resident > budget_bytes_ / 2) unused_bytes_ = allocator_facts().unused;
+  const bool over = resident > budget_bytes_ - budget_bytes_ / 32;
+  near_budget_ = over || (near_budget_ && resident > budget_bytes_ / 4 * 3);
+  follow_huge_pages();
+  if (over && unused_bytes_ >= kUnusedWorthAPurge && !purging_->exchange(true)) {
+    pool_.submit(JobPriority::kHigh, [purging = purging_] {
+      give_memory_back();
+      *purging = false;
+      return false;
+    });
+  }
+  return resident - std::min(resident, unused_bytes_);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,40 @@
+// Runs the flushes, compactions and scans of all tablets of a store, a few at a time. Internal to storage/.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "base/lazy_queue.h"
+#include "storage/io/paced_job.h"
+
+namespace cairn::storage {
+
+// Each kind has its own queue, so short compactions never wait behind long ones.
+enum class JobKind : uint8_t { kFlush, kCompaction, kLongCompaction, kScan };
+
+// A job holds buffers and files only from its first slice on. So their number is bounded by the jobs that run, however
+// many tablets there are. Jobs of one kind begin in the order of their submission. Thread safety: the loop.
+class BackgroundJobs {
+ public:
+  explicit BackgroundJobs(PacedJob::Environment env) : env_(std::move(env)) {}
+
+  // A flush has high priority. All other jobs have low priority, and keep the pace of compactions.
+  void submit(JobKind kind, PacedJob::Slice slice);
+  uint64_t buffer_bytes() const;  // Estimates the memory of the jobs that run.
+
+ private:
+  struct Queue {
+    size_t running_max;
+    uint64_t bytes_each;
+    size_t running = 0;
+    LazyQueue<PacedJob::Slice> waiting = {};
+  };
+  void start_waiting(JobKind kind);
+
+  const PacedJob::Environment env_;
+  std::array<Queue, 4> queues_{{{4, 1U << 20}, {3, 4U << 20}, {1, 8U << 20}, {4, 1U << 20}}};  // Indexed by JobKind.
+};
+
+}  // namespace cairn::storage

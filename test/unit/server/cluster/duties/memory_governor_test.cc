@@ -1,0 +1,116 @@
+// Whole nodes with a small memory budget.
+#include "server/cluster/duties/memory_governor.h"
+
+#include <catch2/catch.hpp>
+
+#include "base/memory_budget.h"
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+struct SmallBudget : test::QuietRange {
+  static constexpr uint64_t kBudget = 4U << 20;
+  SmallBudget()
+      : QuietRange([](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.memory_budget_bytes = kBudget;
+          options.cache_follows_budget = true;
+          options.store.memtable_budget_bytes = kBudget / 8;
+        }) {}
+
+  Session& session = client(*nodes[0]);
+
+  // Writes 300 hashes of 20 kB.
+  void write_documents() {
+    for (int i = 0; i < 300; ++i)
+      REQUIRE(ask(session, {"HSET", "d" + std::to_string(i), "at", std::to_string(i), "body",
+                            std::string(20'000, 'x')}) == ":2\r\n");
+  }
+  void check_refused(const Words& command, MemoryConsumer consumer) {
+    CHECK_THAT(last_reply(session, {command}),
+               Catch::StartsWith("-OOM the node's memory.budget") &&
+                   Catch::Contains(std::string(kMemoryConsumerNames.at(static_cast<size_t>(consumer)))));
+    h.run_for(kSecond);
+    for (const test::HarnessNode* node : nodes) CHECK(node->node->memory_budget().used(consumer) == 0);
+  }
+};
+
+TEST_CASE("a fair cap cuts the largest sizes first") {
+  CHECK(fair_cap({10, 20, 30}, 60) == UINT64_MAX);
+  CHECK(fair_cap({30, 10, 100}, 90) == 50);
+  CHECK(fair_cap({30, 10, 100}, 50) == 20);
+  CHECK(fair_cap({}, 0) == UINT64_MAX);
+}
+
+TEST_CASE_METHOD(SmallBudget, "a late page of a search needs no memory for the documents before it") {
+  REQUIRE(ask(session, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "at", "NUMERIC", "SORTABLE"}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  write_documents();
+  check_refused({"FT.SEARCH", "i", "*", "LIMIT", "0", "300"}, MemoryConsumer::kQueries);
+  const std::string page = last_reply(session, {{"FT.SEARCH", "i", "*", "SORTBY", "at", "LIMIT", "295", "10"}});
+  const std::string same = last_reply(session, {{"FT.SEARCH", "i", "@at:[295 299]", "SORTBY", "at"}});
+  CHECK(page == "*11\r\n:300" + same.substr(same.find("\r\n$")));
+  const std::string rows =
+      last_reply(session, {{"FT.AGGREGATE", "i", "*", "LOAD", "*", "SORTBY", "2", "@at", "DESC", "LIMIT", "298", "1"}});
+  CHECK_THAT(rows, Catch::StartsWith("*2\r\n:300\r\n") && Catch::Contains("at\r\n$1\r\n1\r\n"));
+}
+
+TEST_CASE_METHOD(SmallBudget, "a late page of a search is whole and sorted while its hits change their ranks") {
+  REQUIRE(ask(session, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "at", "NUMERIC", "SORTABLE"}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  for (int i = 0; i < 60; ++i) ask(session, {"HSET", "d" + std::to_string(i), "at", std::to_string(100 + i)});
+  Session& writer = client(*nodes[1]);
+  send(session, {{"FT.SEARCH", "i", "*", "SORTBY", "at", "RETURN", "1", "at", "LIMIT", "57", "3"}});
+  const size_t changes = GENERATE(1U, 5U, 40U);
+  for (size_t i = 0; i < changes; ++i) ask(writer, {"HSET", "d" + std::to_string(59 - i), "at", "1"});
+  const std::string reply = replies(session, 1).at(0);
+  CHECK_THAT(reply, Catch::StartsWith("*7\r\n:60\r\n") && !Catch::Contains("at\r\n$1\r\n1\r\n"));
+}
+
+TEST_CASE_METHOD(SmallBudget, "a script or a transaction that outgrows the memory budget changes nothing") {
+  check_refused({"EVAL", "redis.call('SET', KEYS[1], 1) return #string.rep('x', 8e6)", "1", "k"},
+                MemoryConsumer::kScripts);
+  CHECK(ask(session, {"EXISTS", "k"}) == ":0\r\n");
+  write_documents();
+  Words script{"EVAL",
+               "for _, key in ipairs(KEYS) do redis.call('HSET', key, 'at', redis.call('HSTRLEN', key, 'body')) end",
+               "300"};
+  for (int i = 0; i < 300; ++i) script.push_back("d" + std::to_string(i));
+  check_refused(script, MemoryConsumer::kTransactions);
+  CHECK(ask(session, {"HGET", "d0", "at"}) == "$1\r\n0\r\n");
+}
+
+TEST_CASE_METHOD(SmallBudget, "the logs of all ranges keep to one share, also for a follower that is away") {
+  const bool away = GENERATE(false, true);
+  if (away) cut_off(*nodes[2]);
+  h.run_for(5 * kSecond);
+  write_documents();
+  h.run_for(kSecond);
+  uint64_t payloads = 0;
+  for (const auto& [id, replica] : nodes[0]->node->replicas()) payloads += replica->core().log_bytes();
+  CHECK(payloads <= kBudget / 16 + (away ? kBudget / 8 : 0));  // What is not flushed yet stays for the follower.
+  h.cut.clear();
+  const auto caught_up = [&](const auto& one) {
+    return one.second->applied() == nodes[0]->node->replicas().at(one.first)->applied();
+  };
+  CHECK(h.run_until([&] { return std::ranges::all_of(nodes[2]->node->replicas(), caught_up); }, 60 * kSecond));
+}
+
+TEST_CASE_METHOD(SmallBudget, "the block cache yields to what the process holds otherwise") {
+  const auto capacity = [&] {
+    h.run_for(20 * kSecond);
+    return nodes[0]->node->shard(0).store().resources().cache_capacity;
+  };
+  uint64_t resident = kBudget / 2;
+  nodes[0]->node->memory().process_bytes = [&] { return resident; };
+  CHECK(capacity() == Approx(kBudget / 16.0 * 7).epsilon(0.02));
+  resident = 2 * kBudget;
+  CHECK(capacity() == kBudget / 64);
+  resident = kBudget / 4;
+  CHECK(capacity() == Approx(kBudget / 16.0 * 11).epsilon(0.02));
+  nodes[0]->node->memory().process_bytes = nullptr;
+}
+
+}  // namespace
+}  // namespace cairn::server
