@@ -2,7 +2,7 @@
 add_executable(cairn-bench main.cc compaction_tablets.cc engine.cc engine_before.cc engine_cairn.cc engine_cell.cc engine_kinds.cc engine_memory.cc
   engine_report.cc engine_statistics.cc engine_workloads.cc machine_gaps.cc series_codecs.cc strategy_switch.cc tablets.cc
   ${CMAKE_SOURCE_DIR}/server/runtime/background_pool.cc ${CMAKE_SOURCE_DIR}/server/runtime/cpu_pace.cc
-  ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc
+  ${CMAKE_SOURCE_DIR}/server/runtime/control_groups.cc ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc
   ${CMAKE_SOURCE_DIR}/server/runtime/uring_reads.cc)
 add_library(cairn_growth OBJECT growth.cc growth_keys.cc growth_node.cc ../sim/crossing/command.cc ../sim/crossing/command_draw.cc)
 target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node

@@ -1,8 +1,10 @@
 // cairn-client-load --port=N [--clients=50] [--idle=0] [--pipeline=1] [--seconds=5] [--rate=0] [--keys=100000]
-//                   [--requests=0] [--seed=0] COMMAND [ARGUMENT...] [";" COMMAND...]
+//                   [--requests=0] [--seed=0] [--zipf=0] [--bytes=1024] COMMAND [ARGUMENT...] [";" COMMAND...]
 //   Loads one Redis or Cairn server. Several commands make one operation (MULTI ; SET a b ; EXEC). "__rand_int__" in an
 //   argument becomes a number below --keys with 12 digits, as in redis-benchmark; the argument "__cursor__" is the
 //   cursor that the last SCAN of its place in the pipeline has answered.
+//   "__next_int__" counts up from 0 in the same way. The argument "__value__" is --bytes bytes that do not compress.
+//   --zipf=0.99 draws the numbers by Zipf's law with that exponent, which is below 1.
 //   --idle opens so many connections more: each runs the operation once and is then left alone.
 //   --rate=N: N operations a second over all clients, in turn; the time of one counts from when it was due, so a server
 //   that stands still is not spared. Without it every client sends its next pipeline when the last one is answered.
@@ -28,11 +30,13 @@
 #include <cstdlib>
 #include <cstring>
 #include <deque>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "server/resp/reply_parser.h"
+#include "test/bench/engine_data.h"
 
 namespace {
 
@@ -40,13 +44,15 @@ using cairn::server::reply_length;
 using cairn::server::ReplyState;
 
 constexpr std::string_view kRandom = "__rand_int__", kSame = "__same_int__", kCursor = "__cursor__";
+constexpr std::string_view kNext = "__next_int__", kValue = "__value__";
 constexpr uint64_t kKeysMax = 1'000'000'000'000;  // 12 digits
 constexpr uint64_t kSecondNs = 1'000'000'000, kPatienceNs = 20 * kSecondNs;
 
 struct Options {
   uint16_t port = 0;
   size_t clients = 50, idle = 0, pipeline = 1;
-  double seconds = 5, rate = 0;
+  size_t bytes = 1024;
+  double seconds = 5, rate = 0, zipf = 0;
   uint64_t keys = 100'000, requests = 0, seed = 0;
 };
 
@@ -68,10 +74,12 @@ std::string bulk(std::string_view bytes) {
 // Random numbers below a bound, as 12 digits.
 class Digits {
  public:
-  Digits(uint64_t seed, uint64_t bound) : state_(seed), bound_(bound) {
+  Digits(uint64_t seed, uint64_t bound, double exponent) : state_(seed), bound_(bound), skewed_(seed) {
+    if (exponent > 0) zipf_.emplace(bound, exponent);
     for (size_t i = 0; i < triples_.size(); ++i) std::snprintf(triples_[i].data(), 4, "%03zu", i % 1000);
   }
   uint64_t draw() {  // SplitMix64
+    if (zipf_) return zipf_->next(skewed_);
     uint64_t bits = state_ += 0x9e3779b97f4a7c15;
     bits = (bits ^ (bits >> 30)) * 0xbf58476d1ce4e5b9;
     bits = (bits ^ (bits >> 27)) * 0x94d049bb133111eb;
@@ -83,6 +91,8 @@ class Digits {
 
  private:
   uint64_t state_, bound_;
+  cairn::SeededRandom skewed_;
+  std::optional<cairn::bench::ZipfNumbers> zipf_;
   std::array<std::array<char, 4>, 1000> triples_{};
 };
 
@@ -90,7 +100,7 @@ class Digits {
 class Pipeline {
  public:
   Pipeline(const std::vector<std::string>& words, const Options& options)
-      : digits_(options.seed != 0 ? options.seed : now_ns(), options.keys) {
+      : digits_(options.seed != 0 ? options.seed : now_ns(), options.keys, options.zipf), value_bytes_(options.bytes) {
     std::string one;
     for (auto at = words.begin(); at != words.end(); ++replies_) {
       const auto end = std::find(at, words.end(), ";");
@@ -98,6 +108,9 @@ class Pipeline {
       for (; at != end; ++at) {
         if (*at == kCursor) {
           cursors_.push_back(one.size());
+        } else if (*at == kValue) {
+          one += bulk(std::string(value_bytes_, 'v'));
+          values_.push_back(one.size() - value_bytes_ - 2);
         } else {
           one += bulk(*at);
         }
@@ -106,6 +119,9 @@ class Pipeline {
     }
     random_ = places_of(kRandom, one);
     same_ = places_of(kSame, one);
+    next_ = places_of(kNext, one);
+    if (!values_.empty()) noise_.resize(kNoiseBytes + value_bytes_);
+    for (char& byte : noise_) byte = static_cast<char>(chance_.next());
     size_ = one.size();
     for (size_t i = 0; i < options.pipeline; ++i) bytes_ += one;
   }
@@ -119,6 +135,10 @@ class Pipeline {
       for (const size_t place : random_) digits_.write(operation + place, digits_.draw());
       const uint64_t same = same_.empty() ? 0 : digits_.draw();
       for (const size_t place : same_) digits_.write(operation + place, same);
+      for (const size_t place : next_) digits_.write(operation + place, counter_);
+      ++counter_;
+      for (const size_t place : values_)
+        std::memcpy(operation + place, &noise_[chance_.below(kNoiseBytes)], value_bytes_);
     }
     if (!walks()) return {bytes_.data(), count * size_};
     with_cursors_.clear();
@@ -140,10 +160,15 @@ class Pipeline {
     return places;
   }
 
+  static constexpr size_t kNoiseBytes = 4U << 20;
+
   Digits digits_;
+  size_t value_bytes_;
+  cairn::SeededRandom chance_{1};
+  uint64_t counter_ = 0;
   size_t replies_ = 0, size_ = 0;
-  std::vector<size_t> random_, same_, cursors_;
-  std::string bytes_, with_cursors_;
+  std::vector<size_t> random_, same_, next_, values_, cursors_;
+  std::string bytes_, with_cursors_, noise_;
 };
 
 // Times in nanoseconds, to a part in 256.
@@ -356,11 +381,12 @@ class Load {
     }
     std::printf(
         "{\"rps\": %.1f, \"p50_ms\": %.4f, \"p99_ms\": %.4f, \"max_ms\": %.4f, \"errors\": %zu, \"error\": \"%s\", "
-        "\"operations\": %zu, \"nulls\": %zu, \"cpu_us\": %.4f}\n",
+        "\"operations\": %zu, \"nulls\": %zu, \"cpu_us\": %.4f, \"p9999_ms\": %.4f}\n",
         static_cast<double>(times_.count()) * 1e9 / static_cast<double>(std::max<uint64_t>(counted_ns, 1)),
         times_.quantile_ms(0.5), times_.quantile_ms(0.99), times_.longest_ms(), errors_, first_error_.c_str(),
         answered_, nulls_,
-        static_cast<double>(processor_ns) / 1e3 / static_cast<double>(std::max<size_t>(answered_, 1)));
+        static_cast<double>(processor_ns) / 1e3 / static_cast<double>(std::max<size_t>(answered_, 1)),
+        times_.quantile_ms(0.9999));
   }
 
   const Options& o_;
@@ -402,6 +428,10 @@ bool parse(int argc, char** argv, Options& options, std::vector<std::string>& wo
       options.seed = count;
     else if (name == "--seconds")
       options.seconds = value;
+    else if (name == "--bytes")
+      options.bytes = count;
+    else if (name == "--zipf" && value < 1)
+      options.zipf = value;
     else if (name == "--rate")
       options.rate = value;
     else

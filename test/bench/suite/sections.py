@@ -1,8 +1,8 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, collections, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts, security,
-                       series, sharding, transfer)
+from .features import (any_keys, backups, collections, failover, indexes, job_queues, large_commands, larger_than_memory, memory, messages, placement,
+                       scripts, security, series, sharding, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -52,6 +52,8 @@ FEATURES = {
     "long-commands": Section(large_commands.long_commands, rounds=3, keys=1_000_000),
     "others-wait": Section(large_commands.others_wait, rounds=3, keys=500_000),
     "collections-memory": Section(memory.collections_memory, mib=10_240),
+    "memory-budget": Section(larger_than_memory.memory_budget, mib=256),
+    "cold": Section(larger_than_memory.cold, rounds=3, seconds=2, mib=256),
     "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
     "series-codecs": Section(series.codecs, data=".", sets=None),
     "series-files": Section(series.files, data=".", sets=None),
