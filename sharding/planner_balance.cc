@@ -31,11 +31,27 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
   return best;
 }
 
+std::string counted(uint64_t count, const std::string& thing) {
+  return std::to_string(count) + " " + thing + (count == 1 ? "" : "s");
+}
+
+// A reason names what an operator can check. A weight is no such figure, because a small range weighs more than it has.
+std::string holdings_text(const PlanDraft& draft, const Node& node) {
+  uint64_t replicas = 0, bytes = 0;
+  for (const Range& range : draft.ranges) {
+    if (!range.on(node.is->id)) continue;
+    ++replicas;
+    bytes += range.is->bytes;
+  }
+  return node_text(node.is->id) + " has " + counted(replicas, "replica") + " of its keyspace with " +
+         counted(bytes, "byte");
+}
+
 std::string weights_text(const PlanDraft& draft, const Node& from, const Node& to) {
-  const std::string weight = std::to_string(from.weight);
-  const std::string has = draft.options.policy == Rebalancing::kDynamic ? " has a weight of " + weight + " bytes"
-                                                                        : " has " + weight + " replicas";
-  return node_text(from.is->id) + has + ", " + node_text(to.is->id) + " only " + std::to_string(to.weight);
+  if (draft.options.policy == Rebalancing::kDynamic)
+    return holdings_text(draft, from) + ", " + holdings_text(draft, to);
+  return node_text(from.is->id) + " has " + std::to_string(from.weight) + " replicas of its keyspace, " +
+         node_text(to.is->id) + " only " + std::to_string(to.weight);
 }
 
 // Gives the range to one of `owners` that is below its share, from a holder that is none of them and above its own.
@@ -69,16 +85,24 @@ class SmoothWeights {
     Led& from = led_[range.preferred.value];
     from.weight -= idle_ + range.is->load;
     from.load -= range.is->load;
+    --from.ranges;
     add(range, to);
+  }
+  // The words fit a leader, and also the replica of a convergent range that is asked first.
+  std::string text_of(NodeId node) {
+    const Led& led = led_[node.value];
+    return node_text(node) + " has that role in " + counted(led.ranges, "range") + " of its keyspace with " +
+           counted(led.load, "command") + " a second";
   }
 
  private:
   struct Led {
-    uint64_t weight = 0, load = 0;
+    uint64_t weight = 0, load = 0, ranges = 0;
   };
   void add(const Range& range, NodeId node) {
     led_[node.value].weight += idle_ + range.is->load;
     led_[node.value].load += range.is->load;
+    ++led_[node.value].ranges;
   }
 
   const uint64_t idle_;  // The weight of an idle range, in commands a second.
@@ -160,13 +184,12 @@ void plan_leaders(PlanDraft& draft) {
     const uint64_t weight = weight_of(range), had = led[range.preferred.value], has = led[best.value];
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
     if (!must && (!balances || !range.free() || had <= has + weight || !smooth.gains(range, best))) continue;
-    smooth.hand_over(range, best);
     draft.orders.push_back({.kind = Order::Kind::kLead,
                             .range = range.is->id,
                             .nodes = {best},
                             .reason = must ? node_text(range.preferred) + " leads nothing any more"
-                                           : node_text(range.preferred) + " leads a load of " + std::to_string(had) +
-                                                 ", " + node_text(best) + " only " + std::to_string(has)});
+                                           : smooth.text_of(range.preferred) + ", " + smooth.text_of(best)});
+    smooth.hand_over(range, best);
     led[range.preferred.value] -= weight;
     led[best.value] += weight;
     ++changed;

@@ -42,6 +42,27 @@ TEST_CASE("the ring names the ranges that a joining node gets") {
   CHECK(moves == c.options.moves_per_node);
 }
 
+TEST_CASE("the reasons of a plan name what the nodes have, and no weights") {
+  ModelCluster c(Rebalancing::kDynamic, 3, 30);
+  c.options.reshapes_max = 0;
+  for (RangeCondition& range : c.facts.ranges) {
+    range.bytes = 1000;
+    range.load = 2;
+    range.preferred = NodeId{1};
+  }
+  const auto first_reason = [&](Order::Kind kind) {
+    const std::vector<Order> orders = plan(c.facts, c.options);
+    const auto found = std::ranges::find(orders, kind, &Order::kind);
+    return found != orders.end() ? found->reason : "";
+  };
+  CHECK(first_reason(Order::Kind::kLead)
+            .starts_with("node 1 has that role in 30 ranges of its keyspace with 60 commands a second, node "));
+  c.add_node();
+  CHECK(first_reason(Order::Kind::kMove)
+            .ends_with("has 30 replicas of its keyspace with 30000 bytes, "
+                       "node 4 has 0 replicas of its keyspace with 0 bytes"));
+}
+
 TEST_CASE("a plan gives a node only a few moves at once, those under way included") {
   ModelCluster c(Rebalancing::kFixed, 3, 30);
   c.add_node();
