@@ -1,4 +1,6 @@
 // What operators ask of ranges and nodes, and what the planner has decided.
+#include <fmt/format.h>
+
 #include <ranges>
 
 #include "server/admin/admin_api.h"
@@ -18,6 +20,17 @@ struct Operation {
   std::vector<Parameter> parameters = {};
 };
 
+// The system range would grant this transfer, in every version: it would only change the replica that is asked first.
+std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, const Request& request) {
+  const sharding::RangeDescriptor* row = directory.find_range(request.range);
+  if (request.kind != Request::Kind::kTransfer || row == nullptr || !consensus::is_convergent(row->keyspace_id))
+    return std::nullopt;
+  return Problem{.status = 409,
+                 .detail = fmt::format("range {} has no leadership to transfer: the consensus {} has no single leader",
+                                       row->id.value, to_string(consensus::protocol_of(row->keyspace_id))),
+                 .hint = "Nothing was changed."};
+}
+
 Route route_of(const AdminSources& s, Operation operation) {
   const bool of_range = operation.path.starts_with("/v1/ranges");
   operation.parameters.push_back(
@@ -31,6 +44,7 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .from = {call->number("from").value_or(0)},
                           .slot = call->number("slot").value_or(0),
                           .text = call->text("key") != nullptr ? *call->text("key") : ""};
+    if (const auto refused = refuse_leaderless_transfer(s.node->directory(), request)) return done(refused->reply());
     const bool dry_run = is_dry_run(*call);
     s.node->request(request, dry_run, [done, dry_run](const std::string& reply) {
       done(grant_of(reply, dry_run, "/v1/ranges, /v1/nodes or /v1/jobs"));

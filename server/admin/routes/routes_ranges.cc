@@ -121,16 +121,17 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     for (const auto& [member, replica] : descriptor->second.members)
       status.consensus.configuration.voters.push_back({member, replica});
   }
+  const bool convergent =
+      descriptor != node.directory().ranges().end() && consensus::is_convergent(descriptor->second.keyspace_id);
+  if (confirmed) status = *confirmed;
+  // In a convergent range any replica confirms the status, and none of them leads.
   out["leader"] = nullptr;
-  if (confirmed) {
-    status = *confirmed;
+  if (confirmed && !convergent) {
     const auto leader = node.directory().nodes().find(status.consensus.leader);
     out["leader"] = {
         {"node", status.consensus.leader.value},
         {"client_addr", leader == node.directory().nodes().end() ? "" : leader->second.addresses.any_client()}};
   }
-  const bool convergent =
-      descriptor != node.directory().ranges().end() && consensus::is_convergent(descriptor->second.keyspace_id);
   const auto views =
       convergent ? convergent_views(node, descriptor->second) : replica_views(node, status, confirmed.has_value());
   out["replicas"] = json::array();

@@ -17,13 +17,16 @@ std::string node_path(const OperatorCall& call, std::string_view action = {}) {
   return fmt::format("/v1/nodes/{}{}", call.number("node"), action);
 }
 
+// Every node also has the system range, and `cairnd status` and `cairnd range list` count it.
+std::string copies_cell(const json& ranges_held) { return std::to_string(ranges_held.get<uint64_t>() + 1); }
+
 Result<void> list_nodes(const OperatorCall& call) {
   return call.list("/v1/nodes", table_view({{"NODE", "/id"},
                                             {"STATE", "/state"},
                                             {"MEMBERSHIP", "/membership"},
                                             {"ZONE", "/zone"},
                                             {"VERSION", "/facts/version"},
-                                            {"COPIES", "/ranges_held"},
+                                            {"COPIES", "/ranges_held", copies_cell},
                                             {"DATA", "/bytes_held", size_cell},
                                             {"FREE", "/facts/disk_free_bytes", size_cell},
                                             {"CLIENTS", "/client_addr"},

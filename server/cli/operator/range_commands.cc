@@ -108,9 +108,8 @@ Result<void> move_range(const OperatorCall& call) {
 Result<void> transfer_range(const OperatorCall& call) {
   CAIRN_TRY(const json granted, order_patiently(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
   if (granted.is_null()) return {};
-  const auto leads = [&](const json& replica) {  // in a convergent range all are peers
-    return replica.at("node") == call.number("--to") &&
-           (replica.at("role") == "leader" || replica.at("role") == "peer");
+  const auto leads = [&](const json& replica) {
+    return replica.at("node") == call.number("--to") && replica.at("role") == "leader";
   };
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
     CAIRN_TRY(const json range, call.client.get(range_path(call)));

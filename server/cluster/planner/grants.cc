@@ -234,7 +234,7 @@ class Grant {
     if (node.leaves()) return refusal("node {} is {}", node.id.value, to_string(node.membership));
     size_t owned = 0;
     for (const auto& [id, row] : directory_.ranges()) {
-      owned += directory_.owner(id) == node.id ? 1 : 0;
+      owned += !consensus::is_convergent(row.keyspace_id) && directory_.owner(id) == node.id ? 1 : 0;
       const auto can_lead = [&](const auto& other) {
         return other.first != node.id && why_no_destination(directory_.nodes().at(other.first), facts_).empty();
       };

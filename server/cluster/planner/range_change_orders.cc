@@ -87,7 +87,8 @@ void RangeChangeOrders::freeze(const RangeDescriptor& left, const RangeDescripto
 void RangeChangeOrders::prefer(const RangeDescriptor& row, NodeId node, const std::string& why) {
   RangeDescriptor next = row;
   next.preferred = node;
-  next.decision = decide(fmt::format("node {} leads range {}", node.value, row.id.value), why);
+  const std::string_view role = consensus::is_convergent(row.keyspace_id) ? "is asked first for" : "leads";
+  next.decision = decide(fmt::format("node {} {} range {}", node.value, role, row.id.value), why);
   put(std::move(next));
 }
 
