@@ -2,9 +2,26 @@
 
 #include "base/version.h"
 #include "server/cluster/node_admin.h"
+#include "server/cluster/shard/shard_facts.h"
+#include "server/net/client_server.h"
+#include "server/runtime/event_loop.h"
 #include "server/session/parts/command_stats.h"
 
 namespace cairn::server {
+namespace {
+
+// Sums the histograms of all families of reads, or of writes.
+std::vector<uint64_t> duration_buckets(const CommandTimes& times, bool of_writes) {
+  std::vector<uint64_t> buckets(HistogramView::kBuckets);
+  for (size_t family = 0; family < CommandFamilies::count(); ++family) {
+    if (CommandFamilies::writes(family) != of_writes) continue;
+    for (size_t i = 0; i < buckets.size(); ++i) buckets[i] += times[family].count(i);
+  }
+  while (!buckets.empty() && buckets.back() == 0) buckets.pop_back();
+  return buckets;
+}
+
+}  // namespace
 
 // The kernel is asked on the admin thread, the node on its own. The next look is due after this one, however long the
 // node is loading its data.
@@ -21,6 +38,22 @@ void MemberStatusHistory::start() {
       });
     });
   });
+}
+
+LoadFacts MemberStatusHistory::own_load() const {
+  LoadFacts load{.incarnation = s_.node->identity().incarnation.value,
+                 .uptime_ms = (s_.node->now() - s_.started) / kMillisecond,
+                 .commands = s_.stats->commands.get(),
+                 .connections = s_.clients != nullptr ? s_.clients->connections() : 0,
+                 .reads = duration_buckets(s_.stats->times, false),
+                 .writes = duration_buckets(s_.stats->times, true)};
+  for (const ShardFacts& shard : s_.node->shards()) load.log_syncs += shard.log.syncs.get();
+  if (s_.loop == nullptr) return load;
+  const LoopProfile::View loop = s_.loop->profile().view();
+  for (size_t phase = 0; phase < LoopProfile::kPhases; ++phase) {
+    if (phase != static_cast<size_t>(LoopProfile::Phase::kIdle)) load.busy_us += loop.ns[phase] / kMicrosecond;
+  }
+  return load;
 }
 
 void MemberStatusHistory::look(const HostFacts& host) {
@@ -41,10 +74,17 @@ void MemberStatusHistory::look(const HostFacts& host) {
   own_.disk_size_bytes = host.disk_size_bytes;
   node.watch_intents();
   own_.transactions = node.transactions();
+  own_.load = own_load();
   node.set_facts(own_);
 
+  std::map<NodeId, std::optional<NodeFacts>> members;
   for (const PeerView& peer : node.peers()) {
     const NodeId id = peer.record.id;
+    if (id == node.identity().node) {
+      members[id] = own_;
+    } else if (peer.record.membership != Membership::kLost) {
+      members[id] = peer.reachable ? std::optional(node.report_of(id).facts.value_or(NodeFacts())) : std::nullopt;
+    }
     if (peer.reachable) {
       reached_ms_[id] = node.wall_ms();
       down_ms_.erase(id);
@@ -52,6 +92,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
       down_ms_.try_emplace(id, reached->second);
     }
   }
+  if (!members.empty()) load_.record(now, members);
 }
 
 std::optional<uint64_t> MemberStatusHistory::down_since_ms(NodeId node) const {

@@ -1,5 +1,5 @@
-// What the API shows about members beyond the cluster's own records: since when a node is down, and how this node
-// fares.
+// What the API shows about members beyond the cluster's own records: since when a node is down, how this node
+// fares, and the load of all nodes over time.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/cluster_history.h"
 #include "server/cluster/wire/node_facts.h"
 
 namespace cairn::server {
@@ -15,7 +16,7 @@ namespace cairn::server {
 // Thread safety: on the range loop, except for start().
 class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHistory> {
  public:
-  static constexpr Duration kPeriod = 2 * kSecond;
+  static constexpr Duration kPeriod = ClusterHistory::kLookPeriod;
 
   explicit MemberStatusHistory(const AdminSources& sources) : s_(sources) {}
   // Starts checking the members' status every kPeriod. Call this before the event loops run, or on the admin thread.
@@ -23,13 +24,17 @@ class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHist
 
   void look(const HostFacts& host);
   const NodeFacts& own() const { return own_; }
+  const ClusterHistory& load() const { return load_; }
   // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
   // has not been since this node started.
   std::optional<uint64_t> down_since_ms(NodeId node) const;
 
  private:
+  LoadFacts own_load() const;
+
   const AdminSources& s_;
   NodeFacts own_;
+  ClusterHistory load_;
   Instant looked_at_ = 0;
   uint64_t commands_ = 0;
   std::map<NodeId, uint64_t> reached_ms_;  // When each node was last reachable.

@@ -9,6 +9,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/member_status_history.h"
+#include "server/admin/routes/routes_history.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
@@ -38,7 +39,10 @@ LocalCounts count_replicas(const NodeAdmin& node) {
   LocalCounts counts;
   for (const RangeId id : node.local_ranges()) {
     const RangeStatus status = *node.replica(id);
-    counts.leading += status.consensus.role == consensus::Role::kLeader ? 1 : 0;
+    // A convergent replica leads only a log of its own, and not its range.
+    const sharding::RangeDescriptor* row = node.directory().find_range(id);
+    const bool convergent = row != nullptr && consensus::is_convergent(row->keyspace_id);
+    counts.leading += !convergent && status.consensus.role == consensus::Role::kLeader ? 1 : 0;
     counts.leaderless += status.consensus.leader.value == 0 ? 1 : 0;
     counts.damaged += status.consensus.suspect || status.tablet.corrupt ? 1 : 0;
   }
@@ -178,7 +182,7 @@ json node_json(const NodeAdmin& node, const MemberStatusHistory& watch, const Pe
   size_t owned = 0, held = 0;
   uint64_t bytes = 0;
   for (const auto& [id, range] : node.directory().ranges()) {
-    owned += node.directory().owner(id) == peer.record.id ? 1 : 0;
+    owned += !consensus::is_convergent(range.keyspace_id) && node.directory().owner(id) == peer.record.id ? 1 : 0;
     if (std::ranges::none_of(range.members, [&](const auto& member) { return member.first == peer.record.id; }))
       continue;
     ++held;
@@ -233,6 +237,7 @@ void add_cluster_routes(RouteTable& table, const AdminSources& s) {
                    .body = {},
                    .answers = {{200, kJson, "Cluster", "As far as this node sees"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) { cluster(s, done); }});
+  table.push_back(history_route(s, watch));
   table.push_back(
       {.method = "GET",
        .path = "/v1/nodes",

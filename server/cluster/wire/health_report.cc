@@ -88,6 +88,30 @@ TransactionFacts get_transactions(Decoder& in) {
   return facts;
 }
 
+void put_load(std::string& out, const LoadFacts& load) {
+  for (const uint64_t number :
+       {load.incarnation, load.uptime_ms, load.commands, load.log_syncs, load.busy_us, load.connections}) {
+    put_varint(out, number);
+  }
+  for (const std::vector<uint64_t>* buckets : {&load.reads, &load.writes}) {
+    put_varint(out, buckets->size());
+    for (const uint64_t count : *buckets) put_varint(out, count);
+  }
+}
+
+LoadFacts get_load(Decoder& in) {
+  LoadFacts load;
+  for (uint64_t* number :
+       {&load.incarnation, &load.uptime_ms, &load.commands, &load.log_syncs, &load.busy_us, &load.connections}) {
+    *number = in.varint();
+  }
+  for (std::vector<uint64_t>* buckets : {&load.reads, &load.writes}) {
+    for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) buckets->push_back(in.varint());
+  }
+  return load;
+}
+
+// Each optional part is written if it or a later one is there.
 void put_facts(std::string& out, const NodeFacts& facts) {
   put_bytes(out, facts.version);
   for (const uint64_t number : {facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes,
@@ -96,10 +120,12 @@ void put_facts(std::string& out, const NodeFacts& facts) {
   }
   put_varint(out, facts.level);
   const bool has_users = facts.users.version != 0;
-  if (facts.transactions || has_users) put_transactions(out, facts.transactions.value_or(TransactionFacts()));
-  if (!has_users) return;
+  if (!facts.transactions && !has_users && !facts.load) return;
+  put_transactions(out, facts.transactions.value_or(TransactionFacts()));
+  if (!has_users && !facts.load) return;
   put_varint(out, facts.users.version);
-  put_u8(out, facts.users.stale ? 1 : 0);
+  put_u8(out, has_users && facts.users.stale ? 1 : 0);
+  if (facts.load) put_load(out, *facts.load);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -112,6 +138,7 @@ NodeFacts get_facts(Decoder& in) {
   facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
   if (in.ok() && !in.at_end()) facts.transactions = get_transactions(in);
   if (in.ok() && !in.at_end()) facts.users = {in.varint(), in.u8() != 0};
+  if (in.ok() && !in.at_end()) facts.load = get_load(in);
   return facts;
 }
 

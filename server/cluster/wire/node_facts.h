@@ -36,6 +36,17 @@ struct UsersFacts {
   friend bool operator==(const UsersFacts&, const UsersFacts&) = default;
 };
 
+// Counts the work of one process since its start. The other nodes take differences, and so know its load over time.
+struct LoadFacts {
+  uint64_t incarnation = 0, uptime_ms = 0;
+  uint64_t commands = 0, log_syncs = 0;
+  uint64_t busy_us = 0;      // The time in which the range loop was not idle.
+  uint64_t connections = 0;  // The clients that are connected now.
+  // The bucket counts of HistogramViews of the commands' durations, without the empty buckets at their ends.
+  std::vector<uint64_t> reads = {}, writes = {};
+  friend bool operator==(const LoadFacts&, const LoadFacts&) = default;
+};
+
 struct NodeFacts {
   std::string version;
   uint64_t uptime_s = 0;
@@ -47,6 +58,7 @@ struct NodeFacts {
   uint32_t level = kBuildLevel;  // The highest format version (cluster level) that the node's build can read.
   std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
+  std::optional<LoadFacts> load = {};  // None: the node runs an earlier version.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

@@ -39,7 +39,13 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   newest.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
   newest.facts->transactions = TransactionFacts();
   newest.facts->users = {7, true};
+  CHECK(HealthReport::decode(newest.encode()) == newest);
+  const std::string without_load = newest.encode();
+  newest.facts->load = LoadFacts{1, 2000, 3, 4, 5, 6, {0, 7}, {}};
+  CHECK(newest.encode().starts_with(without_load));  // So an earlier build finds its fields where they were.
   CHECK(HealthReport::decode(newest.encode() + "more") == newest);
+  newest.facts->users = {};
+  CHECK(HealthReport::decode(newest.encode()) == newest);
   HealthReport earlier = report;  // of a build that says nothing of itself
   earlier.facts.reset();
   const size_t known = earlier.encode().size();

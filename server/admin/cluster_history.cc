@@ -1,0 +1,143 @@
+#include "server/admin/cluster_history.h"
+
+#include <algorithm>
+
+namespace cairn::server {
+namespace {
+
+// Reports and looks are not in step, so a look may find nothing new. Only a longer silence makes a node missing.
+constexpr size_t kSilentLooksBorne = 2;
+
+// CONFIG RESETSTAT sets a counter back to zero.
+uint64_t counter_growth(uint64_t now, uint64_t before) { return now >= before ? now - before : now; }
+
+HistogramView histogram_growth(const std::vector<uint64_t>& now, const std::vector<uint64_t>& before) {
+  HistogramView grown;
+  for (size_t i = 0; i < now.size(); ++i)
+    grown.counts[std::min(i, HistogramView::kBuckets - 1)] += counter_growth(now[i], i < before.size() ? before[i] : 0);
+  return grown;
+}
+
+void add_buckets(HistogramView& sum, const HistogramView& more) {
+  for (size_t i = 0; i < HistogramView::kBuckets; ++i) sum.counts[i] += more.counts[i];
+}
+
+std::optional<ClusterHistory::Latency> latency_in(const HistogramView& times) {
+  if (times.total() == 0) return std::nullopt;
+  return ClusterHistory::Latency{times.quantile_s(0.5), times.quantile_s(0.99)};
+}
+
+}  // namespace
+
+void ClusterHistory::Work::add(const Work& later) {
+  ms += later.ms;
+  commands += later.commands;
+  log_syncs += later.log_syncs;
+  busy_us += later.busy_us;
+  add_buckets(reads, later.reads);
+  add_buckets(writes, later.writes);
+  connections = later.connections;
+  memory_bytes = later.memory_bytes;
+  disk_bytes = later.disk_bytes;
+}
+
+ClusterHistory::Figures ClusterHistory::Work::figures() const {
+  const double seconds = static_cast<double>(std::max<uint64_t>(ms, 1)) / 1000;
+  return {.commands_per_s = static_cast<double>(commands) / seconds,
+          .log_syncs_per_s = static_cast<double>(log_syncs) / seconds,
+          .busy_share = std::min(1.0, static_cast<double>(busy_us) / 1e6 / seconds),
+          .reads = latency_in(reads),
+          .writes = latency_in(writes),
+          .connections = connections,
+          .memory_bytes = memory_bytes,
+          .disk_bytes = disk_bytes};
+}
+
+void ClusterHistory::Member::take(const NodeFacts& facts) {
+  if (!facts.load || facts.load == counters) {
+    ++silent_looks;
+    return;
+  }
+  const LoadFacts& now = *facts.load;
+  // A process that has just started counts from zero. Of any other, the first report only says where its counters are.
+  const bool same_process = counters && counters->incarnation == now.incarnation;
+  if (same_process || now.uptime_ms <= (kSilentLooksBorne + 1) * kLookPeriod / kMillisecond) {
+    const LoadFacts before = same_process ? *counters : LoadFacts();
+    work = Work{.ms = counter_growth(now.uptime_ms, before.uptime_ms),
+                .commands = counter_growth(now.commands, before.commands),
+                .log_syncs = counter_growth(now.log_syncs, before.log_syncs),
+                .busy_us = counter_growth(now.busy_us, before.busy_us),
+                .reads = histogram_growth(now.reads, before.reads),
+                .writes = histogram_growth(now.writes, before.writes),
+                .connections = now.connections,
+                .memory_bytes = facts.memory_bytes,
+                .disk_bytes = facts.disk_bytes};
+  } else {
+    work.reset();
+  }
+  counters = now;
+  silent_looks = 0;
+}
+
+// The cluster's quantiles come from the sum of the histograms, because quantiles cannot be added.
+ClusterHistory::Point ClusterHistory::OpenPoint::close() const {
+  Point point{.at = at, .cluster = {}, .nodes = {}, .missing = {missing.begin(), missing.end()}};
+  HistogramView reads, writes;
+  point.nodes.reserve(work.size());
+  for (const auto& [node, done] : work) {
+    const Figures& own = point.nodes.emplace_back(node, done.figures()).second;
+    point.cluster.commands_per_s += own.commands_per_s;
+    point.cluster.log_syncs_per_s += own.log_syncs_per_s;
+    point.cluster.busy_share = std::max(point.cluster.busy_share, own.busy_share);
+    point.cluster.connections += own.connections;
+    point.cluster.memory_bytes += own.memory_bytes;
+    point.cluster.disk_bytes += own.disk_bytes;
+    add_buckets(reads, done.reads);
+    add_buckets(writes, done.writes);
+  }
+  point.cluster.reads = latency_in(reads);
+  point.cluster.writes = latency_in(writes);
+  return point;
+}
+
+void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members) {
+  std::erase_if(members_, [&](const auto& known) { return !members.contains(known.first); });
+  std::map<NodeId, Work> work;
+  std::set<NodeId> missing;
+  for (const auto& [node, facts] : members) {
+    Member& member = members_[node];
+    if (facts) member.take(*facts);
+    if (!facts || member.silent_looks > kSilentLooksBorne) member.work.reset();
+    if (member.work) {
+      work.emplace(node, *member.work);
+    } else {
+      missing.insert(node);
+    }
+  }
+  // The history begins when the first reports have had their time, so that a start does not look like a failure.
+  if (latest() == nullptr && !missing.empty() && ++early_looks_ <= kSilentLooksBorne + 1) return;
+  for (size_t span = 0; span < kSpans.size(); ++span) {
+    auto& [closed, open] = resolutions_[span];
+    open.at = now;
+    for (const auto& [node, done] : work) open.work[node].add(done);
+    open.missing.insert(missing.begin(), missing.end());
+    if (++open.looks < kSpans[span].looks_of_point) continue;
+    closed.push_back(open.close());
+    open = {};
+    if (closed.size() > kSpans[span].points) closed.pop_front();
+  }
+}
+
+std::vector<ClusterHistory::Point> ClusterHistory::points(size_t span) const {
+  const auto& [closed, open] = resolutions_.at(span);
+  std::vector<Point> all(closed.begin(), closed.end());
+  if (open.looks > 0) all.push_back(open.close());
+  return all;
+}
+
+const ClusterHistory::Point* ClusterHistory::latest() const {
+  static_assert(kSpans.front().looks_of_point == 1);
+  return resolutions_.front().closed.empty() ? nullptr : &resolutions_.front().closed.back();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,87 @@
+// The load of all nodes over the last day, as one node has heard of it. The charts of the console show it.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <string_view>
+#include <vector>
+
+#include "base/metrics.h"
+#include "base/types.h"
+#include "server/cluster/wire/node_facts.h"
+
+namespace cairn::server {
+
+// Turns the counters that the nodes report into rates and quantiles, and keeps them in several resolutions. Pure.
+//
+// Invariants: a span never has more than its `points` and one that is still open. Figures are never invented: a node
+// that is unreachable or has stopped reporting is left out of the cluster's figures, and the point names it as missing.
+class ClusterHistory {
+ public:
+  static constexpr Duration kLookPeriod = 2 * kSecond;  // The owner calls record() at this interval.
+  struct Span {
+    std::string_view name;
+    size_t looks_of_point = 0;
+    size_t points = 0;
+  };
+  static constexpr std::array<Span, 3> kSpans{{{"5m", 1, 150}, {"1h", 10, 180}, {"24h", 240, 180}}};
+
+  struct Latency {
+    double p50_s = 0, p99_s = 0;
+  };
+  struct Figures {
+    double commands_per_s = 0, log_syncs_per_s = 0;
+    double busy_share = 0;                 // Of the range loop. The cluster has that of its busiest node.
+    std::optional<Latency> reads, writes;  // None: there was no such command.
+    uint64_t connections = 0, memory_bytes = 0, disk_bytes = 0;
+  };
+  struct Point {
+    Instant at = 0;  // The time of the point's last look.
+    Figures cluster;
+    std::vector<std::pair<NodeId, Figures>> nodes;
+    std::vector<NodeId> missing;  // The members that were missing in at least one look.
+  };
+
+  // `members` has every member with its newest facts, or with none if it is unreachable. A member that is reachable
+  // and has not reported yet has empty facts.
+  void record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members);
+  std::vector<Point> points(size_t span) const;  // The oldest comes first. `span` is an index of kSpans.
+  const Point* latest() const;                   // The point of the last look. Null: there is none yet.
+
+ private:
+  // What one node has done in some time.
+  struct Work {
+    uint64_t ms = 0, commands = 0, log_syncs = 0, busy_us = 0;
+    HistogramView reads, writes;
+    uint64_t connections = 0, memory_bytes = 0, disk_bytes = 0;  // These are the values at the end of that time.
+    void add(const Work& later);
+    Figures figures() const;
+  };
+  struct Member {
+    std::optional<LoadFacts> counters;  // The newest that the member has reported.
+    std::optional<Work> work;           // What it did between its last two reports.
+    size_t silent_looks = 0;            // The looks since `counters` has changed.
+    void take(const NodeFacts& facts);
+  };
+  struct OpenPoint {
+    Instant at = 0;
+    size_t looks = 0;
+    std::map<NodeId, Work> work;
+    std::set<NodeId> missing;
+    Point close() const;
+  };
+  struct Resolution {
+    std::deque<Point> closed;
+    OpenPoint open;
+  };
+
+  std::map<NodeId, Member> members_;
+  std::array<Resolution, kSpans.size()> resolutions_;
+  size_t early_looks_ = 0;  // The looks before the first point in which a member was missing.
+};
+
+}  // namespace cairn::server
