@@ -17,22 +17,8 @@ const acl::User* ruled_user(const AdminSources& sources, const Caller& caller) {
   return caller.proof == Caller::Proof::kNone ? sources.node->users().table()->default_user().get() : caller.user.get();
 }
 
-}  // namespace
-
-std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
-  const Caller& caller = call.request.caller;
-  if (caller.proof != Caller::Proof::kNone) return std::nullopt;
-  if (caller.users_outdated) return users_outdated();
-  if (acl::lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
-  return Problem{.status = 403,
-                 .detail = "clients need a password, and this API needs none",
-                 .hint = "Set admin.token, and send it as the bearer token."};
-}
-
-std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
-                                       const EquivalentCommand& command) {
-  if (auto refused = refuse_without_token(sources, call)) return refused;
-  const acl::User* user = ruled_user(sources, call.request.caller);
+std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const acl::User* user, KeyspaceId keyspace,
+                                           const EquivalentCommand& command) {
   if (user == nullptr || user->unrestricted()) return std::nullopt;
   const uint32_t number = sources.node->directory().keyspace(keyspace).number;
   const Selection selected{number == 0 && !is_default(keyspace) ? UINT32_MAX : number, keyspace};
@@ -51,11 +37,37 @@ std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteC
   };
   if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
     denial = {acl::Denial::Reason::kKey, "*"};
+  return denial;
+}
+
+}  // namespace
+
+std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
+  const Caller& caller = call.request.caller;
+  if (caller.proof != Caller::Proof::kNone) return std::nullopt;
+  if (caller.users_outdated) return users_outdated();
+  if (acl::lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
+  return Problem{.status = 403,
+                 .detail = "clients need a password, and this API needs none",
+                 .hint = "Set admin.token, and send it as the bearer token."};
+}
+
+std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
+                                       const EquivalentCommand& command) {
+  if (auto refused = refuse_without_token(sources, call)) return refused;
+  const acl::User* user = ruled_user(sources, call.request.caller);
+  const std::optional<acl::Denial> denial = denial_by_rules(sources, user, keyspace, command);
   if (!denial) return std::nullopt;
   note_refusal(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
   return Problem{.status = 403,
                  .detail = denial->dry_run_reply(),
                  .hint = "The rules of the user must allow " + command.words.front() + " there."};
+}
+
+bool rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
+                 const EquivalentCommand& command) {
+  return !refuse_without_token(sources, call) &&
+         !denial_by_rules(sources, ruled_user(sources, call.request.caller), keyspace, command);
 }
 
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {

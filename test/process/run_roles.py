@@ -22,10 +22,10 @@ ROOT_LOGIN = {"Authorization": "Bearer " + TOKEN}
 ROLES = ("open", "viewer", "operator", "admin")
 QUIET = {"cluster.ranges": 2, "cluster.balance": False}
 # Any other GET is a viewer's, and any other method an admin's.
-STATED = {"viewer": "runCommands writePrometheus readPrometheus createToken revokeToken",
+STATED = {"viewer": "runCommands browseKeys readValue writePrometheus readPrometheus createToken revokeToken",
           "operator": "postProbe splitRange mergeRange moveRange transferRange drainNode resumeNode cancelJob createBackup verifyBackup listSlowCommands",
           "admin": "listUsers getUser getAclLog"}
-OF_DATA = ("listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
+OF_DATA = ("browseKeys", "readValue", "listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
 
 
 def basic(user, password=SECRET):
@@ -128,7 +128,7 @@ def every_route(workspace):
     call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "ruled", "prefixes": ["prom:f", "log:"]})
     set_user(node, "reader", rules="db=0 ~* +@all")
     for method, path, operation in operations:
-        if operation["operationId"] in OF_DATA[1:]:
+        if operation["operationId"] in OF_DATA[3:]:  # run_key_browser.py has the same for its routes.
             target, body, kind = example_of(document, path, operation)
             answer = ask(node.admin, method.upper(), target.replace("temperature", "log:a"), body, {**basic("reader"), "Content-Type": kind})
             expect(answer.status == 403, "%s goes around a prefix rule: %d" % (path, answer.status))

@@ -111,10 +111,52 @@ struct AdminCommandRunner::Run {
   Done done;
 };
 
+struct AdminCommandRunner::Read {
+  explicit Read(CommandRouter& router) : session(router) {}
+
+  LocalSession session;
+  TimerId deadline = 0;
+  ReadDone done;
+};
+
 AdminCommandRunner::AdminCommandRunner(const Loop& loop, CommandRouter& router) : loop_(loop), router_(router) {}
 
 AdminCommandRunner::~AdminCommandRunner() {
   for (const auto& [id, run] : runs_) router_.hub().remove(id);
+  for (const auto& [id, read] : reads_) router_.hub().remove(id);
+}
+
+void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& commands, size_t kept_max,
+                              ReadDone done) {
+  if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "the node is shutting down"});
+  if (reads_.size() >= kSessionsMax)
+    return done(Error{ErrorCode::kUnavailable, fmt::format("{} such requests run already", kSessionsMax)});
+  auto made = std::make_unique<Read>(router_);
+  const uint64_t id =
+      made->session.open({.limits = {}, .peer_address = "admin-api:0", .local_address = "admin-api:0"}).id();
+  Read& read = *reads_.emplace(id, std::move(made)).first->second;
+  read.session.grant_all_rights();
+  read.done = std::move(done);
+  read.deadline = loop_.run_after(AdminCommandRequest::kTimeMax, [this, id] {
+    finish_read(id, Error{ErrorCode::kUnavailable, "the ranges have not answered in time"});
+  });
+  std::string input;
+  append_command(input, {}, LineWords{"SELECT", std::to_string(database)});
+  for (const LineWords& command : commands) append_command(input, {}, command);
+  const auto take_replies = [this, id](std::string replies, bool answered) {
+    if (!answered) return finish_read(id, Error{ErrorCode::kUnavailable, "the session was closed"});
+    if (!replies.starts_with('+'))
+      return finish_read(id, Error{ErrorCode::kUnavailable, std::string(first_line_of(replies))});
+    replies.erase(0, replies.find('\n') + 1);  // This drops the reply of SELECT.
+    finish_read(id, std::move(replies));
+  };
+  read.session.run(input, take_replies, std::max(kept_max, kShortReplyBytes));
+}
+
+void AdminCommandRunner::finish_read(uint64_t id, Result<std::string> replies) {
+  const std::unique_ptr<Read> read = std::move(reads_.extract(id).mapped());
+  loop_.cancel(read->deadline);
+  read->done(std::move(replies));
 }
 
 void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {

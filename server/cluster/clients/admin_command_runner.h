@@ -55,14 +55,23 @@ class AdminCommandRunner {
 
   void run(const AdminCommandRequest& request, Done done);  // `done` runs once, maybe inside this call
 
+  // Sends reading commands as one pipeline, with all rights: the caller has judged them by its user's rules. `done`
+  // runs once, with about the first `kept_max` bytes of the replies in RESP2. The limits of time and of sessions hold
+  // as for run().
+  using ReadDone = std::function<void(Result<std::string>)>;
+  void read(uint32_t database, const std::vector<std::vector<std::string>>& commands, size_t kept_max, ReadDone done);
+
  private:
   struct Run;
+  struct Read;
+  void finish_read(uint64_t id, Result<std::string> replies);
   void run_next_command(uint64_t id);
   void finish(uint64_t id);
 
   const Loop& loop_;
   CommandRouter& router_;
   std::map<uint64_t, std::unique_ptr<Run>> runs_;  // The key is the id of the run's session.
+  std::map<uint64_t, std::unique_ptr<Read>> reads_;
 };
 
 }  // namespace cairn::server

@@ -24,6 +24,14 @@ Session& LocalSession::open(SessionOptions options) {
   return *session_;
 }
 
+void LocalSession::grant_all_rights() {
+  ClientState client = session_->client();
+  client.login = {};
+  client.login.user = std::make_shared<const acl::User>(acl::User::initial_default());
+  client.authenticated = client.of_node = true;
+  session_->take_over(std::move(client), {});
+}
+
 void LocalSession::run(std::string_view commands, Done done, size_t kept_max) {
   CAIRN_ASSERT(session_ && !done_);
   done_ = std::move(done);
@@ -38,10 +46,8 @@ void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void
     options.limits.parser.command_bytes_max = options.limits.parser.value_bytes_max = kRestoreCommandBytesMax;
     open(std::move(options));
   }
+  grant_all_rights();
   ClientState client = session_->client();
-  client.login = {};
-  client.login.user = std::make_shared<const acl::User>(acl::User::initial_default());
-  client.authenticated = client.of_node = true;
   client.import = batch.import;
   client.writes = batch.writes;
   session_->take_over(std::move(client), {});

@@ -40,6 +40,7 @@ class LocalSession {
   ~LocalSession();
 
   Session& open(SessionOptions options);  // Makes the session, and lists it among the clients of the node.
+  void grant_all_rights();                // Makes the open session one of the node itself, which no rule limits.
   // `done` gets the first `kept_max` bytes of the replies. If the commands have no reply at all, it is called only when
   // the session is closed. Requires: the session is open.
   void run(std::string_view commands, Done done, size_t kept_max = SIZE_MAX);

@@ -1,10 +1,11 @@
-// CAIRN.RANGE over HTTP.
+// The routes that show keys: CAIRN.RANGE over HTTP, and those of the console's key browser.
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
+#include "server/admin/routes/data/key_reader.h"
 #include "server/cluster/node_admin.h"
 #include "server/commands/generic/ordered_page.h"
 
@@ -79,6 +80,23 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
                [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
 }
 
+// These only read. They are POSTs because a key may be longer than a request line.
+Route key_browser_route(std::string_view path, std::string_view id, std::string_view summary, std::string_view body,
+                        std::string_view page, Handler run) {
+  return {.method = "POST",
+          .path = path,
+          .id = id,
+          .summary = summary,
+          .access = Access::kViewer,
+          .parameters = {},
+          .body = body,
+          .answers = {{200, kJson, page, "One page"},
+                      {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
+                      {404, kProblemJson, "Problem", "No such keyspace"},
+                      {409, kProblemJson, "Problem", "A key is too long, or has just changed its type"}},
+          .run = std::move(run)};
+}
+
 }  // namespace
 
 void add_key_routes(RouteTable& table, const AdminSources& sources) {
@@ -109,6 +127,13 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
                    {404, kProblemJson, "Problem", "No such keyspace"},
                    {409, kProblemJson, "Problem", "The keyspace is neither ordered nor compound"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) { list_keys(sources, call, done); }});
+  table.push_back(key_browser_route(
+      "/v1/keys/list", "browseKeys", "Keys with a prefix, in any keyspace, with their type, size, expiry and range",
+      "KeySearch", "KeyListing",
+      [&sources](const CallPointer& call, const AdminDone& done) { answer_key_listing(sources, call, done); }));
+  table.push_back(key_browser_route(
+      "/v1/keys/value", "readValue", "One page of the value of a key, of any type", "ValueRequest", "ValuePage",
+      [&sources](const CallPointer& call, const AdminDone& done) { answer_value_page(sources, call, done); }));
 }
 
 }  // namespace cairn::server

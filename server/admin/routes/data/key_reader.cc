@@ -1,0 +1,193 @@
+#include "server/admin/routes/data/key_reader.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/text.h"
+#include "server/admin/data_routes.h"
+#include "server/admin/replica_calls.h"
+#include "server/cluster/clients/admin_command_runner.h"
+#include "server/cluster/node_admin.h"
+#include "server/resp/reply_parser.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr std::string_view kSeriesTypeName = "TSDB-TYPE";
+constexpr std::string_view kTooLongToSend = "ERR the reply ";  // Both errors about replies beyond 256 MiB begin so.
+
+// None: the key has gone, or its type is that of a later version.
+std::optional<KeyReader::Command> length_command_of(const KeyDescription& key) {
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kCommands{{{"string", "STRLEN"},
+                                                                                    {"hash", "HLEN"},
+                                                                                    {"list", "LLEN"},
+                                                                                    {"set", "SCARD"},
+                                                                                    {"zset", "ZCARD"},
+                                                                                    {"stream", "XLEN"},
+                                                                                    {kSeriesTypeName, "TS.INFO"}}};
+  for (const auto& [type, command] : kCommands) {
+    if (type == key.type) return KeyReader::Command{std::string(command), key.key};
+  }
+  return std::nullopt;
+}
+
+std::optional<uint64_t> count_in(const PartialReply& reply) {
+  return reply.type == ':' && reply.number >= 0 ? std::optional(static_cast<uint64_t>(reply.number)) : std::nullopt;
+}
+
+json count_or_null(const std::optional<uint64_t>& count) { return count ? json(*count) : json(nullptr); }
+
+}  // namespace
+
+// The recursion is shallow, because the replies are those of the browser's own commands.
+PartialReply PartialReply::take(std::string_view& bytes) {
+  ReplyHead head;
+  PartialReply reply;
+  if (read_reply_head(bytes, head) != ReplyState::kComplete) {
+    const size_t line_end = bytes.starts_with('$') ? bytes.find("\r\n") : std::string_view::npos;
+    if (line_end != std::string_view::npos && parse_whole_text(bytes.substr(1, line_end - 1), reply.number)) {
+      reply.type = '$';
+      reply.text = bytes.substr(line_end + 2, static_cast<size_t>(reply.number));
+    }
+    reply.cut = true;
+    bytes = {};
+    return reply;
+  }
+  bytes.remove_prefix(head.bytes);
+  reply.type = head.type;
+  reply.number = head.number;
+  reply.text = head.text;
+  while (reply.items.size() < head.children && !reply.cut) {
+    PartialReply item = take(bytes);
+    reply.cut = item.cut;
+    if (item.type != 0) reply.items.push_back(std::move(item));
+  }
+  return reply;
+}
+
+const PartialReply& PartialReply::operator[](size_t index) const {
+  static const PartialReply kMissing;
+  return index < items.size() ? items[index] : kMissing;
+}
+
+std::expected<std::shared_ptr<KeyReader>, Problem> KeyReader::open(const AdminSources& sources, CallPointer call,
+                                                                   AdminDone done, std::string_view key) {
+  if (auto refused = refuse_without_token(sources, *call)) return std::unexpected(std::move(*refused));
+  const Directory& directory = sources.node->directory();
+  const auto named = directory.keyspace_named(call->body.at("keyspace").get<std::string>());
+  if (!named || (!is_default(*named) && directory.keyspace(*named).number == 0))
+    return std::unexpected(no_keyspace("keyspace"));
+  return std::make_shared<KeyReader>(sources, std::move(call), std::move(done), sources.node->keyspace_of(*named, key));
+}
+
+KeyReader::KeyReader(const AdminSources& sources, CallPointer call, AdminDone done, KeyspaceId keyspace)
+    : sources_(sources),
+      call_(std::move(call)),
+      done_(std::move(done)),
+      keyspace_(keyspace),
+      name_(is_default(keyspace) ? "default" : sources.node->directory().keyspace(keyspace).name),
+      database_(sources.node->directory().keyspace(keyspace).number) {}
+
+Instant KeyReader::now() const { return sources_.node->now(); }
+
+bool KeyReader::allows(const Command& command) const { return rules_allow(sources_, *call_, keyspace_, {command}); }
+
+bool KeyReader::demand(const Command& command) const {
+  const auto refused = refuse_by_rules(sources_, *call_, keyspace_, {command});
+  if (refused) fail(*refused);
+  return !refused;
+}
+
+void KeyReader::read(const std::vector<Command>& commands, std::function<void(const Replies&)> use) {
+  if (commands.empty()) return use({});
+  sources_.node->admin_commands().read(
+      database_, commands, kReplyBytesKept,
+      [self = shared_from_this(), count = commands.size(), use = std::move(use)](const Result<std::string>& bytes) {
+        // The number of a deleted keyspace may belong to another one by now.
+        if (self->sources_.node->directory().keyspace_named(self->name_) != self->keyspace_)
+          return self->fail(no_keyspace("keyspace"));
+        if (!bytes) return self->fail({.status = 503, .detail = bytes.error().message});
+        Replies replies;
+        for (std::string_view rest = *bytes; replies.size() < count;) {
+          PartialReply& reply = replies.emplace_back(PartialReply::take(rest));
+          if (reply.type != '-' || reply.text.starts_with("WRONGTYPE")) continue;
+          if (!reply.text.starts_with(kTooLongToSend))
+            return self->fail({.status = 503, .detail = std::string(reply.text)});
+          reply.cut = true;
+        }
+        use(replies);
+      });
+}
+
+void KeyReader::describe(std::vector<std::string> keys, std::function<void(std::vector<KeyDescription>)> use) {
+  std::vector<Command> commands;
+  for (const std::string& key : keys)
+    commands.insert(commands.end(), {{"TYPE", key}, {"PTTL", key}, {"MEMORY", "USAGE", key}});
+  read(commands, [self = shared_from_this(), keys = std::move(keys), use = std::move(use)](const Replies& replies) {
+    std::vector<KeyDescription> described;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      described.push_back({.key = keys[i],
+                           .type = std::string(replies[3 * i].text),
+                           .ttl_ms = count_in(replies[3 * i + 1]),
+                           .bytes = count_in(replies[3 * i + 2]),
+                           .length = std::nullopt});
+    }
+    self->add_lengths(std::move(described), use);
+  });
+}
+
+void KeyReader::add_lengths(std::vector<KeyDescription> keys, std::function<void(std::vector<KeyDescription>)> use) {
+  std::vector<Command> commands;
+  std::vector<size_t> asked;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    auto command = length_command_of(keys[i]);
+    if (!command) continue;
+    commands.push_back(std::move(*command));
+    asked.push_back(i);
+  }
+  read(commands, [keys = std::move(keys), asked, use = std::move(use)](const Replies& replies) mutable {
+    for (size_t i = 0; i < asked.size(); ++i) {
+      const PartialReply& reply = replies[i];
+      keys[asked[i]].length = count_in(reply[0].text == "totalSamples" ? reply[1] : reply);
+    }
+    use(std::move(keys));
+  });
+}
+
+json KeyReader::json_of(const KeyDescription& key) const {
+  const auto length_command = length_command_of(key);
+  const auto range = sources_.node->directory().range_map().locate({keyspace_, sharding::key_slot(key.key)}, key.key);
+  json out = {{"type", key.type == kSeriesTypeName ? "series" : key.type},
+              {"ttl_ms", count_or_null(key.ttl_ms)},
+              {"bytes", count_or_null(allows({"MEMORY", "USAGE", key.key}) ? key.bytes : std::nullopt)},
+              {"length", count_or_null(length_command && allows(*length_command) ? key.length : std::nullopt)},
+              {"range", range ? json(range->value) : json(nullptr)}};
+  put_bytes_as(out, "key", key.key);
+  return out;
+}
+
+void KeyReader::answer(json body) const {
+  body["keyspace"] = name_;
+  done_(json_reply(body));
+}
+
+std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name) {
+  std::string bytes;
+  if (percent_decode(call.body.value(name, ""), false, bytes)) return bytes;
+  return std::unexpected(Problem{.status = 400,
+                                 .detail = name + " has a % without two hexadecimal digits behind it",
+                                 .hint = "It is percent-encoded: write %25 for a percent sign.",
+                                 .field = name});
+}
+
+Problem foreign_cursor() {
+  return {.status = 400,
+          .detail = "no page of this request has such a cursor",
+          .hint = "Send `next` of the page before, or no cursor for the first page.",
+          .field = "cursor"};
+}
+
+}  // namespace cairn::server

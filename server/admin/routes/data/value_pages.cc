@@ -1,0 +1,225 @@
+// One page of the value of a key, for every type.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "base/text.h"
+#include "server/admin/data_routes.h"
+#include "server/admin/routes/data/key_reader.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kStringPageBytes = 16U << 10;
+constexpr size_t kElementBytesShown = 4U << 10;
+constexpr size_t kEntryFieldsShown = 100;
+constexpr uint64_t kValuePageBytes = 1U << 20;  // A page asks for fewer elements if they are long on average.
+constexpr size_t kUtf8TailMax = 3;              // So many bytes may follow the first one of a character.
+
+// Where a page begins, written as "FIRST" or "FIRST-SECOND". `first` is an offset, an index or a time. For a hash and a
+// set it is the cursor of their scan, and `second` counts the elements of that reply that earlier pages have had. For a
+// stream the two are the id of an entry.
+struct ValuePosition {
+  uint64_t first = 0, second = 0;
+
+  static std::optional<ValuePosition> parse(std::string_view text) {
+    ValuePosition at;
+    const size_t dash = std::min(text.find('-'), text.size());
+    const bool valid = text.empty() || (parse_whole_text(text.substr(0, dash), at.first) &&
+                                        (dash == text.size() || parse_whole_text(text.substr(dash + 1), at.second)));
+    return valid ? std::optional(at) : std::nullopt;
+  }
+  std::string text() const { return second == 0 ? std::to_string(first) : fmt::format("{}-{}", first, second); }
+};
+
+struct ValueQuestion {
+  KeyDescription key;
+  ValuePosition at;
+  uint64_t count = 0;  // The number of elements that the page asks for.
+};
+
+struct ValuePage {
+  json items = json::array();
+  std::optional<ValuePosition> next;
+};
+
+// The first `most` bytes, or a few less so that no character of UTF-8 is torn apart.
+std::string_view whole_characters(std::string_view text, size_t most) {
+  if (text.size() <= most) return text;
+  for (size_t end = most; end + kUtf8TailMax >= most; --end) {
+    if ((static_cast<uint8_t>(text[end]) & 0xC0) != 0x80) return text.substr(0, end);
+  }
+  return text.substr(0, most);
+}
+
+json excerpt_json(std::string_view text, uint64_t whole_bytes) {
+  json out = {{"bytes", whole_bytes}, {"cut", text.size() < whole_bytes}};
+  put_bytes_as(out, "text", text);
+  return out;
+}
+
+// Null: the string lay behind the part of the reply that was kept.
+json element_json(const PartialReply& string) {
+  if (string.type == 0) return nullptr;
+  const uint64_t whole = string.type == '$' ? static_cast<uint64_t>(string.number) : string.text.size();
+  return excerpt_json(whole_characters(string.text, kElementBytesShown), whole);
+}
+
+// ---- what each type asks ----
+
+KeyReader::Command ask_string(const ValueQuestion& q) {
+  return {"GETRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + kStringPageBytes)};
+}
+KeyReader::Command ask_list(const ValueQuestion& q) {
+  return {"LRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + q.count - 1)};
+}
+KeyReader::Command ask_sorted_set(const ValueQuestion& q) {
+  return {"ZRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + q.count - 1), "WITHSCORES"};
+}
+KeyReader::Command ask_by_scan(const ValueQuestion& q) {
+  return {q.key.type == "hash" ? "HSCAN" : "SSCAN", q.key.key, std::to_string(q.at.first), "COUNT",
+          std::to_string(q.count)};
+}
+// These two ask for one element more than the page shows, to learn whether there is another page.
+KeyReader::Command ask_stream(const ValueQuestion& q) {
+  return {"XRANGE", q.key.key, fmt::format("{}-{}", q.at.first, q.at.second),
+          "+",      "COUNT",   std::to_string(q.count + 1)};
+}
+KeyReader::Command ask_series(const ValueQuestion& q) {
+  return {"TS.RANGE", q.key.key, std::to_string(q.at.first), "+", "COUNT", std::to_string(q.count + 1)};
+}
+
+// ---- what each type makes of the reply ----
+
+ValuePage page_of_string(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  const std::string_view part = whole_characters(reply.text, kStringPageBytes);
+  page.items.push_back({{"offset", q.at.first}, {"value", excerpt_json(part, part.size())}});
+  if (part.size() < reply.text.size()) page.next = {q.at.first + part.size()};
+  return page;
+}
+
+ValuePage page_by_index(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  const bool scored = q.key.type == "zset";
+  for (size_t at = 0; at < reply.items.size(); at += scored ? 2 : 1) {
+    json item = {{"index", q.at.first + page.items.size()}, {scored ? "member" : "value", element_json(reply[at])}};
+    if (scored) item["score"] = element_json(reply[at + 1]);
+    page.items.push_back(std::move(item));
+  }
+  const uint64_t end = q.at.first + page.items.size();
+  if (!page.items.empty() && end < q.key.length.value_or(0)) page.next = {end};
+  return page;
+}
+
+// A small value, and any value of a convergent keyspace, comes whole whatever the count is. It is then paged here.
+ValuePage page_by_scan(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  const PartialReply& found = reply[1];
+  const size_t width = q.key.type == "hash" ? 2 : 1, all = (found.items.size() + width - 1) / width;
+  const size_t from = std::min<uint64_t>(q.at.second, all), end = all - from > 2 * q.count ? from + q.count : all;
+  for (size_t i = from; i < end; ++i) {
+    json item = {{width == 2 ? "field" : "member", element_json(found[i * width])}};
+    if (width == 2) item["value"] = element_json(found[i * width + 1]);
+    page.items.push_back(std::move(item));
+  }
+  if (end < all) {
+    page.next = {q.at.first, end};
+  } else if (reply[0].text != "0") {
+    page.next = ValuePosition::parse(reply[0].text);
+  }
+  return page;
+}
+
+ValuePage page_of_stream(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  const size_t shown = std::min<uint64_t>(q.count, reply.items.size());
+  for (size_t i = 0; i < shown; ++i) {
+    const PartialReply& pairs = reply[i][1];
+    json fields = json::array();
+    for (size_t at = 0; at < pairs.items.size() && fields.size() < kEntryFieldsShown; at += 2)
+      fields.push_back({{"field", element_json(pairs[at])}, {"value", element_json(pairs[at + 1])}});
+    page.items.push_back({{"id", reply[i][0].text}, {"fields", std::move(fields)}, {"field_count", pairs.number / 2}});
+  }
+  if (shown == 0 || static_cast<uint64_t>(reply.number) <= shown) return page;
+  page.next = ValuePosition::parse(reply[shown - 1][0].text);
+  if (page.next && ++page.next->second == 0) ++page.next->first;
+  return page;
+}
+
+ValuePage page_of_series(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  for (size_t i = 0; i < q.count && i < reply.items.size(); ++i)
+    page.items.push_back({{"time", std::to_string(reply[i][0].number)}, {"value", element_json(reply[i][1])}});
+  if (reply.items.size() > q.count) page.next = {static_cast<uint64_t>(reply[q.count][0].number)};
+  return page;
+}
+
+struct ValuePager {
+  std::string_view type;  // As TYPE answers.
+  KeyReader::Command (*ask)(const ValueQuestion&);
+  ValuePage (*page)(const ValueQuestion&, const PartialReply&);
+  uint64_t first_max = uint64_t{1} << 62;  // The highest ValuePosition::first that the command takes.
+};
+constexpr std::array<ValuePager, 7> kValuePagers{{{"string", ask_string, page_of_string},
+                                                  {"list", ask_list, page_by_index},
+                                                  {"zset", ask_sorted_set, page_by_index},
+                                                  {"hash", ask_by_scan, page_by_scan, UINT64_MAX},
+                                                  {"set", ask_by_scan, page_by_scan, UINT64_MAX},
+                                                  {"stream", ask_stream, page_of_stream, UINT64_MAX},
+                                                  {"TSDB-TYPE", ask_series, page_of_series, INT64_MAX}}};
+
+void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValuePage page) {
+  reader.answer({{"key", reader.json_of(key)},
+                 {"items", std::move(page.items)},
+                 {"next", page.next ? json(page.next->text()) : json(nullptr)}});
+}
+
+// A reply that is too long is asked for again with fewer elements. A single element is shown as far as it was kept.
+void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager& pager, ValueQuestion question) {
+  const KeyReader::Command command = pager.ask(question);
+  if (!reader->demand(command)) return;
+  reader->read({command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
+    const PartialReply& reply = replies[0];
+    if (reply.cut && question.count > 1) {
+      question.count = (question.count + 3) / 4;
+      return read_value_page(reader, pager, std::move(question));
+    }
+    if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
+    answer_with_page(*reader, question.key, pager.page(question, reply));
+  });
+}
+
+void begin_value_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion question) {
+  const KeyDescription& key = question.key;
+  if (key.type == "none") return answer_with_page(*reader, key, {});
+  const auto* pager = std::ranges::find(kValuePagers, key.type, &ValuePager::type);
+  if (pager == kValuePagers.end())
+    return reader->fail({.status = 409, .detail = "this version cannot show a value of the type " + key.type});
+  if (question.at.first > pager->first_max) return reader->fail(foreign_cursor());
+  const uint64_t element_bytes = key.bytes.value_or(0) / std::max<uint64_t>(1, key.length.value_or(1)) + 1;
+  question.count = std::clamp<uint64_t>(kValuePageBytes / element_bytes, 1, question.count);
+  read_value_page(reader, *pager, std::move(question));
+}
+
+}  // namespace
+
+void answer_value_page(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
+  const auto key = decoded_member(*call, "key");
+  if (!key) return done(key.error().reply());
+  const auto opened = KeyReader::open(sources, call, done, *key);
+  if (!opened) return done(opened.error().reply());
+  const std::shared_ptr<KeyReader>& reader = *opened;
+  if (!reader->demand({"TYPE", *key}) || !reader->demand({"PTTL", *key})) return;
+  const auto at = ValuePosition::parse(call->body.value("cursor", ""));
+  if (!at) return reader->fail(foreign_cursor());
+  const uint64_t limit = call->body.value("limit", uint64_t{50});
+  reader->describe({*key}, [reader, at = *at, limit](std::vector<KeyDescription> keys) {
+    begin_value_page(reader, {std::move(keys.front()), at, limit});
+  });
+}
+
+}  // namespace cairn::server
