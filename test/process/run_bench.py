@@ -107,7 +107,10 @@ def console(workspace):
     table = bench(workspace, "compaction --memtables 16 --workloads zipf --out run.json")
     with console_of(workspace, single(workspace), "protocols") as browser:
         shows(browser, "#figures", "A site is cut off")
-        look_at(browser, workspace, "protocols", "td.harm", ".bench > p")
+        unexplained = browser.value("""[...document.querySelectorAll('tbody td:first-child')].map((cell) => cell.textContent)
+          .filter((name) => ![...document.querySelectorAll('dt')].some((term) => term.textContent === name))""")
+        expect(not unexplained, "the page does not explain the rows %s" % unexplained)
+        look_at(browser, workspace, "protocols", ".bench dd", "td.harm", ".bench > p")
         choose(browser, os.path.join(workspace.path, "run.json"))
         shows(browser, "#origin", "from run.json")
         printed = [[text.strip() for text in line.split("|")[1:-1]] for line in table.splitlines() if "zipf" in line]

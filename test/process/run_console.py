@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The console page in a headless Chromium: it shows the cluster, its numbers move under load, it asks nobody but its node,
-its policy is not violated, it reads in the dark and on a phone, and it says what is wrong when something is.
+"""The console in a headless Chromium: its pages show the cluster and its keys, its numbers move under load, it asks nobody but
+its node, its policy is not violated, it reads in the dark and on a phone, and it says what is wrong when something is.
 
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
@@ -12,12 +12,16 @@ import urllib.parse
 
 from browser import Browser
 from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
-from operations import contend, get
+from operations import contend, get, id_of
 from run_admin import TOKEN, single
 from run_roles import set_user
 from tls import Certs
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
+MARKUP = "<img/src=x>"
+# The first element that ends beyond the screen, or that hides a part of its table.
+CUT_OFF = """[...document.querySelectorAll('header *, main *, dialog *')].find((e) => e.checkVisibility() && !e.closest('svg') &&
+  (e.getBoundingClientRect().right > %d + 0.5 || (e.matches('.scroll, ol') && e.scrollWidth > e.clientWidth)))?.outerHTML.slice(0, 200)"""
 
 
 def shoot(browser, workspace, name):
@@ -55,6 +59,23 @@ CONTRAST = """((selector) => {
 })(%s)"""
 
 
+def look_at(browser, workspace, name, *selectors):
+    for width, dark in ((400, False), (400, True), (1280, True), (1280, False)):
+        browser.size(width, 900, dark=dark)
+        browser.until("innerWidth === %d" % width, "the width")
+        cut = browser.value(CUT_OFF % width)
+        expect(not cut, "%s at %d px is cut off: %s" % (name, width, cut))
+        for selector in selectors:
+            ratio = browser.value(CONTRAST % json.dumps(selector))
+            expect(ratio >= 4.5, "contrast of %s, dark %s: %.1f" % (selector, dark, ratio))
+        if SHOTS:
+            shoot(browser, workspace, "%s-%d-%s" % (name, width, "dark" if dark else "light"))
+
+
+def shows(browser, selector, text):
+    browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector))
+
+
 def headline(browser, text):
     browser.until("document.getElementById('verdict')?.textContent === %s" % json.dumps(text), "the headline " + text)
 
@@ -63,96 +84,199 @@ def links_to_others(browser):
     return sorted(browser.value("[...document.querySelectorAll('#others a')].filter((a) => a.checkVisibility()).map((a) => a.href)"))
 
 
+def go_to(browser, page):
+    browser.click("[data-shows=%s]" % page)
+    browser.until("document.querySelector('[data-view=%s]').checkVisibility()" % page, "the page " + page)
+
+
+def check_overview(browser, workspace):
+    headline(browser, "All is well")
+    # The load goes to node 2 alone, and began before the browser did.
+    browser.until("document.querySelector('#cluster-commands .curve')?.getAttribute('d').includes('L')", "a chart")
+    first = browser.until("/[1-9]/.test(document.querySelector('#cluster-commands b').innerText) && document.querySelector('#cluster-commands b').innerText",
+                          "the commands of another node")
+    browser.until("document.querySelector('#cluster-commands b').innerText !== %s" % json.dumps(first), "the number moves")
+    browser.until("/[0-9]/.test(document.querySelector('#cluster-write b').innerText)", "the latency of another node's writes")
+    expect(browser.value("document.querySelector('#cluster-commands .peak').textContent").endswith("/s"), "the scale of a chart")
+    expect("17 ranges" in browser.text("#verdict-more") and "17 ranges" in browser.text("#glance-ranges"), "the number of ranges")
+    expect(not any("/v1/ranges" in url for url in browser.requests()), "the overview asks every range")
+    browser.size(1280, 800)
+    expect(browser.value("document.documentElement.scrollHeight") <= 800, "the overview is higher than one screen")
+    look_at(browser, workspace, "overview", "#verdict", "#verdict-more", ".figure b", ".tile h2", ".sub", ".count", "td", ".summary span", ".spans button")
+
+
+def check_nodes(browser, workspace, node):
+    go_to(browser, "nodes")
+    expect(browser.value("document.querySelectorAll('#nodes .node').length") == 3, "three nodes")
+    browser.until("document.querySelectorAll('#nodes-memory .curve').length === 3", "a line for each node")
+    shows(browser, "#whose", "node 1")
+    expect(browser.value("scrollY") == 0, "the page does not open at its top")
+    for part in ("#p-disk", "#p-memory"):
+        expect(browser.value("[...document.querySelectorAll('%s b')].every(b => /^[0-9.]+ [KMG]?i?B$/.test(b.innerText))" % part),
+               "the parts: %s" % browser.text(part))
+    own = browser.until("[...document.querySelectorAll('#nodes .node')].map(n => n.innerText).find(t => t.includes('this one') && /Leads\\s+\\d/.test(t))",
+                        "the leaderships of the node")
+    expect(all(fact in own for fact in ("commands/s", "Memory", "Disk", "Version", "of its 17 ranges")), "the card of the node: %s" % own)
+    with node.client_connection() as client:
+        expect(client("CONFIG", "SET", "slowlog-log-slower-than", "0") == b"OK", "CONFIG SET")
+        expect(client("ECHO", "slow one") == b"slow one", "ECHO")
+        client("CONFIG", "SET", "slowlog-log-slower-than", "10000000")
+    shows(browser, "#slow", "slow one")
+    look_at(browser, workspace, "nodes", ".node dd", ".parts li", ".each span")
+
+
+def check_ranges(browser, node):
+    go_to(browser, "ranges")
+    browser.until("document.querySelectorAll('#ranges tbody tr').length === 17", "seventeen ranges")
+    wanted = json.loads(http_get(node.admin, "/v1/ranges?key=user:42"))
+    expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => r.cells[0].innerText).join()") == ",".join(map(str, range(17))),
+           "their order")
+    browser.submit("#key", "user:42")
+    browser.until("(document.querySelector('tr.found td') || {}).innerText === '%d'" % wanted["id"], "the range of a key")
+    browser.enter("#search", "nothing fits this")
+    browser.enter("#key", "")
+    browser.until("document.querySelectorAll('#ranges tbody tr').length === 0 && !document.getElementById('no-ranges').hidden", "an empty search says so")
+    browser.enter("#search", str(wanted["slots"][0]))
+    expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].some(r => r.cells[0].innerText === '%d')" % wanted["id"]), "search by slot")
+    browser.enter("#search", "")
+    browser.click("th[data-sort=commit] button")
+    commits = browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => Number(r.cells[6].innerText.replaceAll(',', '')))")
+    expect(commits == sorted(commits, reverse=True), "sorted by commit: %s" % commits)
+
+
+def check_locks_and_indexes(browser, workspace, cluster):
+    hot = ["MSET", "<b>stock</b>:1", 1, "<b>stock</b>:2", 2, "<b>stock</b>:3", 3]
+    wait_for(lambda: contend(cluster.nodes, hot) or get(cluster, "/v1/transactions")["together"]["hot_locks"], "a wait for a lock")
+    browser.click("[data-view=ranges] [href='#transactions']")
+    shows(browser, "#hot-locks tbody", "<b>stock</b>:")
+    browser.until("/[1-9][0-9]* committed/.test(document.getElementById('transaction-figures').innerText)", "transactions")
+    look_at(browser, workspace, "transactions", "#hot-locks td")
+    with cluster.nodes[0].client_connection() as client:
+        client("HSET", "person:1", "city", "Oslo", "name", "<i>Ada</i>")
+        expect(client("FT.CREATE", "<b>people</b>", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG") == b"OK", "FT.CREATE")
+    go_to(browser, "keys")
+    browser.click("[data-view=keys] [href='#indexes']")
+    shows(browser, "#indexes tbody", "<b>people</b>")
+    browser.submit("#query-words", "@city:{oslo}")
+    shows(browser, "#query-hits tbody", "name=<i>Ada</i>")
+    browser.until("document.querySelectorAll('#query-ranges .read').length === 1", "the range that has read it")
+    look_at(browser, workspace, "indexes", "#indexes td")
+
+
+def check_loss_of_nodes(browser, workspace, cluster):
+    lost = id_of(cluster.nodes[2])
+    cluster.nodes[2].kill()
+    go_to(browser, "overview")
+    browser.until("document.getElementById('health').classList.contains('degraded')", "degraded health")
+    shows(browser, "#messages", "(127.0.0.1:%d) does not answer" % cluster.nodes[2].client)
+    shows(browser, "#cluster-missing", "Node %d is missing" % lost)
+    expect(browser.value("document.querySelector('#cluster-commands .shade').getAttribute('d')"), "the time without the node is not shaded")
+    look_at(browser, workspace, "degraded", "#cluster-missing", "#glance-nodes .tag.bad")
+    go_to(browser, "nodes")
+    browser.until("/Down since\\s+\\d/.test(document.querySelector('.node.down')?.innerText)", "since when it is down")
+    go_to(browser, "ranges")
+    browser.until("document.querySelectorAll('.replica.away').length >= 16", "replicas that are away")
+    browser.click("[data-view=ranges] [href='#transactions']")
+    shows(browser, "#n-transactions", "without node")
+    # Another one goes, and with it every leader.
+    cluster.nodes[1].kill()
+    go_to(browser, "ranges")
+    shows(browser, "#verdict", "Outage: 17 of 17 ranges")
+    browser.until("document.querySelector('.tag.leaderless') !== null", "ranges without a leader")
+    red = "getComputedStyle(document.querySelector('%s')).%s"
+    expect(browser.value(red % (".dot", "backgroundColor")) == browser.value(red % (".tag.leaderless", "color")), "the outage is red")
+    go_to(browser, "overview")
+    shoot(browser, workspace, "outage")
+
+
 def shows_the_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[0]
-    load = subprocess.Popen(["redis-benchmark", "-p", str(node.client), "-t", "set,get", "-n", "1000000000", "-c", "5", "-r", "10000", "-l", "-q"],
-                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    load = subprocess.Popen(["redis-benchmark", "-p", str(cluster.nodes[1].client), "-n", "1000000000", "-c", "2", "-r", "10000", "-q",
+                             "SET", "key:__rand_int__", "v"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     browser = Browser(workspace.path)
     try:
         browser.size(1280, 900)
         browser.open("http://127.0.0.1:%d/" % node.admin)
-        browser.until("!document.getElementById('board').hidden", "the board")
-        browser.until("document.getElementById('verdict').innerText === 'All is well'", "a healthy cluster")
-        first = browser.until("/[0-9]/.test(document.getElementById('t-ops').innerText) && document.getElementById('t-ops').innerText", "commands per second")
-        browser.until("document.getElementById('t-ops').innerText !== %s" % json.dumps(first), "the number moves")
-        browser.until("/[0-9]/.test(document.getElementById('t-write').innerText)", "latency of writes")
-        browser.until("document.querySelector('#s-ops path:last-child').getAttribute('d').split('L').length >= 3", "a sparkline")
-        expect(browser.value("document.querySelectorAll('#nodes .node').length") == 3, "three nodes")
-        browser.until("document.querySelectorAll('#ranges tbody tr').length === 17", "seventeen ranges")
-        wanted = json.loads(http_get(node.admin, "/v1/ranges?key=user:42"))
-        expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => r.cells[0].innerText).join()") == ",".join(map(str, range(17))), "their order")
-        browser.submit("#key", "user:42")
-        browser.until("(document.querySelector('tr.found td') || {}).innerText === '%d'" % wanted["id"], "the range of a key")
-        browser.enter("#search", "nothing fits this")
-        browser.enter("#key", "")
-        browser.until("document.querySelectorAll('#ranges tbody tr').length === 0 && !document.getElementById('no-ranges').hidden", "an empty search says so")
-        browser.enter("#search", str(wanted["slots"][0]))
-        expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].some(r => r.cells[0].innerText === '%d')" % wanted["id"]), "search by slot")
-        browser.enter("#search", "")
-        browser.click("th[data-sort=commit] button")
-        commits = browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => Number(r.cells[6].innerText.replaceAll(',', '')))")
-        expect(commits == sorted(commits, reverse=True), "sorted by commit: %s" % commits)
-        expect("127.0.0.1:%d" % node.client in browser.text("#whose"), "whose figures these are: %s" % browser.text("#whose"))
-        browser.until("/[1-9].*s$/.test(document.querySelector('#s-ops + .peak').innerText)", "the scale of a chart")
-        for part in ("#p-disk", "#p-memory"):
-            expect(browser.value("[...document.querySelectorAll('%s b')].every(b => /^[0-9.]+ [KMG]?i?B$/.test(b.innerText))" % part), "the parts: %s" % browser.text(part))
-        own = browser.until("[...document.querySelectorAll('#nodes .node')].map(n => n.innerText).find(t => t.includes('this one') && t.includes('Load'))", "the node's load")
-        expect(all(fact in own for fact in ("commands/s", "Memory", "Disk", "Version")), "the card of the node: %s" % own)
-        with node.client_connection() as client:
-            expect(client("CONFIG", "SET", "slowlog-log-slower-than", "0") == b"OK", "CONFIG SET")
-            expect(client("ECHO", "slow one") == b"slow one", "ECHO")
-            client("CONFIG", "SET", "slowlog-log-slower-than", "10000000")
-        browser.until("document.querySelectorAll('#slow tbody tr').length > 0", "slow commands")
-        hot = ["MSET", "<b>stock</b>:1", 1, "<b>stock</b>:2", 2, "<b>stock</b>:3", 3]
-        wait_for(lambda: contend(cluster.nodes, hot) or get(cluster, "/v1/transactions")["together"]["hot_locks"], "a wait for a lock")
-        browser.until("document.querySelector('#hot-locks tbody').innerText.includes('<b>stock</b>:')", "the hottest lock, as text")
-        browser.until("/[1-9][0-9]* committed/.test(document.getElementById('transaction-figures').innerText)", "transactions")
-        with cluster.nodes[0].client_connection() as client:
-            client("HSET", "person:1", "city", "Oslo", "name", "<i>Ada</i>")
-            expect(client("FT.CREATE", "<b>people</b>", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG") == b"OK", "FT.CREATE")
-        browser.until("document.querySelector('#indexes tbody').innerText.includes('<b>people</b>')", "the index, as text")
-        browser.submit("#query-words", "@city:{oslo}")
-        browser.until("document.querySelector('#query-hits tbody').innerText.includes('name=<i>Ada</i>')", "the hit, as text")
-        browser.until("document.querySelectorAll('#query-ranges .read').length === 1", "the range that has read it")
-        for dark in (False, True):
-            browser.size(1280, 900, dark=dark)
-            for selector in ("#verdict", "#verdict-more", ".tag.healthy", "#t-ops", ".tile h2", ".sub", ".count", "td", ".node dd", ".peak", ".parts li"):
-                ratio = browser.value(CONTRAST % json.dumps(selector))
-                expect(ratio >= 4.5, "contrast of %s, dark %s: %.1f" % (selector, dark, ratio))
-            shoot(browser, workspace, "dark" if dark else "light")
-        browser.size(390, 844, mobile=True)
-        browser.until("innerWidth === 390", "a phone's width")
-        fits(browser, 390)
-        shoot(browser, workspace, "phone")
-        browser.size(1280, 900)
-        # A node goes: the page says so.
-        cluster.nodes[2].kill()
-        browser.until("document.getElementById('health').classList.contains('degraded')", "degraded health")
-        browser.until("document.querySelectorAll('#nodes .node.down').length === 1", "a node that is down")
-        browser.until("document.querySelectorAll('.replica.away').length >= 16", "replicas that are away")
-        name = "(127.0.0.1:%d)" % cluster.nodes[2].client
-        expect(name + " does not answer" in browser.text("#messages"), "the message: %s" % browser.text("#messages"))
-        browser.until("/Down since\\s+\\d/.test(document.querySelector('.node.down').innerText)", "since when it is down")
-        browser.until("document.getElementById('n-transactions').innerText.includes('without node')", "whose transactions are not counted")
-        shoot(browser, workspace, "degraded")
-        # Another one goes, and with it every leader.
-        cluster.nodes[1].kill()
-        browser.until("document.getElementById('health').classList.contains('failing')", "an outage")
-        expect(browser.text("#verdict").startswith("Outage: 17 of 17 ranges"), "the verdict: %s" % browser.text("#verdict"))
-        browser.until("document.querySelector('.tag.leaderless') !== null", "ranges without a leader")
-        red = "getComputedStyle(document.querySelector('%s')).%s"
-        expect(browser.value(red % (".dot", "backgroundColor")) == browser.value(red % (".tag.leaderless", "color")), "the outage is red")
-        shoot(browser, workspace, "outage")
+        check_overview(browser, workspace)
+        load.terminate()
+        check_nodes(browser, workspace, node)
+        check_ranges(browser, node)
+        check_locks_and_indexes(browser, workspace, cluster)
+        check_loss_of_nodes(browser, workspace, cluster)
         clean(browser, node.admin)
         # This node goes: its warnings go with it, and the links say which nodes were down.
-        load.terminate()
         node.kill()
         headline(browser, "Node 1 does not answer")
-        expect(browser.text("#health").count("it was down") == 2 and name not in browser.text("#health"), "the top: " + browser.text("#health"))
+        expect(browser.text("#health").count("it was down") == 2 and "(127.0.0.1" not in browser.text("#health"), "the top: " + browser.text("#health"))
     finally:
         load.terminate()
         load.wait()
+        browser.close()
+
+
+def browses_keys(workspace):
+    node = single(workspace, {"admin.token": TOKEN, "cluster.ranges": 2})
+    set_user(node, "ada", role="viewer", password="secret", rules="~shop:* +@read")
+    with node.client_connection() as client:
+        client.pipeline([*(("SET", "shop:item:%d" % n, n) for n in range(250)), ("SET", "bank:1", "hidden"),
+                         ("SET", b"shop:\xff/%", b"\x00\xfe" * 9000, "EX", 9000), ("HSET", "shop:" + MARKUP, MARKUP, "\u202e" + MARKUP),
+                         ("RPUSH", "shop:list", *range(120), "x" * 9000), ("SADD", "shop:set", "pear"), ("ZADD", "shop:zset", 1.5, "plum"),
+                         ("XADD", "shop:stream", "7-1", "fruit", "fig"), ("TS.ADD", "shop:series", 1700000000000, 21.5)])
+    browser = Browser(workspace.path)
+
+    def listed():
+        return browser.value("[...document.querySelectorAll('#keys .key')].map((cell) => cell.innerText)")
+
+    def open_key(typed, selector, wanted):
+        browser.submit("#keys-prefix", typed)
+        shows(browser, "#keys-status", "1 key. That is all")
+        expect(listed() == [typed], "the keys with %s: %s" % (typed, listed()))
+        browser.click("#keys .key a")
+        shows(browser, selector, wanted)
+
+    try:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/#keys/default/shop:item" % node.admin)
+        browser.enter("#user", "ada")
+        browser.submit("#token", "secret")
+        pages = []
+        while not pages or not browser.value("document.querySelector('#keys-next').disabled"):
+            if pages:
+                browser.click("#keys-next")
+            shows(browser, "#keys-status", "Page %d" % (len(pages) + 1))
+            pages.append(listed())
+        expect(len(pages) > 2 and sorted(sum(pages, [])) == sorted("shop:item:%d" % n for n in range(250)), "the pages: %s" % list(map(len, pages)))
+        browser.click("#keys-previous")
+        shows(browser, "#keys-status", "Page %d" % (len(pages) - 1))
+        expect(listed() == pages[-2], "the page before")
+        browser.submit("#keys-prefix", "bank")
+        shows(browser, "#keys-note", "Your rules hide 1 key")
+        browser.value("location.hash = 'keys/default/bank/bank:1'")
+        shows(browser, "#value", "must allow")
+        for name, wanted in (("set", "pear"), ("zset", "1.5"), ("stream", "fruit fig"), ("series", "2023-11-14 22:13:20")):
+            open_key("shop:" + name, "#value", wanted)
+        open_key("shop:" + MARKUP, "#value", "\\xe2\\x80\\xae" + MARKUP)
+        expect(browser.value("document.querySelector('main img')") is None, "keys and values stay text")
+        open_key("shop:\\xff/%", "#value", "00 fe 00 fe")
+        expect(all(fact in browser.text("#value-facts") for fact in ("string", "18,000 bytes", "in 2 h", "of default")), browser.text("#value-facts"))
+        browser.click("#value-next")
+        shows(browser, "#value-status", "16,384 to 17,999")
+        browser.click("#value-hex")
+        shows(browser, "#value", "\\x00\\xfe")
+        open_key("shop:list", "#value-status", "50 elements")
+        browser.submit("#value-from", "119")
+        shows(browser, "#value", "the first 4.0 KiB of 8.8 KiB")
+        with node.client_connection() as client:
+            client("SET", "shop:list:new", 1)
+        browser.click("#value-facts a")
+        shows(browser, "#range-bounds", "slots")
+        browser.value("history.back()")
+        shows(browser, "#keys", "shop:list:new")
+        shows(browser, "#value-status", "50 elements")
+        look_at(browser, workspace, "keys", "#keys .key a", "#keys .tag", "#value .place", ".facts dt")
+        clean(browser, node.admin, allowed=("401", "403"))
+    finally:
         browser.close()
 
 
@@ -163,7 +287,7 @@ def says_that_its_node_is_gone(workspace):
 
     def is_gone(view):
         headline(browser, "Node 1 does not answer")
-        browser.until("document.querySelector('[data-view=%s]').checkVisibility()" % (view.split("/")[0] or "cluster"), "the view " + view)
+        browser.until("document.querySelector('[data-view=%s]').checkVisibility()" % (view.split("/")[0] or "overview"), "the view " + view)
         page = browser.text("body")
         expect("Node 1 does not answer" in page and "All is well" not in page and "nodes reachable" not in page, "#%s says %s" % (view, page))
         expect(is_grey(browser, "[data-view]:not([hidden])") and not is_grey(browser, "#others"), "only the figures of #%s are grey" % view)
@@ -173,9 +297,8 @@ def says_that_its_node_is_gone(workspace):
 
     def is_back():
         headline(browser, "All is well")
-        expect(not is_grey(browser, "#nodes") and not links_to_others(browser) and "answer" not in browser.value("document.title"), "still stale")
-        browser.until("/[0-9]/.test(document.getElementById('t-ops').innerText) && /^[0-9]/.test(document.getElementById('n-ranges').innerText)",
-                      "new figures")
+        expect(not is_grey(browser, "#glance-nodes") and not links_to_others(browser) and "answer" not in browser.value("document.title"), "still stale")
+        shows(browser, "#glance-nodes tbody", "/s")
 
     try:
         browser.size(1280, 900)
@@ -187,14 +310,15 @@ def says_that_its_node_is_gone(workspace):
         is_back()
         node.kill()
         is_gone("")
-        expect(browser.text("#nodes .node .tag") == "unknown", "the card of the node says " + browser.text("#nodes .node .tag"))
+        expect(browser.text("#glance-nodes .tag") == browser.text("#nodes .node .tag") == "unknown", "the node is " + browser.text("#glance-nodes .tag"))
         shoot(browser, workspace, "gone")
-        for view in ("range/1", "ring", "commands", "users", ""):
+        for view in ("nodes", "ranges", "keyspaces", "keys", "jobs", "commands", "users", ""):
             browser.click("#views [href='#%s']" % view)
             is_gone(view)
         node.start()
         is_back()
-        browser.click("[data-shows=range]")
+        go_to(browser, "ranges")
+        browser.click("#ranges [href='#range/1']")
         browser.until("document.querySelector('#timeline .event') !== null", "the events of a range")
         node.kill()
         is_gone("range/1")
@@ -308,7 +432,12 @@ def follows_the_role(workspace):
         browser.submit("#token", password)
 
     def shown():
-        return set(browser.value("[...document.querySelectorAll('main .act, #views a')].filter(e => e.checkVisibility()).map(e => e.innerText)"))
+        words = set()
+        for page, drawn in (("nodes", "#nodes .node"), ("ranges", "#ranges tbody tr"), ("keyspaces", "#keyspaces tbody tr")):
+            go_to(browser, page)
+            browser.until("document.querySelector('%s') !== null" % drawn, "the page " + page)
+            words |= set(browser.value("[...document.querySelectorAll('main .act, #views a')].filter(e => e.checkVisibility()).map(e => e.innerText)"))
+        return words
 
     try:
         browser.open("http://127.0.0.1:%d/" % node.admin)
@@ -323,10 +452,10 @@ def follows_the_role(workspace):
                 browser.click("#log-out")
                 browser.until("!window.leaves && document.readyState === 'complete'", "the page after the logout")
             log_in(name, "pä ss:" + role)
-            browser.until("!board.hidden && document.querySelector('#ranges tbody tr') !== null", "the board")
+            browser.until("!board.hidden", "the board")
             expect(browser.text("#caller-name") == "%s · %s" % (name, role), "who has logged in")
             seen[role] = shown()
-        expect(seen["viewer"] == {"Cluster", "Range", "Ring", "Commands", "Protocols"}, "a viewer sees %s" % seen["viewer"])
+        expect(seen["viewer"] == {"Overview", "Nodes", "Ranges", "Keyspaces", "Keys", "Jobs", "Commands"}, "a viewer sees %s" % seen["viewer"])
         expect("Drain" in seen["operator"] and seen["admin"] - seen["operator"] == {"Users", "Decommission", "Change", "New keyspace…", "Add a node…"},
                "the buttons of the roles: %s" % seen)
         browser.click("[data-shows=users]")
@@ -342,10 +471,7 @@ def follows_the_role(workspace):
             expect(client("AUTH", "new", "secret") == b"OK" and client("GET", "new:1") is None, "the new user logs in")
         expect(odd in browser.text("#users") and browser.value("users.querySelector('img')") is None, "a name stays text")
         expect(browser.value("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]', "a secret is kept")
-        shoot(browser, workspace, "users")
-        browser.size(390, 800, dark=True, mobile=True)
-        fits(browser, 390)
-        shoot(browser, workspace, "users-phone")
+        look_at(browser, workspace, "users", "#users td")
         set_user(node, "ada", enabled=False)
         browser.until("document.readyState === 'complete' && !gate.hidden && users.tBodies[0].rows.length === 0", "the end of the login")
         clean(browser, node.admin, allowed=("400", "401", "403"))
@@ -375,7 +501,7 @@ def draws_series(workspace):
 
     try:
         browser.size(1280, 900)
-        browser.open("http://127.0.0.1:%d/" % node.admin)
+        browser.open("http://127.0.0.1:%d/#series" % node.admin)
         browser.until("!document.getElementById('board').hidden", "the board")
         find("one", "#plot-facts", "1 sample ")
         expect(path("dots").count("M") == 1, "one sample is a dot")
@@ -412,7 +538,7 @@ def keeps_backups(workspace):
 
     try:
         browser.size(390, 800, mobile=True)
-        browser.open("http://127.0.0.1:%d/" % node.admin)
+        browser.open("http://127.0.0.1:%d/#jobs" % node.admin)
         click("#new-backup", "is complete")
         click("#backups [aria-label^=Restore]", "From 2")
         browser.enter("#restore-keyspace", "default")
@@ -420,6 +546,9 @@ def keeps_backups(workspace):
         fits(browser, 390)
         shoot(browser, workspace, "backups-phone")
         click("#restore-form button", "is restored: copy")
+        look_at(browser, workspace, "jobs", "#backups td")
+        go_to(browser, "overview")
+        shows(browser, "#glance-backups", " s ago")
         clean(browser, node.admin)
     finally:
         browser.close()
@@ -456,8 +585,8 @@ def is_used_as_by_a_user(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, says_that_its_node_is_gone, keeps_tls_and_login_while_gone, links_only_where_a_browser_can_go,
-                  asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
+    for check in (shows_the_cluster, browses_keys, says_that_its_node_is_gone, keeps_tls_and_login_while_gone,
+                  links_only_where_a_browser_can_go, asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

@@ -9,20 +9,17 @@ import json
 import os
 import re
 import signal
+import subprocess
 import urllib.parse
 
 from browser import Browser
-from cluster import Cluster, Runner, expect, wait_for
+from cluster import BINARY, Cluster, Runner, expect, wait_for
 from run_admin import TOKEN, ask, single
-from run_console import CONTRAST, SHOTS, clean, shoot
+from run_console import MARKUP, clean, look_at, shows
 
-MARKUP = "<img/src=x>"
 ELECTIONS = {"raft": ["pre-vote", "candidate", "vote-granted", "vote-counted", "leader", "follower", "first-commit"],
              "multipaxos": ["prepare", "promise", "promise-counted", "accept", "leader", "follower", "first-commit"],
              "zab": ["discovery", "epoch-accepted", "epoch-counted", "synchronization", "leader", "follower", "broadcast"]}
-# The first element that ends beyond the screen, or that hides a part of its table.
-CUT_OFF = """[...document.querySelectorAll('header *, main *, dialog *')].find((e) => e.checkVisibility() && !e.closest('svg') &&
-  (e.getBoundingClientRect().right > %d + 0.5 || (e.matches('.scroll, ol') && e.scrollWidth > e.clientWidth)))?.outerHTML.slice(0, 200)"""
 
 
 def post(node, path, body, token=None, **headers):
@@ -63,23 +60,6 @@ def console_of(workspace, node, view="", allowed=()):
         clean(browser, node.admin, allowed)
     finally:
         browser.close()
-
-
-def look_at(browser, workspace, name, *selectors):
-    for width, dark in ((400, False), (400, True), (1280, True), (1280, False)):
-        browser.size(width, 900, dark=dark)
-        browser.until("innerWidth === %d" % width, "the width")
-        cut = browser.value(CUT_OFF % width)
-        expect(not cut, "%s at %d px is cut off: %s" % (name, width, cut))
-        for selector in selectors:
-            ratio = browser.value(CONTRAST % json.dumps(selector))
-            expect(ratio >= 4.5, "contrast of %s, dark %s: %.1f" % (selector, dark, ratio))
-        if SHOTS:
-            shoot(browser, workspace, "%s-%d-%s" % (name, width, "dark" if dark else "light"))
-
-
-def shows(browser, selector, text):
-    browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector))
 
 
 def timeline_with(browser, range_id, wanted):
@@ -156,19 +136,40 @@ def protocols_at_work(workspace):
         for name, kinds in (("hinted", {"hint-noted", "hint-delivered"}), ("sites", {"site-sent"}), ("unread", {"merkle-differs", "rows-fetched"})):
             wait_for(lambda: kinds <= kinds_of(first, ranges[name][1]), "%s in %s" % (kinds, name), 20, 0.1)
         check_ring(browser, workspace, first)
-        browser.value("location.hash = ''")
+        browser.click("[data-shows=keyspaces]")
         browser.until("document.querySelector('#keyspace-figures').innerText.includes('/s')", "rates by keyspace")
         repairs = browser.value("[...document.querySelectorAll('#keyspace-figures tr')].find((r) => r.cells[0].innerText === 'hinted').cells[7].innerText")
         expect(int(repairs) >= 1, "the delivered hint is a repair of its keyspace")
-        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g).reduce((sum, n) => sum + +n, 0) === 2",
+        look_at(browser, workspace, "keyspaces", "#keyspace-figures td", "#keyspaces a")
+        browser.click("[data-shows=ranges]")
+        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g)?.reduce((sum, n) => sum + +n, 0) === 2",
                       "a legend of the shown keyspace")
         expect(not browser.value("!!document.querySelector('[aria-label=\"Split range %d\"]')" % ranges["raft"][1]), "a whole keyspace offers a split")
-        look_at(browser, workspace, "cluster", "#keyspace-figures td")
+        check_no_leader(browser, cluster, [ranges[name][1] for name in ("quorum", "sites")])
+        look_at(browser, workspace, "ranges", "#ranges td.count", "#legend li")
     logs = ""
     for node in cluster.nodes:
         with open(os.path.join(node.directory, "log")) as log:
             logs += log.read()
     expect("configuration: voters 1, 2, 3" in logs and not re.search(r" $", logs, re.M), "the log names the voters, and no line ends blank")
+
+
+def check_no_leader(browser, cluster, convergent):
+    """Nothing claims a leader for a range of quorum or sites, and all counts of ranges agree."""
+    node = cluster.nodes[0]
+    for range_id in convergent:
+        wait_for(lambda: get(node, "/v1/ranges/%d" % range_id)["state"] == "healthy", "range %d is healthy" % range_id)
+        expect(get(node, "/v1/ranges/%d" % range_id)["leader"] is None, "range %d has a leader" % range_id)
+        done = subprocess.run([BINARY, "range", "transfer", str(range_id), "--to", "2", "--address", "127.0.0.1:%d" % node.admin],
+                              capture_output=True, text=True, timeout=20)
+        expect(done.returncode != 0 and "no single leader" in done.stderr, "the transfer of range %d: %s" % (range_id, done))
+        expect(not browser.value("!!document.querySelector('[aria-label=\"Transfer range %d\"]')" % range_id), "a transfer is offered")
+    browser.enter("#keyspace", "quorum")
+    shows(browser, "#legend", "1 range with no single leader")
+    wait_for(lambda: sum(get(one, "/v1/cluster")["ranges"]["led_here"] for one in cluster.nodes) == 6, "leaders of only the six other ranges")
+    for selector, text in (("#n-ranges", "10, with"), ("#verdict-more", "10 ranges"), ("#glance-ranges", "10 ranges"), ("#n-keyspaces", "10 ranges"),
+                           ("#nodes", "of its 10 ranges")):
+        expect(text in browser.value("document.querySelector('%s').textContent" % selector), "%s does not say %s" % (selector, text))
 
 
 def check_ring(browser, workspace, node):
@@ -185,6 +186,7 @@ def check_ring(browser, workspace, node):
 
 
 def check_new_keyspace(browser, workspace, node):
+    browser.click("[data-shows=keyspaces]")
     browser.click("#new-keyspace")
     browser.enter("[name=name]", MARKUP)
     browser.click("#keyspace-yes")
@@ -231,7 +233,7 @@ def check_tree(browser, workspace, node, number, range_id):
 
 def check_retention(browser, node):
     make_keyspace(node, "heat", retention="30d")
-    browser.value("location.hash = ''")
+    browser.click("[data-shows=keyspaces]")
     browser.click("[aria-label='Change keyspace heat']")
     browser.enter("[name=replication_factor]", "")
     expect(not browser.value("document.querySelector('#keyspace-form').checkValidity()"), "an emptied number of copies passes")
@@ -261,7 +263,7 @@ def check_box(browser, workspace, node, number):
 def keyspace_tree_and_box(workspace):
     node = single(workspace, {"cluster.ranges": 2})
     with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
-        shows(browser, "#verdict-more", "1 replica each")
+        shows(browser, "#verdict-more", "1 copy of each key")
         number, range_id = check_new_keyspace(browser, workspace, node)
         check_tree(browser, workspace, node, number, range_id)
         check_retention(browser, node)
@@ -269,11 +271,12 @@ def keyspace_tree_and_box(workspace):
         bound = MARKUP + "https://shop.example/" * 20 + "\x07"
         split = "/v1/ranges/%d/split?key=%s" % (range_id, urllib.parse.quote(bound, safe=""))
         wait_for(lambda: ask(node.admin, "POST", split).status == 202, "the split")
-        browser.value("location.hash = ''")
+        browser.click("[data-shows=ranges]")
         shows(browser, "#ranges", MARKUP + "…")
         shows(browser, "#ranges", '/\\x07"')
+        look_at(browser, workspace, "long-bound", "#ranges td.bounds")
+        browser.click("[data-shows=keyspaces]")
         shows(browser, "#keyspace-figures", "default")
-        look_at(browser, workspace, "long-bound", "td.bounds")
         browser.click("[aria-label='Delete keyspace pages']")
         expect(browser.value("document.querySelector('#asker-yes').disabled"), "a keyspace is deleted without its name")
         browser.enter("#asker input", "pages")

@@ -39,7 +39,7 @@ function backupRow(backup) {
     make("td", "wide", id),
     make("td", "", moment(backup.at_ms)),
     make("td", "num", sizeText(backup.bytes)),
-    make("td", "", backup.damage || names.join(", ")),
+    make("td", "wide", backup.damage || names.join(", ")),
     holding("td", "", holding("div", "acts", ...actions)),
   );
 }
@@ -70,6 +70,7 @@ export async function showBackups() {
     names = stores.map((store) => store.store),
     chosen = choice.value;
   $("backups-card").hidden = stores.length === 0;
+  $("no-backups").hidden = stores.length > 0;
   if (stores.length === 0) return;
   if (names.join() !== [...choice.options].map((option) => option.value).join())
     choice.replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));

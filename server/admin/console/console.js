@@ -1,27 +1,32 @@
 // The clockwork of the console: which view shows, and how often each part asks the node. No part waits for another,
 // so that an outage, in which ranges answer slowly, shows at once.
 import { access, ask, askJson, explained, reason, Unauthorized, watched } from "/console/api.js";
+import { backupsFailed, showBackups } from "/console/backups.js";
 import { showCommands } from "/console/commands.js";
-import { aimAtView, showDecisions, showGone, showHealth, showJobs, showSlow } from "/console/health.js";
+import { aimAtView, showGone, showHealth } from "/console/health.js";
+import { clusterCharts, nodeCharts } from "/console/history.js";
+import { indexesFailed, showIndexes } from "/console/indexes.js";
+import { showDecisions, showJobs } from "/console/jobs.js";
+import { showKeys } from "/console/keys.js";
 import { showKeyspaceFigures, showKeyspaces } from "/console/keyspaces.js";
-import { parseMetrics } from "/console/metrics.js";
 import { showNodes } from "/console/nodes.js";
+import { showBackupsAtAGlance, showGlance, showNodesAtAGlance } from "/console/overview.js";
 import { $, showConnection, state } from "/console/page.js";
 import { leaderships, loadRanges, rangeButtons, showRanges } from "/console/ranges.js";
+import { showResources, showSlow } from "/console/resources.js";
 import { showRing } from "/console/ring.js";
 import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
-import { forgetFigures, showFigures } from "/console/tiles.js";
 import { forgetTimeline, showTimeline } from "/console/timeline.js";
-import { backupsFailed, showBackups } from "/console/backups.js";
-import { indexesFailed, showIndexes } from "/console/indexes.js";
 import { showTransactions, transactionsFailed } from "/console/transactions.js";
 import { forgetTree, showTree } from "/console/tree.js";
 import { showUsers, usersFailed } from "/console/users.js";
 import "/console/series.js";
 
 const LOOK_MS = 100; // for what is due
-const view = { name: "", range: null, drawn: null, locked: false, outage: false, moving: false, decided: 0 };
+// These views belong to the page of another name. Any other view is a page by itself.
+const PAGE_OF = { range: "ranges", ring: "ranges", transactions: "ranges", indexes: "keys", series: "keys" };
+const view = { name: "", range: null, drawn: null, locked: false, outage: false, moving: false };
 
 // Nothing of the last login stays for the next one.
 function showGate(why) {
@@ -52,7 +57,7 @@ async function askCluster() {
   const [cluster, nodes, jobs] = await Promise.all(
     ["/v1/cluster", "/v1/nodes", "/v1/jobs"].map((path) => askJson(path)),
   );
-  Object.assign(state, { nodes, keyspaces: cluster.keyspaces });
+  Object.assign(state, { nodes, keyspaces: cluster.keyspaces, rangeCount: cluster.copies.ranges });
   nodes
     .map((n) => n.id)
     .sort((a, b) => a - b)
@@ -62,6 +67,7 @@ async function askCluster() {
   view.outage = cluster.status === "failing";
   view.moving ||= jobs.length > 0;
   showHealth(cluster);
+  showGlance(cluster, jobs);
   showJobs(jobs);
   showNodes(nodes, leaderships());
   showKeyspaces(cluster.keyspaces);
@@ -76,9 +82,9 @@ function clusterFailed(error) {
   if (view.locked) return;
   state.gone = true;
   showConnection(false, reason(error));
-  forgetFigures();
   if (!$("board").hidden) {
     showNodes(state.nodes, leaderships());
+    showNodesAtAGlance();
     return showGone(error);
   }
   $("loading").className = "notice error";
@@ -87,19 +93,8 @@ function clusterFailed(error) {
   notice.hidden = false;
 }
 
-async function askFigures() {
-  const [text, figures, decisions, slow] = await Promise.all([
-    ask("/metrics").then((reply) => reply.text()),
-    ...["/v1/node/keyspaces", "/v1/balancer/decisions"].map((path) => askJson(path)),
-    document.body.dataset.role === "viewer" ? [] : askJson("/v1/node/slow-commands?limit=10"),
-  ]);
-  const decided = decisions[0]?.at_ms ?? 0;
-  view.moving ||= decided !== view.decided;
-  view.decided = decided;
-  showFigures({ at: performance.now(), metrics: parseMetrics(text) });
-  showKeyspaceFigures(figures);
-  showDecisions(decisions);
-  showSlow(slow);
+async function askOverview() {
+  showNodesAtAGlance(await clusterCharts.refresh());
 }
 
 function askRanges() {
@@ -140,34 +135,34 @@ function insideFailed(error) {
   $("range-wrong").textContent = sentence(reason(error)) + ".";
 }
 
-// A task with a view runs only while that view shows and the node answers, and less often after it has failed.
-// `period`: from the end of one run to the next, in ms.
+const tell = (id) => (error) => ($(id).textContent = reason(error));
+
+// A task with views runs only while one of them shows and the node answers, and less often after it has failed.
+// `period`: from the end of one run to the next, in ms. It is 2 s unless the task has its own.
 const tasks = [
-  { run: () => watched(askCluster(), clusterFailed), period: () => 2000, failed: clusterFailed },
-  { view: "cluster", run: askFigures, period: () => 2000, failed: forgetFigures },
-  { view: "cluster", run: showTransactions, period: () => 2000, failed: transactionsFailed },
-  { view: "cluster", run: showBackups, period: () => 2000, failed: backupsFailed },
-  { view: "cluster", run: showIndexes, period: () => 2000, failed: indexesFailed },
+  { run: () => watched(askCluster(), clusterFailed), failed: clusterFailed },
+  { views: ["overview"], run: askOverview, failed: tell("cluster-missing") },
+  { views: ["overview"], run: showBackupsAtAGlance, period: () => 10000, failed: tell("glance-backups") },
+  { views: ["nodes"], run: () => nodeCharts.refresh(), failed: tell("nodes-missing") },
+  { views: ["nodes"], run: showResources, failed: tell("t-memory-sub") },
+  { views: ["nodes"], run: showSlow, failed: tell("n-slow") },
   {
-    view: "cluster",
+    views: ["nodes", "ranges"],
     run: askRanges,
-    period: () => (view.moving ? 1000 : 4000),
-    failed: (error) => {
-      $("n-ranges").textContent = reason(error);
-    },
+    period: () => (view.moving ? 1000 : 4000) + state.rangeCount,
+    failed: tell("n-ranges"),
   },
-  { view: "users", run: showUsers, period: () => 2000, failed: usersFailed },
-  { view: "range", run: askRange, period: () => 2000 },
-  { view: "range", run: askInside, period: () => 500, failed: insideFailed },
-  {
-    view: "ring",
-    run: showRing,
-    period: () => 2000,
-    failed: (error) => {
-      $("n-ring").textContent = reason(error);
-    },
-  },
-].map((task) => ({ ...task, ended: 0, failures: 0, running: false, due: true }));
+  { views: ["range"], run: askRange },
+  { views: ["range"], run: askInside, period: () => 500, failed: insideFailed },
+  { views: ["ring"], run: showRing, failed: tell("n-ring") },
+  { views: ["transactions"], run: showTransactions, failed: transactionsFailed },
+  { views: ["keyspaces"], run: async () => showKeyspaceFigures(await askJson("/v1/node/keyspaces")) },
+  { views: ["keys"], run: showKeys },
+  { views: ["indexes"], run: showIndexes, failed: indexesFailed },
+  { views: ["jobs"], run: showBackups, failed: backupsFailed },
+  { views: ["jobs"], run: showDecisions, failed: tell("n-decisions") },
+  { views: ["users"], run: showUsers, failed: usersFailed },
+].map((task) => ({ period: () => 2000, ...task, ended: 0, failures: 0, running: false, due: true }));
 
 async function runTask(task) {
   Object.assign(task, { running: true, due: false });
@@ -180,32 +175,36 @@ async function runTask(task) {
     else task.failed?.(error);
   }
   Object.assign(task, { running: false, ended: performance.now() });
+  runWhatIsDue(); // The tasks of a view have waited for the first answer about the cluster.
 }
 
 function runWhatIsDue() {
   if (document.hidden || view.locked) return;
   for (const task of tasks) {
-    const periods = task.view ? Math.min(1 + task.failures, 5) : 1;
-    task.due ||= state.stale || performance.now() >= task.ended + periods * task.period();
-    const shows = !task.view || (task.view === view.name && !$("board").hidden && !state.gone);
+    const periods = task.views ? Math.min(1 + task.failures, 5) : 1;
+    task.due ||= state.stale || (!task.running && performance.now() >= task.ended + periods * task.period());
+    const shows = !task.views || (task.views.includes(view.name) && !$("board").hidden && !state.gone);
     if (task.due && shows && !task.running) runTask(task);
   }
   state.stale = false;
 }
 
-// #ring, #commands, #users, #range/7, or else the cluster.
+// An address is the name of a view, such as #nodes, and maybe more: #range/7. Any other address shows the overview.
 function followAddress() {
-  const [, name = "cluster", range = 1] = /^#(ring|commands|users|range)(?:\/(\d{1,15}))?$/.exec(location.hash) ?? [];
-  Object.assign(view, { name, range: Number(range) });
-  for (const section of document.querySelectorAll("[data-view]")) section.hidden = section.dataset.view !== name;
-  for (const link of $("views").children) link.ariaCurrent = link.dataset.shows === name ? "page" : null;
-  if (name === "range") $("views").querySelector("[data-shows=range]").href = "#range/" + view.range;
-  $("board").classList.toggle("brief", name !== "cluster");
+  const sections = [...document.querySelectorAll("[data-view]")],
+    [named, rest = ""] = location.hash.slice(1).split("/");
+  const name = sections.some((section) => section.dataset.view === named) ? named : "overview";
+  if (name !== view.name) scrollTo(0, 0);
+  view.name = name;
+  if (name === "range") view.range = /^\d{1,15}$/.test(rest) ? Number(rest) : 1;
+  for (const section of sections) section.hidden = section.dataset.view !== name;
+  for (const link of $("views").children)
+    link.ariaCurrent = link.dataset.shows === (PAGE_OF[name] ?? name) ? "page" : null;
+  for (const link of document.querySelectorAll(".tabs a")) link.ariaCurrent = link.hash === "#" + name ? "page" : null;
+  $("board").classList.toggle("brief", name !== "overview");
   $("range-number").value = view.range;
   if (name === "range" && view.drawn !== view.range) forgetRange();
-  forgetFigures();
   aimAtView();
-  scrollTo(0, 0);
   state.stale = true;
   runWhatIsDue();
 }
@@ -220,7 +219,7 @@ $("gate").addEventListener("submit", (event) => {
 });
 $("log-out").addEventListener("click", () => location.reload());
 // A page that is opened by a link carries no token, so this one asks and shows the answer.
-for (const link of document.querySelectorAll("footer nav a")) {
+for (const link of document.querySelectorAll("footer nav a:not(#to-protocols)")) {
   link.addEventListener("click", async (event) => {
     if (!access.token) return;
     event.preventDefault();

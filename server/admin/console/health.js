@@ -1,17 +1,15 @@
-// How the cluster is, and what goes on in it: warnings, jobs, decisions and slow commands.
-import { access, ask, explained, isSilence } from "./api.js";
-import { confirmFirst } from "./asker.js";
+// The verdict at the top of every page: how the cluster is, what is wrong, and what to do.
+import { access, explained, isSilence } from "./api.js";
 import { consoleLink } from "./nodes.js";
-import { $, action, colour, fillTable, holding, make, meter, nodeName, state } from "./page.js";
-import { age, clock, count, seconds, sentence, sizeText, timeOfDay } from "./text.js";
+import { $, holding, make, nodeName, state } from "./page.js";
+import { count, sentence, timeOfDay } from "./text.js";
 
-const DECISIONS = 8;
 const lastVerdict = { node: 0, at: 0 };
 
 // Nothing where the keyspaces differ.
 function replicasText({ keyspaces, nodes }) {
   const counts = new Set(keyspaces.map((k) => Math.min(k.replication_factor, nodes.total)));
-  return counts.size === 1 ? `, ${count([...counts][0], "replica")} each` : "";
+  return counts.size === 1 ? `, ${count([...counts][0], "copy", "copies")} of each key` : "";
 }
 
 // What stands between backticks is a command.
@@ -39,7 +37,7 @@ export function showHealth(cluster) {
           : "No further node may fail.";
   $("verdict-more").textContent =
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
-    `${count(cluster.ranges.total, "range")}${replicasText(cluster)}. ${spare}`;
+    `${count(copies.ranges, "range")}${replicasText(cluster)}. ${spare}`;
   $("messages").replaceChildren(
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
@@ -48,9 +46,6 @@ export function showHealth(cluster) {
     }),
   );
   $("whoami").textContent = `node ${cluster.node} of cluster ${cluster.id.slice(0, 8)}`;
-  const self = state.nodes.find((n) => n.self);
-  $("whose").textContent = `Node ${cluster.node}${self ? ", " + self.client_addr : ""}: this node alone`;
-  $("own-colour").className = "swatch " + colour(cluster.node);
   $("version").textContent = "Cairn " + cluster.version;
   document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · node " + cluster.node;
 }
@@ -87,68 +82,4 @@ export function showGone(error) {
   $("others").replaceChildren(...others.map(otherNode));
   aimAtView();
   document.title = "● Cairn · " + verdict.toLowerCase();
-}
-
-function cancelJob(job) {
-  confirmFirst("Cancel a job", sentence(job.text) + ".", () => ask("/v1/jobs/" + encodeURIComponent(job.id), "DELETE"));
-}
-
-function jobLine(job) {
-  const { done, total, unit } = job.progress;
-  const amount = unit === "bytes" ? sizeText(done) + " of " + sizeText(total) : `${done} of ${count(total, "range")}`;
-  const what = holding("span", "", make("span", "tag " + job.state, job.state), " " + sentence(job.text));
-  what.append(...job.blocked_by.map((why) => make("small", "", sentence(why))));
-  const cancel = action("Cancel…", "Cancel " + job.id, () => cancelJob(job));
-  return holding(
-    "div",
-    "job " + job.state,
-    what,
-    meter(total ? done / total : 0),
-    make("span", "count", amount),
-    cancel,
-  );
-}
-
-export function showJobs(jobs) {
-  $("jobs-card").hidden = jobs.length === 0;
-  $("n-jobs").textContent = count(jobs.length, "job");
-  $("jobs").replaceChildren(...jobs.map(jobLine));
-}
-
-export function showDecisions(decisions) {
-  $("decisions-card").hidden = decisions.length === 0;
-  $("decisions").replaceChildren(
-    ...decisions.slice(0, DECISIONS).map((d) => {
-      const item = make("li");
-      item.append(
-        make("span", "count", age(Math.max(0, (Date.now() - d.at_ms) / 1000)) + " ago"),
-        make("span", "count", d.by),
-        make("span", "", sentence(d.text)),
-      );
-      return item;
-    }),
-  );
-}
-
-export function showSlow(commands) {
-  $("slow").hidden = commands.length === 0;
-  const self = state.nodes.find((n) => n.self);
-  $("n-slow").textContent =
-    (commands.length ? "the newest" : "none") + " from clients of node " + (self ? self.id : "");
-  fillTable(
-    "slow",
-    commands.map((command) => {
-      const row = make("tr"),
-        text = command.arguments.join(" "),
-        what = make("td", "command", text);
-      what.title = text;
-      row.append(
-        make("td", "", clock(command.at)),
-        make("td", "num", seconds(command.duration_us / 1e6).join(" ")),
-        what,
-        make("td", "", command.client_name || command.client),
-      );
-      return row;
-    }),
-  );
 }

@@ -39,6 +39,7 @@ export async function showIndexes() {
     labels = indexes.map(label),
     choice = $("query-index");
   $("indexes-card").hidden = indexes.length === 0;
+  $("no-indexes").hidden = indexes.length > 0;
   $("n-indexes").textContent = plain.format(indexes.length);
   fillTable("indexes", indexes.map(indexRow));
   if (JSON.stringify(labels) !== JSON.stringify(known.map(label))) {

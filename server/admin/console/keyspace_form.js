@@ -1,11 +1,30 @@
 // Makes a keyspace, or changes one. The node judges the choices.
 import { ask, askJson, explained } from "./api.js";
-import { $, holding, make, state } from "./page.js";
+import { $, holding, isConvergent as convergent, make, state } from "./page.js";
 import { sentence } from "./text.js";
 
 const CONVERGENT = ["quorum", "sites"];
-const convergent = (k) => CONVERGENT.includes(k.consensus);
+const EVICTIONS = [
+  "noeviction",
+  ...["lru", "lfu", "random"].flatMap((order) => ["allkeys-" + order, "volatile-" + order]),
+  "volatile-ttl",
+];
+const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
+const nodeKnows = (name) => () => state.keyspaces.some((k) => name in k);
 const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] : "");
+
+// The size in the largest unit that keeps it exact.
+function exactSize(bytes) {
+  const power = UNITS.findLastIndex((_, i) => bytes % 1024 ** i === 0);
+  return `${bytes / 1024 ** power} ${UNITS[power]}`;
+}
+
+function parseSize(text) {
+  const [, number, unit = "B"] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)?\s*$/i.exec(text) ?? [];
+  const power = UNITS.findIndex((known) => known.toLowerCase() === unit.toLowerCase());
+  if (number === undefined || power < 0) throw new Error("a size is a number and one of " + UNITS.join(", "));
+  return Math.ceil(number * 1024 ** power);
+}
 
 // `name`: the member of the request. `fixed`: it is chosen at the creation only. `applies`: to a keyspace with these
 // choices. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node; only one
@@ -80,6 +99,16 @@ const FIELDS = [
     nullable: true,
     applies: (k) => !convergent(k),
   },
+  {
+    name: "max_bytes",
+    label: "Size limit",
+    usual: "none, or 2 GiB",
+    nullable: true,
+    read: (k) => (k.max_bytes ? exactSize(k.max_bytes) : ""),
+    write: (text) => (text.trim() === "" ? 0 : parseSize(text)),
+    applies: nodeKnows("max_bytes"),
+  },
+  { name: "eviction", label: "Eviction", choices: EVICTIONS, applies: nodeKnows("eviction") },
 ];
 
 const form = $("keyspace-form");

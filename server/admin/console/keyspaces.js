@@ -2,8 +2,8 @@
 import { ask } from "./api.js";
 import { confirmFirst } from "./asker.js";
 import { editKeyspace } from "./keyspace_form.js";
-import { $, action, fillTable, holding, make, offerKeyspaces } from "./page.js";
-import { count, seconds, short } from "./text.js";
+import { $, action, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
+import { count, plain, seconds, short, sizeText } from "./text.js";
 
 let before = null; // the figures of the last turn
 
@@ -26,6 +26,16 @@ function deleteKeyspace({ name, ranges }) {
   confirmFirst("Delete keyspace " + name, text, () => ask("/v1/keyspaces/" + encodeURIComponent(name), "DELETE"), name);
 }
 
+// A cluster with fewer nodes keeps fewer copies than the keyspace asks for.
+const copiesText = ({ replication_factor: wanted }) =>
+  state.nodes.length < wanted ? `${state.nodes.length} of ${wanted}` : wanted;
+
+function limitCell(k) {
+  const cell = make("td", "bounds wide", k.max_bytes ? `${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
+  cell.hidden = $("limit-head").hidden;
+  return cell;
+}
+
 function keyspaceRow(k) {
   const acts = holding(
     "div",
@@ -38,19 +48,24 @@ function keyspaceRow(k) {
   return holding(
     "tr",
     "",
-    make("td", "id bounds", k.name),
+    holding("td", "id bounds", k.number === null ? k.name : linkTo("#keys/" + encodeURIComponent(k.name), k.name)),
     make("td", "num", k.number ?? "–"),
     make("td", "", k.consensus),
-    make("td", "num", k.replication_factor),
+    make("td", "num", copiesText(k)),
     make("td", "bounds wide", waitsFor(k)),
     make("td", "", k.sharding),
     make("td", "", k.compaction.strategy),
+    limitCell(k),
     make("td", "num", k.ranges),
     holding("td", "wide", acts),
   );
 }
 
 export function showKeyspaces(keyspaces) {
+  const ranges = keyspaces.reduce((sum, k) => sum + k.ranges, 0);
+  $("n-keyspaces").textContent =
+    `${count(keyspaces.length, "keyspace")}; with the system range, the cluster has ${plain.format(ranges + 1)} ranges`;
+  $("limit-head").hidden = !keyspaces.some((k) => "max_bytes" in k);
   fillTable("keyspaces", keyspaces.map(keyspaceRow));
   offerKeyspaces(
     $("series-keyspace"),
@@ -60,6 +75,7 @@ export function showKeyspaces(keyspaces) {
 
 export function showKeyspaceFigures(figures) {
   const now = performance.now();
+  if (before && now - before.at < 1000) return; // A rate over so short a time would be chance.
   fillTable(
     "keyspace-figures",
     figures.map((f) => {

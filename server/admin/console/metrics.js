@@ -21,30 +21,3 @@ export function total(metrics, name, wanted = {}) {
   }
   return sum;
 }
-
-// Upper bound -> count, of all series of a histogram that carry the labels.
-export function buckets(metrics, name, wanted = {}) {
-  const sums = new Map();
-  for (const { labels, value } of metrics.get(name + "_bucket") || []) {
-    if (!Object.entries(wanted).every(([k, v]) => labels[k] === v)) continue;
-    const bound = labels.le === "+Inf" ? Infinity : Number(labels.le);
-    sums.set(bound, (sums.get(bound) || 0) + value);
-  }
-  return sums;
-}
-
-export function quantile(now, before, q) {
-  const bounds = [...now.keys()].sort((a, b) => a - b);
-  const counts = bounds.map((b) => now.get(b) - (before.get(b) || 0));
-  const all = counts[counts.length - 1] || 0;
-  if (all <= 0) return null;
-  const wanted = q * all;
-  for (let i = 0; i < bounds.length; ++i) {
-    if (counts[i] < wanted) continue;
-    const low = i ? bounds[i - 1] : 0,
-      below = i ? counts[i - 1] : 0;
-    if (bounds[i] === Infinity) return low;
-    return low + ((bounds[i] - low) * (wanted - below)) / Math.max(counts[i] - below, 1);
-  }
-  return null;
-}

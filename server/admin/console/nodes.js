@@ -1,7 +1,7 @@
 // A card for each node.
 import { consoleUrl } from "./addresses.js";
 import { buttons, explain } from "./asker.js";
-import { $, colour, holding, make, meter, state } from "./page.js";
+import { $, colour, holding, make, state } from "./page.js";
 import { age, bytes, clock, count, short } from "./text.js";
 
 function factLines({ facts, state }) {
@@ -24,7 +24,6 @@ export function consoleLink(node) {
 export function showNodes(nodes, led) {
   const all = nodes.reduce((sum, n) => sum + n.bytes_held, 0),
     share = (node) => (all ? node.bytes_held / all : 0);
-  $("n-nodes").textContent = count(nodes.length, "member");
   $("nodes").replaceChildren(
     ...nodes.map((node) => {
       const card = make("div", "node" + (node.state === "reachable" ? "" : " down"));
@@ -39,16 +38,16 @@ export function showNodes(nodes, led) {
       const facts = [["Clients", node.client_addr]];
       if (node.state !== "reachable")
         facts.push(["Down since", node.down_since ? clock(node.down_since) : "before this node started"]);
-      facts.push(["Leads", `${led ? led.get(node.id) || 0 : "…"} of its ${count(node.ranges_held, "range")}`]);
+      facts.push(["Leads", `${led ? led.get(node.id) || 0 : "…"} of its ${count(node.ranges_held + 1, "range")}`]); // with the system range
       facts.push(
-        ["Share", `${bytes(node.bytes_held).join(" ")}, ${Math.round(100 * share(node))} % of all copies`],
+        ["Data", `${bytes(node.bytes_held).join(" ")}, ${Math.round(100 * share(node))} % of all`],
         ...factLines(node),
       );
       if (node.zone) facts.push(["Zone", node.zone]);
       facts.push(["Starts", node.incarnation || "not heard of"]);
       for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
       list.append(make("dt", "", "Admin"), holding("dd", "", consoleLink(node) ?? node.admin_addr));
-      card.append(name, list, meter(share(node)), nodeButtons(node));
+      card.append(name, list, nodeButtons(node));
       return card;
     }),
   );

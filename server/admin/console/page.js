@@ -2,7 +2,18 @@
 
 // `order`: a node's place among the others, for its colour. `stale`: the ranges have changed by a request.
 // `gone`: this node no longer tells how the cluster is.
-export const state = { nodes: [], keyspaces: [], ranges: null, order: new Map(), stale: false, gone: false };
+// `rangeCount`: all ranges with the system range, as every total of ranges in the console counts them.
+export const state = {
+  nodes: [],
+  keyspaces: [],
+  ranges: null,
+  rangeCount: 0,
+  order: new Map(),
+  stale: false,
+  gone: false,
+};
+export const isConvergent = (keyspace) => ["quorum", "sites"].includes(keyspace?.consensus);
+export const keyspaceNamed = (name) => state.keyspaces.find((keyspace) => keyspace.name === name);
 export const $ = (id) => document.getElementById(id);
 
 // Without a connection the page is stale, and the style sheet greys out its figures.
@@ -32,6 +43,8 @@ export function holding(tag, className, ...children) {
   element.append(...children);
   return element;
 }
+
+export const linkTo = (href, ...children) => Object.assign(holding("a", "", ...children), { href });
 
 export const nodeName = (node) => holding("span", "who", make("i", "swatch " + colour(node)), "node " + node);
 

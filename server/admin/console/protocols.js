@@ -8,7 +8,8 @@ const KEYSPACE = [["name", "Keyspace"]];
 const TABLES = [
   {
     of: "protocols", title: "Without faults", names: KEYSPACE, bar: "sets_per_s",
-    note: "Messages, round trips and syncs are those of all nodes, per SET.",
+    note: "“To Raft” is the rate divided by that of Raft. p50 and p99 are the times of a SET. Messages, round trips and syncs are those of all nodes, per SET. " +
+      "“Raft's p99 beside it” is the factor by which this keyspace slows a Raft keyspace on the same nodes.",
     figures: [
       ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
       ["messages", "Messages", 2], ["round_trips", "Round trips", 2], ["syncs", "Syncs", 3],
@@ -17,7 +18,7 @@ const TABLES = [
   },
   {
     of: "protocols", title: "A node is killed", names: KEYSPACE,
-    note: "A lost write was answered OK and is gone. A stale read missed a write that was answered before it, and that is not lost.",
+    note: "The first write is the time from the kill until another node answers OK; a dash says that none did. A lost write was answered OK and is gone. A stale read missed a write that was answered before it, and that is not lost.",
     figures: [["first_write_ms", "First write ms", 0], ["writes", "Writes", 0], ["lost", "Lost", 0], ["reads", "Reads", 0], ["stale", "Stale", 0]],
   },
   {
@@ -34,6 +35,29 @@ const TABLES = [
     figures: [["write", "Write", 2], ["read", "Runs per key", 2], ["space", "Space, mean", 2], ["space_peak", "Space, peak", 2], ["temporary", "Temporary", 2]],
   },
 ];
+// What the names of the rows stand for, as in server/cli/lab/bench and storage/compaction/simulator.cc.
+const MEANINGS = new Map([
+  ["raft", "One leader orders all writes, and answers when a majority has them on disk. This is the usual choice."],
+  ["multipaxos", "Multi-Paxos gives the same guarantees. Its new leader first learns the entries that it lacks."],
+  ["zab", "ZooKeeper's protocol gives the same guarantees. Its leader announces each commit in a message of its own."],
+  ["raft-all", "Raft that waits for the disks of all replicas. It takes no write while one is missing."],
+  ["raft-semi-sync", "Raft that waits for the leader's disk and the memory of one follower."],
+  ["raft-own-disk", "Raft that waits only for the leader's disk. A failover loses what was on its way."],
+  ["raft-memory", "Raft that answers from the leader's memory. A failover or a crash loses the newest writes."],
+  ["quorum", "No leader. Reads and writes each wait for two of three replicas, so a read meets the last write."],
+  ["quorum-r1-w1", "No leader, and one replica is enough for a read or a write. Reads can be stale."],
+  ["quorum-sloppy", "Like quorum, but stand-ins take writes for missing replicas. Both sides of a cut go on."],
+  ["sites", "Each site takes writes by itself and sends them to the others later. Reads can be stale."],
+  ["uniform", "This load overwrites all keys equally often."],
+  ["zipf", "This load overwrites a few keys far more often than the others."],
+  ["insert", "This load writes every key once."],
+  ["delete", "This load deletes a key with every second write."],
+  ["ttl", "This load writes new keys that expire."],
+  ["stcs", "Size-tiered compaction merges runs of a similar size."],
+  ["lcs", "Leveled compaction keeps one run in each level, and writes more so that reads search less."],
+  ["twcs", "Time-window compaction merges only what was written in the same window of time."],
+  ["ics", "Incremental compaction is size-tiered in small files, so that a merge needs little spare disk."],
+]);
 const HARMS = new Set(["errors", "lost", "stale", "cut_lost", "cut_stale"]);
 
 function element(tag, className, ...children) {
@@ -79,6 +103,14 @@ function cardsOf(run, table) {
     element("div", "scroll", element("table", "stacks", element("thead", "", head), element("tbody", "", ...lines))))];
 }
 
+// None if no row of the run has a name that is known here.
+function legendOf(run) {
+  const names = new Set(TABLES.flatMap((table) => (run[table.of] ?? []).flatMap((row) => table.names.map(([field]) => row[field]))));
+  const lines = [...MEANINGS].filter(([name]) => names.has(name)).flatMap(([name, text]) => [element("dt", "", name), element("dd", "", text)]);
+  if (!lines.length) return [];
+  return [element("section", "card bench", element("div", "head", element("h2", "", "What the rows are")), element("dl", "", ...lines))];
+}
+
 function parsed(text) {
   try {
     return JSON.parse(text) ?? {};
@@ -90,7 +122,7 @@ function parsed(text) {
 function show(text, origin) {
   const run = parsed(text), cards = TABLES.flatMap((table) => cardsOf(run, table));
   if (!cards.length) throw new Error("it has no figures of cairnd bench");
-  $("figures").replaceChildren(...cards);
+  $("figures").replaceChildren(...legendOf(run), ...cards);
   $("origin").textContent = origin;
   $("setting").textContent = shortened(run.setting, SETTING_MAX);
   $("wrong").hidden = true;

@@ -1,33 +1,33 @@
 // The table of ranges.
 import { ask, askJson, reason } from "./api.js";
 import { buttons } from "./asker.js";
-import { $, fillTable, holding, make, nodeName, state } from "./page.js";
+import { $, fillTable, holding, isConvergent, keyspaceNamed, make, nodeName, state } from "./page.js";
 import { boundsText, bytes, count, plain, short } from "./text.js";
 
-const RANGES_MAX = 5000,
-  ROWS = 50;
+const ROWS = 50;
 const OUTAGE_WAIT_MS = 300; // for leaders that the node already knows to be missing
-const table = { sort: ["id", 1], rows: ROWS, found: null };
+const table = { sort: ["id", 1], rows: ROWS, found: null, complete: false };
 
 // The first time, `shown` is called after each page.
 export async function loadRanges(outage, shown) {
   const all = [],
-    first = state.ranges === null;
+    first = !table.complete;
   for (let path = "/v1/ranges?limit=500" + (outage ? "&wait_ms=" + OUTAGE_WAIT_MS : ""); path;) {
     const reply = await ask(path);
     all.push(...(await reply.json()));
-    path = all.length < RANGES_MAX && /<([^>]+)>; rel="next"/.exec(reply.headers.get("Link") || "")?.[1];
+    path = /<([^>]+)>; rel="next"/.exec(reply.headers.get("Link") || "")?.[1];
     if (path && !first) continue;
     state.ranges = all;
+    table.complete = !path;
     shown();
   }
 }
 
 // Node -> how many ranges it leads. Null until they are known.
 export function leaderships(ranges = state.ranges) {
-  if (!ranges) return null;
+  if (!ranges || !table.complete) return null;
   const led = new Map();
-  for (const r of ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
+  for (const r of ranges) if (r.leader) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
   return led;
 }
 
@@ -35,7 +35,7 @@ export function rangeButtons(range) {
   const path = `/v1/ranges/${range.id}/`,
     holders = range.replicas.map((r) => r.node);
   const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
-  const keyspace = state.keyspaces.find((k) => k.name === range.keyspace);
+  const keyspace = keyspaceNamed(range.keyspace);
   const keepsBounds = keyspace && (keyspace.consensus !== "raft" || keyspace.sharding === "whole");
   return buttons(
     "range " + range.id,
@@ -48,7 +48,9 @@ export function rangeButtons(range) {
                 ["Merge", path + "merge"],
               ]),
           ["Move", path + "move", { from: holders, to: others }],
-          ["Transfer", path + "transfer", { to: holders.filter((id) => !range.leader || id !== range.leader.node) }],
+          ...(isConvergent(keyspace)
+            ? []
+            : [["Transfer", path + "transfer", { to: holders.filter((id) => id !== range.leader?.node) }]]),
         ]
       : [],
   );
@@ -85,7 +87,11 @@ function rangeRow(range) {
   row.append(holding("td", "id", link), bounds);
   const tag = make("td");
   tag.append(make("span", "tag " + range.state, range.state));
-  const leader = holding("td", "", range.leader ? nodeName(range.leader.node) : "none");
+  const convergent = isConvergent(keyspaceNamed(range.keyspace)),
+    known = range.state !== "leaderless" || range.local !== null;
+  const leader = range.leader
+    ? holding("td", "", nodeName(range.leader.node))
+    : make("td", convergent ? "count" : "", convergent ? "needs none" : "none");
   const replicas = make("td"),
     list = make("span", "replicas");
   for (const r of range.replicas) {
@@ -104,7 +110,9 @@ function rangeRow(range) {
             : "up to date"
           : r.snapshotting
             ? "receives a snapshot"
-            : count(r.lag, "entry", "entries") + " behind"
+            : range.leader
+              ? count(r.lag, "entry", "entries") + " behind"
+              : "no leader knows how far it is"
         : "unreachable");
     list.append(chip);
   }
@@ -114,8 +122,8 @@ function rangeRow(range) {
     leader,
     replicas,
     make("td", "num", range.leader ? short(farthest(range)) : "–"),
-    make("td", "num", plain.format(range.commit)),
-    make("td", "num", bytes(range.size_bytes).join(" ")),
+    make("td", "num", known && !convergent ? plain.format(range.commit) : "–"),
+    make("td", "num", known ? bytes(range.size_bytes).join(" ") : "–"),
     make("td", "num", short(range.commands_per_s) + "/s"),
     holding("td", "wide", rangeButtons(range)),
   );
@@ -136,9 +144,10 @@ export function showRanges() {
     head.removeAttribute("aria-sort");
     if (head.dataset.sort === key) head.setAttribute("aria-sort", direction > 0 ? "ascending" : "descending");
   }
-  $("n-ranges").textContent =
-    list.length === state.ranges.length
-      ? plain.format(list.length)
+  $("n-ranges").textContent = !table.complete
+    ? `${plain.format(state.ranges.length)} of ${plain.format(state.rangeCount)} so far`
+    : list.length === state.ranges.length
+      ? plain.format(list.length) + ", with the system range"
       : `${plain.format(list.length)} of ${plain.format(state.ranges.length)}`;
   $("more").hidden = list.length <= table.rows;
   $("no-ranges").hidden = list.length > 0;
@@ -151,7 +160,7 @@ async function findKey(event) {
   table.found = null;
   if (key !== "") {
     try {
-      table.found = (await askJson("/v1/ranges?key=" + encodeURIComponent(key))).id;
+      table.found = (await askJson(`/v1/ranges?${new URLSearchParams({ keyspace: $("keyspace").value, key })}`)).id;
     } catch (error) {
       $("n-ranges").textContent = reason(error);
       return;

@@ -1,5 +1,5 @@
 // Who leads which slots of a keyspace, and where its load is.
-import { $, colour, make, offerKeyspaces, state } from "./page.js";
+import { $, colour, isConvergent, keyspaceNamed, make, offerKeyspaces, state } from "./page.js";
 import { leaderships } from "./ranges.js";
 import { count, keysText, short } from "./text.js";
 
@@ -13,6 +13,24 @@ function drawnRanges(ranges) {
 }
 
 const pieceText = (p) => (p.range.keys ? "keys " + keysText(p.range) : `slots ${p.from}–${p.to}`);
+
+// A convergent keyspace has no leaders, so its map only shows which ranges answer.
+function showPeerSlots(ranges) {
+  const users = drawnRanges(ranges),
+    silent = users.filter((range) => range.state === "leaderless").length;
+  $("slots").replaceChildren(
+    ...users.map((range) => {
+      const bar = make("i", range.state === "leaderless" ? "none" : "peers");
+      bar.style.flexGrow = String(range.slots[1] - range.slots[0] + 1);
+      bar.title = `slots ${range.slots.join("–")}: nodes ${range.replicas.map((r) => r.node).join(", ")}`;
+      return bar;
+    }),
+  );
+  showLegend([
+    ["swatch peers", count(users.length - silent, "range") + " with no single leader"],
+    ...(silent ? [["swatch none", count(silent, "range") + " without an answer"]] : []),
+  ]);
+}
 
 function showSlots(ranges) {
   const users = drawnRanges(ranges),
@@ -42,6 +60,10 @@ function showSlots(ranges) {
   ]);
   const without = users.filter((r) => !r.leader).length;
   if (without) rows.push(["swatch none", count(without, "range") + " without a leader"]);
+  showLegend(rows);
+}
+
+function showLegend(rows) {
   $("legend").replaceChildren(
     ...rows.map(([swatch, text]) => {
       const item = make("li");
@@ -88,10 +110,13 @@ export function showMaps() {
     choice,
     state.keyspaces.map((k) => k.name),
   );
-  const ordered = state.keyspaces.some((k) => k.name === choice.value && k.sharding === "range");
-  $("n-slots").textContent = "who leads which " + (ordered ? "keys" : "of the 16384 hash slots");
-  if (!state.ranges) return;
-  showSlots(state.ranges);
+  const keyspace = keyspaceNamed(choice.value);
+  $("n-slots").textContent = isConvergent(keyspace)
+    ? `the consensus ${keyspace.consensus} has no single leader`
+    : "who leads which " + (keyspace?.sharding === "range" ? "keys" : "of the 16384 hash slots");
+  $("key").placeholder = `Find a key of ${choice.value}…`;
+  if (!leaderships()) return;
+  (isConvergent(keyspace) ? showPeerSlots : showSlots)(state.ranges);
   showHeat(state.ranges);
 }
 

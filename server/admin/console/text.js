@@ -15,11 +15,6 @@ export function bytes(n) {
   }
   return [n >= 100 || i === 0 ? n.toFixed(0) : n.toFixed(1), units[i]];
 }
-// A number that is round in its unit.
-export function scale(s) {
-  const [size, unit] = s < 0.9999e-3 ? [s * 1e6, "µs"] : s < 0.9999 ? [s * 1e3, "ms"] : [s, "s"];
-  return +size.toPrecision(3) + " " + unit;
-}
 export function seconds(s) {
   if (s < 1e-3) return [(s * 1e6).toFixed(0), "µs"];
   if (s < 1) return [(s * 1e3).toFixed(s < 0.01 ? 2 : s < 0.1 ? 1 : 0), "ms"];
@@ -38,7 +33,9 @@ export function clock(second) {
   return (
     new Date(second * 1000).toLocaleString(
       [],
-      ago < 43200 ? { timeStyle: "medium" } : { dateStyle: "medium", timeStyle: "short" },
+      ago < 43200
+        ? { timeStyle: "medium", hourCycle: "h23" }
+        : { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" },
     ) + ` (${age(Math.max(0, ago))} ago)`
   );
 }

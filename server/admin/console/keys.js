@@ -1,0 +1,165 @@
+// The list of the key browser. Its address is #keys/KEYSPACE/PREFIX/KEY, with each part percent-encoded.
+import { askJson, explained } from "./api.js";
+import { bytesElement, encodedOf, encodeTyped, typedOf } from "./bytes.js";
+import { $, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
+import { age, count, sizeText } from "./text.js";
+import { closeValue, openValue } from "./value.js";
+
+const PAGE_KEYS = 50,
+  KEY_CHARACTERS = 600; // A row shows so much of a key's percent-encoded form. The value's card shows all.
+// `left`: another page has shown meanwhile, so the keys are read anew.
+// `cursors` has the cursor of each page up to the one that shows. Only the search with the newest `turn` counts.
+const list = {
+  keyspace: null,
+  prefix: null,
+  key: undefined,
+  cursors: [""],
+  next: null,
+  turn: 0,
+  stops: false,
+  left: false,
+};
+
+const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
+  `#keys/${encodeURIComponent(keyspace)}/${prefix}`;
+
+function keyRow(found) {
+  const key = encodedOf(found, "key"),
+    start =
+      found.key === undefined
+        ? key.slice(0, KEY_CHARACTERS).replace(/%.?$/, "")
+        : encodeURIComponent(found.key.slice(0, KEY_CHARACTERS).toWellFormed());
+  const row = holding(
+    "tr",
+    "",
+    holding("td", "key", linkTo(`${listAddress()}/${key}`, bytesElement(start))),
+    holding("td", "", make("span", "tag", found.type)),
+    make("td", "num", found.bytes === null ? "–" : sizeText(found.bytes)),
+    make(
+      "td",
+      found.ttl_ms === null ? "num count" : "num",
+      found.ttl_ms === null ? "never" : "in " + age(found.ttl_ms / 1000),
+    ),
+    holding("td", "num", found.range === null ? "–" : linkTo("#range/" + found.range, found.range)),
+  );
+  row.dataset.key = key;
+  return row;
+}
+
+function markOpenKey() {
+  for (const row of $("keys").tBodies[0].rows) row.classList.toggle("found", row.dataset.key === list.key);
+}
+
+function showPage(page, searching) {
+  const percent = page.searched === null ? "" : ` ${Math.floor(100 * page.searched)} % of the keyspace is searched.`;
+  $("keys").hidden = page.keys.length === 0;
+  fillTable("keys", page.keys.map(keyRow));
+  markOpenKey();
+  $("keys-status").textContent = searching
+    ? `Searching: ${count(page.keys.length, "key")} so far.${percent}`
+    : `Page ${list.cursors.length}: ${count(page.keys.length, "key")}` +
+      (page.keys.length < 2 ? "" : page.ordered ? ", in order" : ", in no order") +
+      (page.next === null ? ". That is all." : page.keys.length < PAGE_KEYS ? "." + percent : "");
+  $("keys-progress").firstChild.style.width = 100 * (page.searched ?? 0) + "%";
+  const none = !searching && page.keys.length === 0 && page.hidden === 0 && page.next === null;
+  $("keys-note").textContent = [
+    ...(none
+      ? [
+          list.cursors.length > 1
+            ? "There is no further key."
+            : list.prefix
+              ? "No key begins with that."
+              : "This keyspace has no keys.",
+        ]
+      : []),
+    ...(page.hidden ? [`Your rules hide ${count(page.hidden, "key")} of this page.`] : []),
+    ...(page.keyspace !== list.keyspace ? [`A prefix rule keeps these keys in the keyspace ${page.keyspace}.`] : []),
+  ].join(" ");
+}
+
+function showButtons(searching) {
+  $("keys-stop").hidden = $("keys-progress").hidden = !searching;
+  $("keys-previous").disabled = searching || list.cursors.length === 1;
+  $("keys-next").disabled = searching || list.next === null;
+}
+
+// The node searches only briefly for each request. This asks again until the page is full, the keys are at their end,
+// or the user stops it or leaves.
+async function loadPage() {
+  const turn = ++list.turn;
+  let page = { keys: [], hidden: 0, next: list.cursors.at(-1) };
+  Object.assign(list, { next: null, stops: false });
+  $("keys-status").textContent = "Searching…";
+  $("keys-rows").scrollTop = 0;
+  $("keys-previous").disabled = $("keys-next").disabled = true;
+  try {
+    for (let searching = true; searching;) {
+      const request = {
+        keyspace: list.keyspace,
+        prefix: list.prefix,
+        cursor: page.next,
+        limit: PAGE_KEYS - page.keys.length,
+      };
+      const more = await askJson("/v1/keys/list", "POST", request);
+      if (turn !== list.turn) return;
+      page = { ...more, keys: [...page.keys, ...more.keys], hidden: page.hidden + more.hidden };
+      list.next = page.next;
+      searching = page.next !== null && page.keys.length < PAGE_KEYS && !list.stops && $("keys-card").checkVisibility();
+      showPage(page, searching);
+      showButtons(searching);
+    }
+  } catch (error) {
+    if (turn !== list.turn) return;
+    $("keys").hidden = page.keys.length === 0;
+    $("keys-status").textContent = "The search has failed.";
+    $("keys-note").textContent = explained(error);
+    showButtons(false);
+  }
+}
+
+function search(keyspace, prefix) {
+  Object.assign(list, { keyspace, prefix, cursors: [""] });
+  $("keys").hidden = true;
+  $("keys-note").textContent = "";
+  $("keys-prefix").value = typedOf(prefix);
+  $("value-close").href = listAddress();
+  loadPage();
+}
+
+// Follows the address. Keys are read only when the user asks, so an open page makes no load.
+export function showKeys() {
+  const [, named, prefix = "", key] = location.hash.split("/"),
+    keyspace = named ? unescape(named) : "default",
+    names = state.keyspaces.filter((k) => k.number !== null).map((k) => k.name);
+  const moved = keyspace !== list.keyspace || prefix !== list.prefix;
+  offerKeyspaces($("keys-keyspace"), names.includes(keyspace) ? names : [...names, keyspace]);
+  if (!moved && key === list.key && !list.left) return;
+  $("keys-keyspace").value = keyspace;
+  list.key = key;
+  if (moved) search(keyspace, prefix);
+  else if (list.left) loadPage();
+  list.left = false;
+  markOpenKey();
+  if (key === undefined) closeValue();
+  else openValue(keyspace, key);
+}
+
+function find(event) {
+  event.preventDefault();
+  list.keyspace = null; // The same search is made anew.
+  location.hash = listAddress($("keys-keyspace").value, encodeTyped($("keys-prefix").value));
+  showKeys();
+}
+
+window.addEventListener("hashchange", () => (list.left ||= !/^#keys(\/|$)/.test(location.hash)));
+$("keys-form").addEventListener("submit", find);
+$("keys-keyspace").addEventListener("change", find);
+$("keys-stop").addEventListener("click", () => (list.stops = true));
+$("keys-next").addEventListener("click", () => {
+  list.cursors.push(list.next);
+  loadPage();
+});
+$("keys-previous").addEventListener("click", () => {
+  list.cursors.pop();
+  loadPage();
+});

@@ -1,0 +1,120 @@
+// The inside of the node that serves the page: what takes its memory and its disk, and its slow commands.
+import { ask, askJson } from "./api.js";
+import { parseMetrics, total } from "./metrics.js";
+import { consoleLink } from "./nodes.js";
+import { $, colour, fillTable, holding, make, state } from "./page.js";
+import { bytes, clock, count, seconds, sentence, sizeText } from "./text.js";
+
+// A bar of parts, and a line for each: [name, bytes, help, warning]. The bar stands for `whole` bytes at least.
+function showParts(id, parts, whole = 1) {
+  const all = Math.max(
+      whole,
+      parts.reduce((sum, part) => sum + part[1], 0),
+    ),
+    bar = make("li", "stack");
+  const lines = parts.map(([name, size, help, warning], i) => {
+    const piece = make("i", "n" + (i % 8)),
+      line = holding("li", "", make("i", "swatch n" + (i % 8)), make("span", "", name));
+    piece.style.width = ((100 * size) / all).toFixed(2) + "%";
+    bar.append(piece);
+    line.append(...(warning ? [make("span", "tag warn", warning)] : []), make("b", "", sizeText(size)));
+    line.title = help;
+    return line;
+  });
+  $(id).replaceChildren(bar, ...lines);
+}
+
+function showDisk(metrics) {
+  const kind = (name) => total(metrics, "cairn_disk_bytes", { kind: name }),
+    live = total(metrics, "cairn_log_live_bytes");
+  const size = total(metrics, "cairn_disk_size_bytes"),
+    free = total(metrics, "cairn_disk_free_bytes");
+  [$("t-disk").textContent, $("u-disk").textContent] = bytes(total(metrics, "cairn_disk_bytes"));
+  const full = size ? 1 - free / size : 0;
+  $("t-disk-sub").textContent = `${bytes(free).join(" ")} free, the disk is ${Math.round(full * 100)}% full`;
+  $("t-disk-sub").className = "sub" + (full > 0.95 ? " bad" : full > 0.85 ? " warn" : "");
+  showParts("p-disk", [
+    ["Tables", kind("sstables") + kind("unfinished_sstables"), "The data"],
+    ["Log", kind("log"), "Of it " + bytes(live).join(" ") + " are still needed"],
+    ["Reserve", kind("reserve"), "Kept back for when the disk is full"],
+  ]);
+}
+
+// The node names its consumers, so a new one shows without a change here.
+function showBudget(metrics, budget) {
+  const resident = total(metrics, "cairn_memory_resident_bytes"),
+    rows = ["cairn_memory_used_bytes", "cairn_memory_refusals_total"].flatMap((name) => metrics.get(name) ?? []);
+  const parts = [...new Set(rows.map((row) => row.labels.consumer))].filter(Boolean).map((consumer) => {
+    const used = total(metrics, "cairn_memory_used_bytes", { consumer }),
+      refusals = total(metrics, "cairn_memory_refusals_total", { consumer });
+    const help = `${((100 * used) / budget).toFixed(1)} % of the budget`;
+    return [sentence(consumer.replaceAll("_", " ")), used, help, refusals > 0 && count(refusals, "refusal")];
+  });
+  $("memory-title").textContent = "Memory budget";
+  [$("t-memory").textContent, $("u-memory").textContent] = bytes(resident);
+  $("t-memory-sub").textContent =
+    `resident, ${Math.round((100 * resident) / budget)} % of a budget of ${sizeText(budget)}`;
+  $("t-memory-sub").className = "sub" + (resident > budget ? " bad" : "");
+  showParts("p-memory", parts, budget);
+}
+
+function showMemory(metrics) {
+  const budget = total(metrics, "cairn_memory_budget_bytes");
+  if (budget > 0) return showBudget(metrics, budget);
+  $("memory-title").textContent = "Memory";
+  $("t-memory-sub").className = "sub";
+  const part = (name) => total(metrics, "cairn_memory_bytes", { subsystem: name });
+  [$("t-memory").textContent, $("u-memory").textContent] = bytes(total(metrics, "cairn_process_resident_memory_bytes"));
+  $("t-memory-sub").textContent = "resident";
+  showParts("p-memory", [
+    ["Memtables", part("memtables"), "Writes that are not in tables yet"],
+    ["Block cache", part("block_cache"), "Blocks of tables that were read"],
+    ["Log entries", part("log_entries"), "Kept for followers that are behind"],
+    ["Connections", part("connections"), "Buffers of clients"],
+    ["Free", part("allocator_free"), "Kept by the allocator for reuse"],
+    ["Other", part("other"), "Code, stacks, indexes and filters of tables"],
+  ]);
+}
+
+function showWhose() {
+  const self = state.nodes.find((node) => node.self);
+  const links = state.nodes.flatMap((node) => {
+    const link = node.state === "reachable" && consoleLink(node);
+    return link ? [" ", Object.assign(link, { hash: "nodes", textContent: "node " + node.id })] : [];
+  });
+  $("whose").textContent = `Inside node ${self?.id ?? ""}`;
+  $("own-colour").className = "swatch " + colour(self?.id);
+  $("other-insides").replaceChildren(...(links.length ? ["the others show theirs:", ...links] : []));
+}
+
+export async function showResources() {
+  const metrics = parseMetrics(await (await ask("/metrics")).text());
+  showWhose();
+  showDisk(metrics);
+  showMemory(metrics);
+}
+
+export async function showSlow() {
+  if (document.body.dataset.role === "viewer") return;
+  const commands = await askJson("/v1/node/slow-commands?limit=10");
+  $("slow").hidden = commands.length === 0;
+  const self = state.nodes.find((n) => n.self);
+  $("n-slow").textContent =
+    (commands.length ? "the newest" : "none") + " from clients of node " + (self ? self.id : "");
+  fillTable(
+    "slow",
+    commands.map((command) => {
+      const row = make("tr"),
+        text = command.arguments.join(" "),
+        what = make("td", "command", text);
+      what.title = text;
+      row.append(
+        make("td", "", clock(command.at)),
+        make("td", "num", seconds(command.duration_us / 1e6).join(" ")),
+        what,
+        make("td", "", command.client_name || command.client),
+      );
+      return row;
+    }),
+  );
+}

@@ -1,0 +1,182 @@
+// The value of one key in the key browser, page by page.
+import { askJson, explained } from "./api.js";
+import { byteCount, bytesElement, encodedOf, hexDump } from "./bytes.js";
+import { $, holding, linkTo, make } from "./page.js";
+import { age, count, plain, sizeText } from "./text.js";
+
+// `cursors` has the cursor of each page up to the one that shows. Only the request with the newest `turn` counts.
+const open = { keyspace: "", key: "", cursors: [""], page: null, hex: null, turn: 0 };
+
+function excerpt(string) {
+  if (string === null) return make("span", "count", "(behind an element that is too long)");
+  const encoded = encodedOf(string, "text"),
+    rest = string.cut
+      ? [make("span", "count", ` … the first ${sizeText(byteCount(encoded))} of ${sizeText(string.bytes)}`)]
+      : [];
+  return holding("span", "", bytesElement(encoded, true), ...rest);
+}
+
+function entryFields({ fields, field_count: all }) {
+  const lines = fields.map(({ field, value }) =>
+    holding("div", "", holding("b", "", excerpt(field)), " ", excerpt(value)),
+  );
+  return holding(
+    "div",
+    "",
+    ...lines,
+    ...(all > fields.length ? [make("div", "count", `and ${count(all - fields.length, "more field")}`)] : []),
+  );
+}
+
+function sampleTime({ time }) {
+  const date = new Date(Number(time));
+  return Number.isNaN(date.getTime()) ? "–" : date.toISOString().replace("T", " ").replace("Z", "");
+}
+
+// For each type: what its length counts, where a page can begin, and its columns as [heading, content, is narrow].
+const VALUE = ["Value", (item) => excerpt(item.value)],
+  MEMBER = ["Member", (item) => excerpt(item.member)];
+const TYPES = new Map([
+  ["string", { counts: ["byte"], from: "offset" }],
+  ["list", { counts: ["element"], from: "index", columns: [["Index", (item) => item.index, true], VALUE] }],
+  ["hash", { counts: ["field"], columns: [["Field", (item) => excerpt(item.field)], VALUE] }],
+  ["set", { counts: ["member"], columns: [MEMBER] }],
+  [
+    "zset",
+    {
+      counts: ["member"],
+      from: "rank",
+      columns: [["Rank", (item) => item.index, true], MEMBER, ["Score", (item) => excerpt(item.score)]],
+    },
+  ],
+  [
+    "stream",
+    {
+      counts: ["entry", "entries"],
+      from: "id",
+      columns: [
+        ["Id", (item) => item.id, true],
+        ["Fields", entryFields],
+      ],
+    },
+  ],
+  [
+    "series",
+    {
+      counts: ["sample"],
+      from: "timestamp",
+      columns: [["Timestamp", (item) => item.time, true], ["UTC", sampleTime], VALUE],
+    },
+  ],
+]);
+
+function itemsTable(items, columns) {
+  const row = (item) =>
+    holding("tr", "", ...columns.map(([, content, narrow]) => holding("td", narrow ? "place" : "", content(item))));
+  const head = holding("tr", "", ...columns.map(([heading]) => make("th", "", heading)));
+  return holding("table", "", holding("thead", "", head), holding("tbody", "", ...items.map(row)));
+}
+
+// Bytes that are not UTF-8 show in hex until the user chooses.
+function showString({ offset, value }) {
+  const hex = open.hex ?? value.text === undefined,
+    encoded = encodedOf(value, "text");
+  $("value-hex").ariaPressed = String(hex);
+  $("value").replaceChildren(
+    hex ? make("pre", "hex", hexDump(encoded, offset)) : holding("pre", "", bytesElement(encoded, true)),
+  );
+  $("value-status").textContent = value.bytes
+    ? `Bytes ${plain.format(offset)} to ${plain.format(offset + value.bytes - 1)}`
+    : "No bytes";
+}
+
+function showFacts({ keyspace, key }, type) {
+  const facts = [
+    ["Type", key.type],
+    ["Length", key.length === null ? "–" : count(key.length, ...type.counts)],
+    ["Size", key.bytes === null ? "–" : sizeText(key.bytes)],
+    ["Expires", key.ttl_ms === null ? "never" : "in " + age(key.ttl_ms / 1000)],
+    ["Range", key.range === null ? "–" : linkTo("#range/" + key.range, `${key.range} of ${keyspace}`)],
+  ];
+  $("value-facts").replaceChildren(
+    ...facts.map(([term, text]) => holding("div", "", make("dt", "", term), holding("dd", "", text))),
+  );
+}
+
+function showValue() {
+  const { key, items, next } = open.page,
+    type = TYPES.get(key.type);
+  if (!type) return showInstead("There is no such key. It may have expired, or been deleted.");
+  const whole = next === null && open.cursors.length === 1;
+  showFacts(open.page, type);
+  $("value-hex").hidden = key.type !== "string";
+  $("value-jump").hidden = whole || !type.from;
+  $("value-from").placeholder = "Go to " + type.from;
+  $("value-previous").disabled = open.cursors.length === 1;
+  $("value-next").disabled = next === null;
+  if (key.type === "string") return showString(items[0]);
+  $("value").replaceChildren(itemsTable(items, type.columns));
+  $("value-status").textContent =
+    (whole ? "All " : "") + count(items.length, ...type.counts) + (whole ? "" : " on this page");
+}
+
+function showInstead(text) {
+  $("value-status").textContent = "";
+  $("value-hex").hidden = $("value-jump").hidden = true;
+  $("value-previous").disabled = open.cursors.length === 1;
+  $("value").replaceChildren(make("p", "empty", text));
+}
+
+async function loadValue() {
+  const turn = ++open.turn;
+  $("value-previous").disabled = $("value-next").disabled = true;
+  try {
+    const page = await askJson("/v1/keys/value", "POST", {
+      keyspace: open.keyspace,
+      key: open.key,
+      cursor: open.cursors.at(-1),
+    });
+    if (turn !== open.turn) return;
+    open.page = page;
+    showValue();
+    $("value").scrollTop = 0;
+  } catch (error) {
+    if (turn === open.turn) showInstead(explained(error));
+  }
+}
+
+function turnTo(cursor) {
+  open.cursors.push(cursor);
+  loadValue();
+}
+
+// `key` is percent-encoded.
+export function openValue(keyspace, key) {
+  Object.assign(open, { keyspace, key, cursors: [""], page: null, hex: null });
+  $("value-card").hidden = false;
+  $("value-key").replaceChildren(bytesElement(key));
+  $("value-facts").replaceChildren();
+  $("value-from").value = "";
+  showInstead("Reading…");
+  $("value-card").scrollIntoView({ block: "nearest" });
+  loadValue();
+}
+
+export function closeValue() {
+  ++open.turn;
+  $("value-card").hidden = true;
+}
+
+$("value-next").addEventListener("click", () => turnTo(open.page.next));
+$("value-previous").addEventListener("click", () => {
+  open.cursors.pop();
+  loadValue();
+});
+$("value-jump").addEventListener("submit", (event) => {
+  event.preventDefault();
+  turnTo($("value-from").value);
+});
+$("value-hex").addEventListener("click", () => {
+  open.hex = $("value-hex").ariaPressed !== "true";
+  showValue();
+});
