@@ -162,7 +162,7 @@ def check_no_leader(browser, cluster, convergent):
         expect(get(node, "/v1/ranges/%d" % range_id)["leader"] is None, "range %d has a leader" % range_id)
         done = subprocess.run([BINARY, "range", "transfer", str(range_id), "--to", "2", "--address", "127.0.0.1:%d" % node.admin],
                               capture_output=True, text=True, timeout=20)
-        expect(done.returncode != 0 and "no single leader" in done.stderr, "the transfer of range %d: %s" % (range_id, done))
+        expect(done.returncode != 0 and "has no leader" in done.stderr, "the transfer of range %d: %s" % (range_id, done))
         expect(not browser.value("!!document.querySelector('[aria-label=\"Transfer range %d\"]')" % range_id), "a transfer is offered")
     browser.enter("#keyspace", "quorum")
     shows(browser, "#legend", "1 range with no single leader")

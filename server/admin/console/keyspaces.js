@@ -31,7 +31,8 @@ const copiesText = ({ replication_factor: wanted }) =>
   state.nodes.length < wanted ? `${state.nodes.length} of ${wanted}` : wanted;
 
 function limitCell(k) {
-  const cell = make("td", "bounds wide", k.max_bytes ? `${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
+  const used = typeof k.used_bytes === "number" ? sizeText(k.used_bytes) + " of " : "";
+  const cell = make("td", "bounds wide", k.max_bytes ? `${used}${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
   cell.hidden = $("limit-head").hidden;
   return cell;
 }

@@ -13,8 +13,9 @@ function showParts(id, parts, whole = 1) {
     ),
     bar = make("li", "stack");
   const lines = parts.map(([name, size, help, warning], i) => {
-    const piece = make("i", "n" + (i % 8)),
-      line = holding("li", "", make("i", "swatch n" + (i % 8)), make("span", "", name));
+    const look = `n${i % 8}${i < 8 ? "" : " pale"}`,
+      piece = make("i", look),
+      line = holding("li", "", make("i", "swatch " + look), make("span", "", name));
     piece.style.width = ((100 * size) / all).toFixed(2) + "%";
     bar.append(piece);
     line.append(...(warning ? [make("span", "tag warn", warning)] : []), make("b", "", sizeText(size)));
@@ -40,40 +41,36 @@ function showDisk(metrics) {
   ]);
 }
 
-// The node names its consumers, so a new one shows without a change here.
-function showBudget(metrics, budget) {
-  const resident = total(metrics, "cairn_memory_resident_bytes"),
-    rows = ["cairn_memory_used_bytes", "cairn_memory_refusals_total"].flatMap((name) => metrics.get(name) ?? []);
-  const parts = [...new Set(rows.map((row) => row.labels.consumer))].filter(Boolean).map((consumer) => {
-    const used = total(metrics, "cairn_memory_used_bytes", { consumer }),
-      refusals = total(metrics, "cairn_memory_refusals_total", { consumer });
-    const help = `${((100 * used) / budget).toFixed(1)} % of the budget`;
-    return [sentence(consumer.replaceAll("_", " ")), used, help, refusals > 0 && count(refusals, "refusal")];
+const MEMORY_HELP = new Map([
+  ["memtables", "Writes that are not in tables yet"],
+  ["block_cache", "Blocks of tables that were read"],
+  ["log_entries", "Kept for followers that are behind"],
+  ["connections", "Buffers of clients"],
+  ["allocator_free", "Kept by the allocator for reuse"],
+  ["other", "Code, stacks, and all that is not counted by itself"],
+]);
+
+// The node names the consumers of its memory, so a new one shows without a change here.
+function memoryParts(metrics) {
+  const nameOf = ({ labels }) => labels.consumer ?? labels.subsystem,
+    sumOf = (rows, name) => rows.reduce((sum, row) => sum + (nameOf(row) === name ? row.value : 0), 0);
+  const used = metrics.get("cairn_memory_used_bytes") ?? metrics.get("cairn_memory_bytes") ?? [],
+    refused = metrics.get("cairn_memory_refusals_total") ?? [];
+  return [...new Set([...used, ...refused].map(nameOf))].filter(Boolean).map((name) => {
+    const refusals = sumOf(refused, name);
+    const warning = refusals > 0 && count(refusals, "refusal");
+    return [sentence(name.replaceAll("_", " ")), sumOf(used, name), MEMORY_HELP.get(name) ?? "", warning];
   });
-  $("memory-title").textContent = "Memory budget";
-  [$("t-memory").textContent, $("u-memory").textContent] = bytes(resident);
-  $("t-memory-sub").textContent =
-    `resident, ${Math.round((100 * resident) / budget)} % of a budget of ${sizeText(budget)}`;
-  $("t-memory-sub").className = "sub" + (resident > budget ? " bad" : "");
-  showParts("p-memory", parts, budget);
 }
 
 function showMemory(metrics) {
-  const budget = total(metrics, "cairn_memory_budget_bytes");
-  if (budget > 0) return showBudget(metrics, budget);
-  $("memory-title").textContent = "Memory";
-  $("t-memory-sub").className = "sub";
-  const part = (name) => total(metrics, "cairn_memory_bytes", { subsystem: name });
-  [$("t-memory").textContent, $("u-memory").textContent] = bytes(total(metrics, "cairn_process_resident_memory_bytes"));
-  $("t-memory-sub").textContent = "resident";
-  showParts("p-memory", [
-    ["Memtables", part("memtables"), "Writes that are not in tables yet"],
-    ["Block cache", part("block_cache"), "Blocks of tables that were read"],
-    ["Log entries", part("log_entries"), "Kept for followers that are behind"],
-    ["Connections", part("connections"), "Buffers of clients"],
-    ["Free", part("allocator_free"), "Kept by the allocator for reuse"],
-    ["Other", part("other"), "Code, stacks, indexes and filters of tables"],
-  ]);
+  const budget = total(metrics, "cairn_memory_budget_bytes"),
+    resident = total(metrics, "cairn_memory_resident_bytes") || total(metrics, "cairn_process_resident_memory_bytes");
+  [$("t-memory").textContent, $("u-memory").textContent] = bytes(resident);
+  $("t-memory-sub").textContent =
+    "resident" + (budget > 0 ? `, ${Math.round((100 * resident) / budget)} % of a budget of ${sizeText(budget)}` : "");
+  $("t-memory-sub").className = "sub" + (budget > 0 && resident > budget ? " bad" : "");
+  showParts("p-memory", memoryParts(metrics), budget || 1);
 }
 
 function showWhose() {
