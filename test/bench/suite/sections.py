@@ -1,8 +1,8 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, collections, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts, security,
-                       series, sharding, transfer)
+from .features import (any_keys, backups, collections, console, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts,
+                       security, series, sharding, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -65,7 +65,8 @@ FEATURES = {
     "pause": Section(failover.pause, rounds=30),
     "cut": Section(failover.cut, rounds=30),
     "client-waits": Section(failover.client_waits, rounds=3, seconds=20),
-    "first-paint": Section(failover.first_paint, rounds=5, ranges=1500),
+    "console": Section(console.pages, rounds=5, ranges=1500, keys=1_000_000),
+    "first-paint": Section(console.first_paint, rounds=5, ranges=1500),
     "reshape": Section(placement.reshape, rounds=50),
     "steady": Section(placement.steady, seconds=600),
     "join": Section(placement.join_fourth, mib=4096),

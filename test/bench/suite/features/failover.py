@@ -1,4 +1,4 @@
-"""What clients and the console see when a node fails."""
+"""What clients see when a node fails."""
 import base64
 import contextlib
 import http.client
@@ -12,7 +12,6 @@ import time
 from functools import partial
 from typing import Any
 
-from browser import Browser
 from cluster import expect, wait_for
 from load import Load, first_writes, key_in
 from network import Network, NetworkLoad
@@ -28,20 +27,6 @@ ETCD_ROUNDS_MAX = 10
 ETCD_ROW = {"key": base64.b64encode(b"key").decode(), "value": ""}
 LIBRARIES = {"redis-py": ["/usr/bin/python3", f"{CLIENTS}/redis_py_client.py"], "ioredis": ["node", f"{CLIENTS}/node_client.js", "ioredis"],
              "node-redis": ["node", f"{CLIENTS}/node_client.js", "redis"]}
-# This script notes in the page when each part of it has been drawn.
-WATCH = """
-window.painted = {};
-const parts = {
-  "first paint": () => document.querySelector("#messages li")?.checkVisibility(),
-  "first rows of ranges": () => document.querySelector("#ranges tbody tr")?.checkVisibility(),
-  "all ranges": () => document.querySelector("#n-ranges")?.innerText === "%s",
-};
-const look = () => {
-  for (const [name, shows] of Object.entries(parts)) if (shows()) setTimeout(() => { painted[name] ??= performance.now(); });
-  requestAnimationFrame(look);
-};
-look();
-"""
 
 
 def gap_of_writes(ports: list[int], ranges: list[Any], began: float) -> Figures:
@@ -169,21 +154,3 @@ def client_waits(run: Run) -> None:
     """how long cluster clients with their default settings wait when a node dies"""
     for name, program in LIBRARIES.items():
         run.repeat(name, partial(longest_write, program, run.options.seconds))
-
-
-def first_paint(run: Run) -> None:
-    """how long the console takes to show that two of three nodes are dead, in Chromium with an empty cache"""
-    cluster = run.servers.cluster(3, {"cluster.ranges": run.options.ranges})
-    for node in cluster.nodes[1:]:
-        node.kill()
-    wait_for(lambda: get(cluster, "/v1/cluster")["copies"]["leaderless"] > run.options.ranges, "the outage", 60, 0.2)
-    browser = Browser(str(run.servers.folder()))
-    run.servers.ending.callback(browser.close)
-    browser.call("Network.setCacheDisabled", cacheDisabled=True)
-    browser.call("Page.addScriptToEvaluateOnNewDocument", source=WATCH % f"{run.options.ranges + 1:,}")
-
-    def open_console() -> Figures:
-        browser.open("about:blank")
-        browser.open(f"http://127.0.0.1:{cluster.nodes[0].admin}/")
-        return browser.until("Object.keys(painted).length === 3 && painted", "the page", 60)
-    run.repeat("ms from the start of the navigation", open_console)
