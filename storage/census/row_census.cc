@@ -59,6 +59,7 @@ RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
 // A count that is under way would lack that lookup too.
 void RowCensus::lost() {
   known_ = false;
+  lost_ = parts_.back().memtable;
   count_.reset();
 }
 
@@ -83,7 +84,9 @@ std::optional<RowSum> RowCensus::tables() const {
   const bool sure = table_lookups_ == 0 && std::ranges::all_of(parts_, [&](const Part& part) {
                       return part.lookups == 0 || part.memtable > covered_;
                     });
-  return known_ && sure ? std::optional(tables_) : std::nullopt;
+  // A count has mended only the total. The error of a memtable's sum is in `tables_` until that memtable is flushed.
+  const bool apart = parts_.front().memtable > std::min(lost_, covered_);
+  return known_ && sure && apart ? std::optional(tables_) : std::nullopt;
 }
 
 }  // namespace cairn::storage

@@ -21,8 +21,8 @@ class RowCensus {
   // `tables`: what the SSTables hold; nullopt: not known, somebody has to count. `memtable` takes the next writes.
   RowCensus(std::optional<RowSum> tables, uint64_t memtable);
 
-  void wrote(RowTag before, RowTag after) {
-    const RowSum change = RowSum::of(after) - RowSum::of(before);
+  void wrote(RowTag before, RowTag after) { changed(RowSum::of(after) - RowSum::of(before)); }
+  void changed(const RowSum& change) {
     parts_.back().sum += change;
     if (count_) count_->since += change;
   }
@@ -65,6 +65,7 @@ class RowCensus {
   std::vector<Part> parts_;     // oldest first; the last one takes writes
   uint64_t cleared_ = 0;        // what is found out about memtables up to it changes nothing
   uint64_t covered_ = 0;        // the same, because a count has seen their rows
+  uint64_t lost_ = 0;           // The sums of the memtables up to this one may be wrong, each taken by itself.
   std::optional<Count> count_;
 };
 

@@ -20,19 +20,25 @@ struct RowClass {
 };
 // Runs on any thread. `value` is empty for a deletion. A deleted prefix counts if rows under it may.
 using RowClassifier = RowClass (*)(std::string_view key, std::string_view value);
+// Says whether a row has a weight, which is the bytes of its key and its value. For a deleted prefix it says whether
+// rows under it may have one. Runs on any thread.
+using RowFilter = bool (*)(std::string_view key);
 
 struct RowSum {
   int64_t rows = 0;
   int64_t expiring = 0;  // of these
+  int64_t bytes = 0;     // The weight of all rows, counted or not. It is 0 unless the tablet weighs its rows.
   static RowSum of(RowTag tag) { return {tag != RowTag::kOther, tag == RowTag::kExpiring}; }
   RowSum& operator+=(const RowSum& other) {
     rows += other.rows;
     expiring += other.expiring;
+    bytes += other.bytes;
     return *this;
   }
   RowSum& operator-=(const RowSum& other) {
     rows -= other.rows;
     expiring -= other.expiring;
+    bytes -= other.bytes;
     return *this;
   }
   friend RowSum operator+(RowSum a, const RowSum& b) { return a += b; }

@@ -67,6 +67,13 @@ class PrefixTombstones {
     for (const auto& [prefix, at] : map_) all.push_back({prefix, at.first, at.second});
     return all;
   }
+  // Returns the deleted prefixes that begin with `prefix`.
+  PrefixTombstones under(std::string_view prefix) const {
+    PrefixTombstones found;
+    for (auto it = map_.lower_bound(prefix); it != map_.end() && it->first.starts_with(prefix); ++it)
+      found.add(it->first, it->second.first, it->second.second);
+    return found;
+  }
   // Is there a deleted prefix that may cover keys starting with `prefix`?
   bool touches(std::string_view prefix) const {
     if (covering(prefix) != 0) return true;

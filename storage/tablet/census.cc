@@ -19,6 +19,17 @@ constexpr size_t kLookupsMax = 4;                    // of one tablet: what more
 constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
 constexpr Duration kScanShare = 4;                   // scans rest so many times as long as they take
+constexpr uint64_t kWeighedUnsortedMax = 40'000;     // The loop sorts so many rows of a memtable for a deleted prefix.
+
+RowSum weight_of_row(std::string_view key, size_t value_bytes) {
+  return {.bytes = static_cast<int64_t>(key.size() + value_bytes)};
+}
+
+// Returns what a row adds to the sum of its tablet. `has_weight` is null if the tablet does not weigh its rows.
+RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value) {
+  const RowSum count = RowSum::of(row.tag());
+  return has_weight != nullptr && has_weight(key) ? count + weight_of_row(key, value.size()) : count;
+}
 }  // namespace
 
 // What rows were below the memtable that they were first written in. Made on the loop, works in the background.
@@ -27,8 +38,10 @@ class RowLookup {
   uint64_t number = 0;
   uint64_t memtable = 0;  // where the rows were written
   std::string keys;       // as TabletCensus::first_
+  std::vector<UnweighedPrefix> prefixes;
   ReadView below;
   RowClassifier classify = nullptr;
+  RowFilter has_weight = nullptr;
   RowSum before;
   uint64_t hidden_bytes = 0;  // in SSTables, as they were written
   bool failed = false;
@@ -37,17 +50,39 @@ class RowLookup {
     Decoder in(std::string_view(keys).substr(next_));
     for (size_t rows = 0; rows < kCensusSliceRows && !in.at_end() && !failed; ++rows) look_up(in.bytes());
     next_ = keys.size() - in.rest().size();
-    return next_ < keys.size() && !failed;
+    for (size_t rows = 0; rows < kCensusSliceRows && !prefixes.empty() && !failed; ++rows) weigh_next_row();
+    return (next_ < keys.size() || !prefixes.empty()) && !failed;
   }
 
  private:
+  // Takes one step under the last of `prefixes`.
+  void weigh_next_row() {
+    const UnweighedPrefix& deleted = prefixes.back();
+    const bool begins = !cursor_;
+    if (begins) {
+      page_.prefix = deleted.prefix;
+      cursor_ = merge_view(below, source_, page_);
+      cursor_->stay_within(page_);
+    }
+    const CursorState at = begins ? cursor_->seek(deleted.prefix) : cursor_->next();
+    failed = at == CursorState::kFailed;
+    if (at != CursorState::kRow || !cursor_->row().key.starts_with(deleted.prefix)) {
+      cursor_.reset();
+      return prefixes.pop_back();
+    }
+    const Row& row = cursor_->row();
+    if (row.kind == OpKind::kPut && has_weight(row.key) && deleted.hidden_prefixes.covering(row.key) == 0 &&
+        !std::ranges::binary_search(deleted.hidden_rows, row.key, std::less<>()))
+      before += weight_of_row(row.key, row.value.size());
+  }
+
   void look_up(std::string_view key) {
     const uint64_t hash = hash64(key);
     uint64_t covered = 0;
     std::string_view value;
     for (const auto& table : below.memtables) {
       const MemtableAnswer answer = find_in_memtable(*table, key, hash, covered, value);
-      if (answer == MemtableAnswer::kFound) before += RowSum::of(classify(key, value).tag());
+      if (answer == MemtableAnswer::kFound) before += sum_of_row(classify(key, value), has_weight, key, value);
       if (answer != MemtableAnswer::kNothing) return;
     }
     RunsProbed ignored;
@@ -55,12 +90,14 @@ class RowLookup {
     failed = found.error.has_value();
     if (found.state != Lookup::State::kFound) return;
     const RowClass row = classify(key, found.value);
-    before += RowSum::of(row.tag());
-    hidden_bytes += key.size() + found.value.size() + row.more_bytes;
+    before += sum_of_row(row, has_weight, key, found.value);
+    if (row.counted) hidden_bytes += key.size() + found.value.size() + row.more_bytes;
   }
 
   DiskSource source_{0};
   size_t next_ = 0;  // byte of `keys`
+  RowPage page_;
+  std::unique_ptr<MergeCursor> cursor_;  // It is within the last of `prefixes`.
 };
 
 // All rows of SSTables and sealed memtables.
@@ -70,7 +107,8 @@ class RowScan {
       : due(due_bytes), view_(std::move(view)), classify_(classify), due_from_ms_(due_from_ms), now_ms_(now_ms) {}
   RowSum sum;
   size_t waiters = 0;  // that were there when it began
-  DueRows due;         // of rows that expire from `due_from_ms` on
+  RowFilter has_weight = nullptr;
+  DueRows due;  // of rows that expire from `due_from_ms` on
   std::optional<Error> error;
 
   PacedSlice step() {
@@ -94,7 +132,7 @@ class RowScan {
   void take(const Row& row) {
     if (row.kind != OpKind::kPut) return;
     const RowClass found = classify_(row.key, row.value);
-    sum += RowSum::of(found.tag());
+    sum += sum_of_row(found, has_weight, row.key, row.value);
     if (found.expiry_ms != 0 && found.expiry_ms >= due_from_ms_) due.add(row.key, found.expiry_ms, now_ms_);
   }
 
@@ -113,6 +151,7 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
       due_(due_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
       asked_(reads.store().env().clock->now()),
       self_(std::make_shared<TabletCensus*>(this)) {
+  if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
   if (!tables) arm(kLookAfter);
 }
 
@@ -125,10 +164,57 @@ void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t ti
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
 
-void TabletCensus::first_written(const MemEntry* entry) {
+void TabletCensus::first_written(std::string_view key) {
   if (reads_.nothing_below()) return;
-  put_bytes(first_, entry->key());
+  put_bytes(first_, key);
   if (first_.size() > kLookupBytesMax) give_up_lookups();
+  arm(kLookAfter);
+}
+
+void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
+  if (!tablet_.weighs().value_or(true)) {
+    has_weight_ = nullptr;
+    prefixes_.clear();
+    prefixes_bytes_ = 0;
+    return;
+  }
+  if (op.kind == OpKind::kClear || !has_weight_(op.key)) return;
+  if (op.kind == OpKind::kPrefixDelete) return weigh_prefix(table, op.key);
+  uint64_t covered = 0;
+  std::string_view old;
+  const MemtableAnswer found = find_in_memtable(table, op.key, hash, covered, old);
+  RowSum change = op.kind == OpKind::kPut ? weight_of_row(op.key, op.value.size()) : RowSum();
+  if (found == MemtableAnswer::kFound) change -= weight_of_row(op.key, old.size());
+  counts_.changed(change);
+  // The lookup of a counted row is asked for by wrote() or removed(), and brings its weight too.
+  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted)
+    first_written(op.key);
+}
+
+// The rows of the memtable lose their weight at once, and those below it after a lookup.
+void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
+  if (table.unsorted() > kWeighedUnsortedMax) {
+    table.keep_order();  // The next memtable does so too.
+    return removed_many();
+  }
+  const bool reaches_below = !reads_.nothing_below() && table.prefixes().covering(prefix) == 0;
+  UnweighedPrefix deleted{std::string(prefix)};
+  MemtableCursor cursor(table);
+  for (auto at = cursor.seek(prefix); at == CursorState::kRow && cursor.row().key.starts_with(prefix);
+       at = cursor.next()) {
+    const Row& row = cursor.row();
+    if (row.sequence < table.prefixes().covering(row.key)) continue;
+    if (row.kind == OpKind::kPut && has_weight_(row.key))
+      counts_.changed(RowSum() - weight_of_row(row.key, row.value.size()));
+    if (!reaches_below) continue;
+    prefixes_bytes_ += deleted.hidden_rows.emplace_back(row.key).size();
+    if (prefixes_bytes_ > kLookupBytesMax) return removed_many();
+  }
+  if (!reaches_below) return;
+  deleted.hidden_prefixes = table.prefixes().under(prefix);
+  prefixes_bytes_ += prefix.size();
+  prefixes_.push_back(std::move(deleted));
+  if (prefixes_bytes_ > kLookupBytesMax) give_up_lookups();
   arm(kLookAfter);
 }
 
@@ -145,8 +231,8 @@ void TabletCensus::arm(Duration delay) {
 void TabletCensus::tend() {
   if (reads_.unfit()) return;
   if (!counts_.known()) scan();
-  if (!first_.empty() && under_way_ == 0) look_up(JobPriority::kLow);
-  if (!first_.empty() || (!counts_.known() && !scanning_)) arm(kLookAfter);
+  if (under_way_ == 0) look_up(JobPriority::kLow);
+  if (awaits_lookup() || (!counts_.known() && !scanning_)) arm(kLookAfter);
 }
 
 // The rest of its rows is looked up below it, which is easiest to say now.
@@ -154,13 +240,22 @@ void TabletCensus::sealing() { look_up(JobPriority::kLow); }
 
 void TabletCensus::cleared(uint64_t next) {
   first_.clear();
+  prefixes_.clear();
+  prefixes_bytes_ = 0;
   counts_.cleared(next);
   due_.clear();
 }
 
 RowSum TabletCensus::total() const {
   const RowSum total = counts_.total();
-  return {std::max<int64_t>(total.rows, 0), std::clamp<int64_t>(total.expiring, 0, std::max<int64_t>(total.rows, 0))};
+  return {std::max<int64_t>(total.rows, 0), std::clamp<int64_t>(total.expiring, 0, std::max<int64_t>(total.rows, 0)),
+          weighs() ? std::max<int64_t>(total.bytes, 0) : 0};
+}
+
+std::optional<RowSum> TabletCensus::tables() const {
+  std::optional<RowSum> sum = counts_.tables();
+  if (sum && !weighs()) sum->bytes = 0;
+  return sum;
 }
 
 // ---- lookups ----
@@ -168,16 +263,21 @@ RowSum TabletCensus::total() const {
 // A scan finds out what they would have.
 void TabletCensus::give_up_lookups() {
   first_ = {};
+  prefixes_.clear();
+  prefixes_bytes_ = 0;
   counts_.lost();
 }
 
 void TabletCensus::look_up(JobPriority priority) {
-  if (first_.empty()) return;
+  if (!awaits_lookup()) return;
   if (under_way_ >= kLookupsMax) return give_up_lookups();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
   lookup->memtable = reads_.mutable_id();
   lookup->keys = std::exchange(first_, {});
+  lookup->prefixes = std::exchange(prefixes_, {});
+  prefixes_bytes_ = 0;
+  lookup->has_weight = has_weight_;
   lookup->below = reads_.sealed_view();
   lookup->classify = reads_.store().options().classify;
   counts_.lookup_begun(lookup->memtable);
@@ -212,6 +312,10 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
+  if (!weighs() && tablet_.weighs().value_or(false)) {
+    has_weight_ = reads_.store().options().has_weight;
+    give_up_lookups();
+  }
   if (counts_.known()) look_up(JobPriority::kHigh);  // which may give up
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
@@ -245,6 +349,7 @@ void TabletCensus::scan() {
   const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify, due_.bytes_max(),
                                               due_from_ms, now_ms);
   scan->waiters = uncounted_.size();
+  scan->has_weight = has_weight_;
   const auto ended = [scan, loop = env.loop, weak = std::weak_ptr(self_)] {
     loop->post([scan, weak] {
       if (const auto self = weak.lock()) (*self)->scanned(*scan);

@@ -1,4 +1,4 @@
-// Counts the rows of one tablet and knows which expire next. Internal to storage/.
+// Counts the rows of one tablet, weighs them on request, and knows which expire next. Internal to storage/.
 //
 // RowCensus and DueRows keep the books. This class feeds them with what is written, has rows looked up in the
 // background, and goes through all rows where the books do not begin with the first one.
@@ -14,6 +14,7 @@
 #include "base/result.h"
 #include "storage/census/due_rows.h"
 #include "storage/census/row_census.h"
+#include "storage/rows/write_batch.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -22,6 +23,14 @@ class RowLookup;
 class RowScan;
 class Tablet;
 class TabletReads;
+
+// A prefix that was deleted in the mutable memtable. The rows under it that lie below that memtable are still to be
+// weighed, except those that the memtable had hidden before.
+struct UnweighedPrefix {
+  std::string prefix;
+  std::vector<std::string> hidden_rows = {};  // Their keys are sorted.
+  PrefixTombstones hidden_prefixes = {};
+};
 
 // Thread safety: the loop. Ownership: the tablet's; it outlives the tablet's jobs only as far as they look whether it
 // is still there.
@@ -35,17 +44,20 @@ class TabletCensus {
   void wrote(const Memtable::Written& written, const RowClass& row, uint64_t time_ms) {
     counts_.wrote(written.before, row.tag());
     if (row.expiry_ms != 0) expires(written.entry->key(), row.expiry_ms, time_ms);
-    if (written.first) first_written(written.entry);
+    if (written.first) first_written(written.entry->key());
   }
   void removed(const Memtable::Written& written) {
     counts_.wrote(written.before, RowTag::kOther);
-    if (written.first) first_written(written.entry);
+    if (written.first) first_written(written.entry->key());
   }
   // A deleted prefix has taken rows that count. None of them is written again.
   void removed_many() {
     give_up_lookups();
     arm(0);
   }
+  bool weighs() const { return has_weight_ != nullptr; }
+  // Takes the weight of an operation that `table`, the mutable memtable, is about to get. Requires: weighs().
+  void weigh(Memtable& table, const Op& op, uint64_t hash);
   void sealing();  // the mutable memtable is about to be sealed
   void sealed(uint64_t next) { counts_.sealed(next); }
   void flushed(uint64_t memtable) { counts_.flushed(memtable); }
@@ -53,7 +65,7 @@ class TabletCensus {
   void end(const Error& error);  // whoever waits for a count gets the error
 
   RowSum total() const;
-  std::optional<RowSum> tables() const { return counts_.tables(); }
+  std::optional<RowSum> tables() const;
   void count(std::move_only_function<void(Result<RowSum>)> done);
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
   // Rows that expire from then on are still to be taken, so no compaction may drop them: their owner would not learn
@@ -72,7 +84,9 @@ class TabletCensus {
     std::move_only_function<void(Result<RowSum>)> done;
   };
   void expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
-  void first_written(const MemEntry* entry);
+  void first_written(std::string_view key);
+  void weigh_prefix(Memtable& table, std::string_view prefix);
+  bool awaits_lookup() const { return !first_.empty() || !prefixes_.empty(); }
   void give_up_lookups();
   void look_up(JobPriority priority);
   void looked_up(const RowLookup& lookup);
@@ -88,8 +102,11 @@ class TabletCensus {
   // Keys of rows in the mutable memtable that nobody has looked up below it, each after its length. Copies: a lookup
   // that waits for the processor must not keep a memtable alive that was flushed long ago.
   std::string first_;
-  uint64_t lookups_ = 0;  // begun so far
-  size_t under_way_ = 0;  // of them
+  std::vector<UnweighedPrefix> prefixes_;  // They are looked up together with `first_`.
+  size_t prefixes_bytes_ = 0;
+  RowFilter has_weight_ = nullptr;  // Null: the rows are not weighed, and the bytes in `counts_` mean nothing.
+  uint64_t lookups_ = 0;            // begun so far
+  size_t under_way_ = 0;            // of them
   std::vector<Waiter> waiters_;
   std::vector<std::move_only_function<void(Result<RowSum>)>> uncounted_;  // wait for the scan
   bool scanning_ = false;

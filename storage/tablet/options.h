@@ -34,6 +34,7 @@ struct TabletStoreOptions {
   RowClassifier classify = nullptr;     // null: no rows are counted, and take_due() has none
   uint64_t due_rows_bytes = 64u << 20;  // of memory for take_due(), all tablets together
   RowFamilies families = {};            // Block rows are never counted, and go without a grace.
+  RowFilter has_weight = nullptr;       // For Tablet::weigh(). It needs `classify`. Null: no row has a weight.
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

@@ -125,6 +125,8 @@ void TabletImpl::remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t
 
 [[gnu::always_inline]] inline void TabletImpl::apply_op(const Op& op, uint64_t hash, uint64_t sequence,
                                                         uint64_t time_ms) {
+  if (census_ && census_->weighs()) [[unlikely]]
+    census_->weigh(*mutable_, op, hash);
   switch (op.kind) {
     case OpKind::kPut: put(op, hash, sequence, time_ms); break;
     case OpKind::kDelete: remove(op, hash, sequence, time_ms); break;

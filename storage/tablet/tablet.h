@@ -139,9 +139,15 @@ class Tablet {
   virtual std::vector<SstableInfo> tables() const = 0;
   // While this holds, compactions drop no plain row because it has expired.
   void keep_expired(bool keeps) { keeps_expired_ = keeps; }
+  // Chooses whether RowSum::bytes is kept. Weighing begins with the next count(), which goes through all rows, and
+  // then costs a lookup in the background for each row that is written.
+  void weigh(bool weighs) { weighs_ = weighs; }
+  // None: nobody has chosen, and the tablet weighs its rows if it did so before it was opened.
+  std::optional<bool> weighs() const { return weighs_; }
 
  protected:
   std::optional<bool> keeps_expired_;  // none: as the options of the store say
+  std::optional<bool> weighs_ = std::nullopt;
 };
 
 }  // namespace cairn::storage

@@ -22,9 +22,12 @@ RowClass classify(std::string_view key, std::string_view value) {
   return {true, value.starts_with('e') ? std::stoull(std::string(value.substr(1))) : 0};
 }
 
+bool has_weight(std::string_view key) { return !key.starts_with('i'); }
+
 struct Counted : TabletFixture {
   explicit Counted(uint64_t seed) : TabletFixture(seed) {
     options.classify = &classify;
+    options.has_weight = &has_weight;
     REQUIRE(open());
   }
   RowSum count() {
@@ -216,6 +219,79 @@ TEST_CASE("a tablet's count is that of its rows, whatever happens to them") {
     }
     CHECK(f.tablet()->row_sum() == sum_of(model));
   }
+}
+
+TEST_CASE("the weight of a tablet is that of its rows, through deleted prefixes, flushes and restarts") {
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    INFO("seed " << seed);
+    Counted f(seed);
+    SeededRandom random(seed * 104'729);
+    std::map<std::string, std::string> model;
+    uint64_t index = 0;
+    bool weighs = false;
+    const auto random_name = [&](uint64_t digits) {
+      std::string name(1, "kxxi"[random.below(4)]);
+      for (; digits > 0; --digits) name += std::to_string(random.below(4));
+      return name;
+    };
+    const auto check_weight = [&] {
+      int64_t bytes = 0;
+      for (const auto& [key, value] : model) bytes += has_weight(key) ? std::ssize(key) + std::ssize(value) : 0;
+      const RowSum sum = f.count();
+      CHECK(sum.rows == sum_of(model).rows);
+      CHECK((weighs ? sum.bytes : f.tablet()->row_sum().bytes) == (weighs ? bytes : 0));
+    };
+    for (int step = 0; step < 400; ++step) {
+      const uint64_t what = random.below(100);
+      WriteBatch batch;
+      if (what < 55) {
+        for (uint64_t n = 1 + random.below(8); n > 0; --n) {
+          const std::string key = random_name(3);
+          if (random.chance(0.25)) {
+            batch.remove(key);
+            model.erase(key);
+          } else {
+            batch.put(key, model[key] = std::string(random.below(200), 'v'));
+          }
+        }
+      } else if (const std::string prefix = random_name(random.below(3)); what < 67 && !prefix.starts_with('k')) {
+        batch.remove_prefix(prefix);
+        std::erase_if(model, [&](const auto& row) { return row.first.starts_with(prefix); });
+      } else if (what == 67) {
+        batch.clear_all();
+        model.clear();
+      } else if (what < 74) {
+        f.tablet()->flush();
+      } else if (what < 78) {
+        (void)f.machine.loop.fire_timer();
+      } else if (what < 88) {
+        for (uint64_t n = random.below(30); n > 0; --n) (void)f.machine.step();
+      } else if (what < 90) {
+        f.tablet()->weigh(weighs = random.chance(0.8));
+        batch.put("i", model["i"] = "");  // Weighing ends with the next write.
+      } else if (what < 98) {
+        check_weight();
+      } else {
+        f.tablet()->flush();
+        f.machine.settle();
+        if (random.chance(0.7)) (void)f.machine.loop.fire_timer();
+        f.machine.settle();
+        REQUIRE(f.open());
+        f.tablet()->weigh(weighs);
+        batch.put("i", model["i"] = "");
+      }
+      if (!batch.empty()) REQUIRE(f.tablet()->apply(at(++index), batch.bytes()));
+    }
+    check_weight();
+  }
+}
+
+TEST_CASE("weights are stored in a version of their own, which only a store that weighs rows writes") {
+  const std::string plain = encode_row_sums({{7, {{100}, {5, 2}}}}),
+                    weighed = encode_row_sums({{7, {{100}, {5, 2, 900}}}});
+  CHECK(plain[8] == 1);
+  CHECK(weighed[8] == 2);
+  CHECK(decode_row_sums(weighed).at(7).sum == RowSum{5, 2, 900});
 }
 
 TEST_CASE("a count stays exact when lookups are given up during a scan") {
