@@ -12,7 +12,7 @@
 namespace cairn::server {
 namespace {
 
-constexpr size_t kKeyspacesInMetrics = 64;  // each has 36 series
+constexpr size_t kKeyspacesInMetrics = 64;  // each has 39 series
 
 void add_times(HistogramView& sum, const HistogramView& more) {
   std::ranges::transform(sum.counts, more.counts, sum.counts.begin(), std::plus());
@@ -27,6 +27,7 @@ void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const ShardFacts&
   figures.syncs += counts->syncs;
   figures.repairs += counts->repairs;
   figures.unavailable += counts->unavailable;
+  figures.evicted += counts->evicted;
 }
 
 void add_replica(KeyspaceFigures& figures, const consensus::Status& status) {
@@ -47,6 +48,8 @@ std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
     KeyspaceFigures& figures = by_age[age_of(id)];
     figures.name = is_default(id) ? "default" : record.name;
     figures.consensus = to_string(consensus::protocol_of(id));
+    figures.max_bytes = record.limit.max_bytes;
+    figures.used_bytes = node.keyspace(id).used_bytes.value_or(0);
     for (const ShardFacts& shard : shards) add_counts(figures, id, shard);
   }
   for (const RangeId range : node.local_ranges()) {
@@ -77,6 +80,13 @@ void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node) {
                  number(one.unavailable), labels);
     page.gauge("cairn_keyspace_lag_entries", "Log entries that the farthest follower of a range led here lacks.",
                number(one.lag_entries), labels);
+    page.counter("cairn_keyspace_evicted_keys_total", "Keys that ranges led here have evicted.", number(one.evicted),
+                 labels);
+    page.gauge("cairn_keyspace_max_bytes", "The size limit of the keyspace; 0: it has none.", number(one.max_bytes),
+               labels);
+    page.gauge("cairn_keyspace_used_bytes",
+               "What counts towards the size limit, in the whole cluster; 0 without a limit.", number(one.used_bytes),
+               labels);
   }
 }
 

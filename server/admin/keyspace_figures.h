@@ -19,6 +19,8 @@ struct KeyspaceFigures {
   HistogramView latency;  // The latency of the commands that this node's clients have sent.
   uint64_t messages = 0, syncs = 0, repairs = 0, unavailable = 0;  // KeyspaceMetrics explains these four.
   uint64_t lag_entries = 0;  // How far the slowest follower is behind, among the ranges that this node leads.
+  uint64_t evicted = 0;      // The keys that ranges led by this node have evicted.
+  uint64_t max_bytes = 0, used_bytes = 0;  // Both are 0 without a size limit.
 };
 
 // Returns the figures of each keyspace: `default` first, then the others by age. Call it on the range loop.

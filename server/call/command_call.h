@@ -40,6 +40,7 @@ struct ReplyAddress {
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
   bool wants_receipt = false;  // kPeer: its node asks for the reply if that is lost (in_doubt_write.h)
+  bool no_touch = false;       // CLIENT NO-TOUCH: the command counts as no use of its keys.
   Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }

@@ -32,6 +32,7 @@ struct ReplySlot {
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
   Consistency consistency = Consistency::kDefault;
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
+  bool no_touch = false;         // See ReplyTarget.
 };
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.

@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/level.h"
+#include "server/commands/rows/size_limit.h"
 
 namespace cairn::server {
 
@@ -78,6 +79,20 @@ class SaveCommands {
   // With `waits`, `done` gets the reply of SAVE, and otherwise that of BGSAVE.
   virtual void save(bool waits, ReplyDone done) = 0;
   virtual uint64_t last_save_ms() const = 0;
+};
+
+// The size limits of the keyspaces. A keyspace may be the stand-in for a vacant number. Thread safety: on the range
+// loop.
+class KeyspaceLimits {
+ public:
+  virtual ~KeyspaceLimits() = default;
+  virtual SizeLimit limit_of(KeyspaceId keyspace) const = 0;
+  virtual CacheState state_of(KeyspaceId keyspace) const = 0;
+  virtual std::optional<uint64_t> size_of(KeyspaceId keyspace) const = 0;  // None: it has no limit, and is not weighed.
+  // Returns why the keyspace cannot have this limit, or nothing.
+  virtual std::string objection_to(KeyspaceId keyspace, const SizeLimit& limit) const = 0;
+  // `done` gets an error, or +OK once all nodes that answer follow the new limit.
+  virtual void change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) = 0;
 };
 
 // Values that clients set for the whole cluster. Thread safety: on the range loop.

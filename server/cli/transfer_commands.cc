@@ -226,6 +226,8 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   if (const Result<void> checked = check_file(job, existing); !checked)
     return advised(checked.error(), "Nothing was written");
   if (job.plan.commands != 0) return import_commands(input, job);
+  if (const Result<void> checked = transfer::check_no_eviction(job.target, job.plan); !checked)
+    return advised(checked.error(), "Nothing was written");
   const auto tell = [&](std::string_view verb, uint64_t keys, uint64_t due, uint64_t kept) {
     const size_t libraries = job.plan.libraries.size();
     fmt::print("{} {}{}{}{}{}\n", verb, count_text(keys, "key"),

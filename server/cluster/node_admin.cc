@@ -55,7 +55,8 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .rebalancing = directory().rebalancing(id),
           .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
           .chosen = directory().keyspace(id),
-          .ranges_min = merges ? directory().ranges_min(id) : 0};
+          .ranges_min = merges ? directory().ranges_min(id) : 0,
+          .used_bytes = shards_.system().size_limits().size_of(id)};
 }
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {

@@ -73,6 +73,7 @@ struct KeyspaceFacts {
   uint64_t window_ms = 0;   // The time window of the compaction strategy twcs. 0: the default of one day.
   KeyspaceRecord chosen;    // What the owner has chosen. The node's configuration decides the rest.
   uint32_t ranges_min = 0;  // 0: the keyspace's ranges never merge, whatever its policy is.
+  std::optional<uint64_t> used_bytes = std::nullopt;  // What counts towards its size limit. None: it has no limit.
 };
 
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the present iteration of the

@@ -20,7 +20,7 @@ struct ClientTotals {
   uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
   uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
   uint64_t tracked = 0, tracked_keys = 0, scripts = 0, long_scripts = 0, channels = 0, patterns = 0, shard_channels = 0;
-  uint64_t hits = 0, misses = 0, expired = 0;
+  uint64_t hits = 0, misses = 0, expired = 0, evicted = 0;
 
   void add(Shard& shard) {
     const SessionHub& hub = shard.router().hub();
@@ -44,6 +44,7 @@ struct ClientTotals {
     closed_output_buffer += hub.limits.output_buffer.get();
     closed_idle += hub.limits.idle.get();
     closed_login += hub.limits.login.get();
+    evicted += shard.counters().evicted.get();
     for (const KeyLookupMetrics* lookups :
          {&shard.counters().replica.lookups, &shard.range_router().follower_reads().metrics().lookups}) {
       hits += lookups->hits.get();
@@ -255,6 +256,7 @@ InfoSections Node::info_sections() const {
   counters.emplace_back("client_idle_disconnections", std::to_string(clients.closed_idle));
   counters.emplace_back("client_login_disconnections", std::to_string(clients.closed_login));
   counters.emplace_back("expired_keys", std::to_string(clients.expired));
+  counters.emplace_back("evicted_keys", std::to_string(clients.evicted));
   counters.emplace_back("keyspace_hits", std::to_string(clients.hits));
   counters.emplace_back("keyspace_misses", std::to_string(clients.misses));
   counters.emplace_back("pubsub_channels", std::to_string(clients.channels));

@@ -138,6 +138,10 @@ enum CommandFlag : uint64_t {
   kAuditsFirst = 1ULL << 49,
   kAuditsEveryOther = 1ULL << 50,
   kAuditsAll = 1ULL << 51,
+  // The policies LRU and LFU count a command as a use of its keys, unless one of these says otherwise.
+  kKeepsIdle = 1ULL << 60,    // It is no use of its keys.
+  kTouches = 1ULL << 61,      // It is a use in spite of CLIENT NO-TOUCH.
+  kRestoresUse = 1ULL << 62,  // Its options IDLETIME and FREQ tell how its key has been used.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.

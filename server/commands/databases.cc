@@ -6,6 +6,7 @@
 
 #include "base/codec.h"
 #include "server/commands/arguments.h"
+#include "server/commands/eviction.h"
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
@@ -47,6 +48,7 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   if (rows.range->whole || !rows.range->fenced.empty()) {
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
   }
+  if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
   return rows.import == 0 ? spec.evaluate(ctx, argv) : evaluate_following(ctx, spec, argv);
 }
 
@@ -118,7 +120,7 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   return change_databases(ctx, *all, only_database(ctx.database));
 }
 
-// The leader names keys that are due by the id in their rows.
+// The leader names the keys that it expires or evicts by the id in their rows.
 Answered enter_by_id(EvalContext& ctx) {
   const auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
@@ -179,7 +181,8 @@ Answered admit_write(EvalContext& ctx, std::string_view key) {
 }
 
 Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
-  if (&spec == &kExpireDueCommand) return has_databases(ctx) ? enter_by_id(ctx) : std::nullopt;
+  if (&spec == &kExpireDueCommand || &spec == &kEvictCommand)
+    return has_databases(ctx) ? enter_by_id(ctx) : std::nullopt;
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, database) : std::nullopt) return answered;
   return is_exec(spec) ? std::nullopt : admit(ctx, spec, argv);  // each of its commands is admitted
 }

@@ -20,7 +20,7 @@ enum EventClass : uint32_t {
   kHashEvent = 1u << 6,          // h
   kSortedSetEvent = 1u << 7,     // z
   kExpiredEvent = 1u << 8,       // x
-  kEvictedEvent = 1u << 9,       // e; nothing is ever evicted
+  kEvictedEvent = 1u << 9,       // e
   kStreamEvent = 1u << 10,       // t
   kModuleEvent = 1u << 11,       // d; time series, which Redis has as a module
   kNewKeyEvent = 1u << 12,       // n

@@ -6,43 +6,14 @@
 
 #include "server/commands/field_expiries.h"
 #include "server/commands/key_access.h"
+#include "server/commands/key_size.h"
 #include "sharding/key_encoding.h"
-#include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
 
-constexpr size_t kElementChunkKeyBytes = 21;  // behind the key: kind, owner, version, number
-constexpr size_t kRowsLookedAt = 1000;        // of a hash; the others are taken to be like them
-constexpr size_t kRowOverhead = 32;           // what index and bounds of a row take in a memtable, about
-
-// Adds the sealed blocks of a series. The later ones are taken to be like the first ones. False: rows are missing.
-bool add_block_bytes(RowView& rows, const KeyAccess& key, size_t& bytes) {
-  storage::RowPage page;
-  page.prefix = sharding::version_prefix(key.key_prefix(), sharding::RowKind::kBlock, key.meta().version);
-  page.rows_max = kRowsLookedAt;
-  size_t seen_bytes = 0;
-  uint64_t first_ms = UINT64_MAX, last_ms = 0;
-  const auto look = [&](std::string_view row_key, std::string_view row) {
-    last_ms = get_big_u64(&row_key[page.prefix.size()]);
-    first_ms = std::min(first_ms, last_ms);
-    seen_bytes += row_key.size() + row.size() + kRowOverhead;
-    return true;
-  };
-  RowView::PageEnd end;
-  if (rows.page(page, look, end) == RowState::kNeedsRows) return false;
-  double share = 1;
-  if (const uint64_t seen_ms = last_ms - first_ms; !end.complete && last_ms > first_ms) {
-    page.reverse = true;
-    page.start_after = page.prefix + '\xff';
-    page.rows_max = 1;
-    if (rows.page(page, look, end) == RowState::kNeedsRows) return false;
-    constexpr double kShareMin = 1e-4;  // one block far ahead says nothing about their number
-    share = std::max(static_cast<double>(seen_ms) / static_cast<double>(last_ms - first_ms), kShareMin);
-  }
-  bytes += static_cast<size_t>(static_cast<double>(seen_bytes) / share);
-  return true;
-}
+// The later rows of a key are taken to be like the first ones. A row's index and bounds take about 32 bytes of memory.
+constexpr SizeEstimate kMemoryEstimate{.rows_looked_at = 1000, .row_overhead = 32};
 
 EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
@@ -51,35 +22,8 @@ EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
     ctx.reply.null();
     return EvalStatus::kDone;
   }
-  const RowResult row = ctx.rows.get(key.meta_key());
-  if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-  size_t bytes = key.meta_key().size() + row.value.size() + kRowOverhead;
-  if (key.chunked()) {
-    const size_t chunks = (key.text_size() + key.meta().chunk_bytes - 1) / key.meta().chunk_bytes;
-    bytes += key.text_size() + chunks * (key.rows_prefix().size() + 4 + kRowOverhead);
-  } else if (key.meta().has_more_rows()) {
-    // They are in the order of a hash, so that the first ones stand for all.
-    storage::RowPage page;
-    page.prefix = key.rows_prefix();
-    page.rows_max = kRowsLookedAt;
-    size_t rows = 0, rows_bytes = 0;
-    const auto look = [&](std::string_view element, std::string_view row) {
-      ++rows;
-      rows_bytes += element.size() + row.size() + kRowOverhead;
-      ElementValue value;
-      if (!key.exploded() || !decode_element(key.meta().encoding, row, value) || !value.chunked) return true;
-      const size_t chunks = (value.length + value.chunk_bytes - 1) / value.chunk_bytes;
-      rows_bytes += value.length + chunks * (key.key_prefix().size() + kElementChunkKeyBytes + kRowOverhead);
-      return true;
-    };
-    RowView::PageEnd end;
-    if (ctx.rows.page(page, look, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    const uint64_t all_rows =
-        key.meta().count * (key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet ? 2 : 1);
-    bytes += end.complete || rows == 0 ? rows_bytes : std::max(rows_bytes, rows_bytes / rows * all_rows);
-  }
-  if (key.meta().encoding == Encoding::kSeries && !add_block_bytes(ctx.rows, key, bytes)) return EvalStatus::kNeedsRows;
-  return answer(ctx, static_cast<int64_t>(bytes));
+  const std::optional<size_t> bytes = estimate_size(ctx.rows, key, kMemoryEstimate);
+  return bytes ? answer(ctx, static_cast<int64_t>(*bytes)) : EvalStatus::kNeedsRows;
 }
 
 EvalStatus evaluate_slot_keys(EvalContext& ctx, Argv argv) {

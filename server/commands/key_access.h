@@ -79,6 +79,12 @@ class KeyAccess {
   KeyState put_part(size_t offset, std::string_view bytes);
   // Of a string, in chunks or not; 0: absent.
   size_t text_size() const { return chunked() ? meta_.count : meta_.payload.size(); }
+  // The size of the meta row's value. Requires: found().
+  size_t meta_bytes() const {
+    constexpr size_t kHeaderBytes = 2, kChunkReferenceBytes = 20;
+    return kHeaderBytes + (meta_.expire_ms != 0 ? sizeof meta_.expire_ms : 0) +
+           (chunked() ? kChunkReferenceBytes : meta_.payload.size());
+  }
   std::string_view meta_key() const { return meta_key_; }
   std::string_view user_key() const { return user_key_; }
   // What all rows of the key begin with.

@@ -22,7 +22,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only LIST and KILL USER reach [other nodes](clients.md#one-server). NO-EVICT and NO-TOUCH have no effect"},
+     .differs = "Only LIST and KILL USER reach [other nodes](clients.md#one-server). NO-EVICT has no effect"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -85,7 +85,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
      .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
-                "shown"},
+                "shown. `maxmemory` and its policy belong to the [selected keyspace](cache.md)"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",

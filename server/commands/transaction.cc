@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "server/commands/databases.h"
+#include "server/commands/eviction.h"
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -78,8 +81,21 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   return spec->evaluate(command, words);
 }
 
+bool any_takes_room(Argv commands) {
+  std::vector<std::string_view> words;
+  return std::ranges::any_of(commands, [&](std::string_view bytes) {
+    const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_queued_command(words[0]) : nullptr;
+    return spec != nullptr && takes_room(*spec, words);
+  });
+}
+
 // `bare`: the replies are no array.
 EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands, bool bare) {
+  // A token has been looked up by now, so a write that has run before is not told that it was refused.
+  if (ctx.rows.cache.full && any_takes_room(commands)) {
+    ctx.reply.error(std::string(bare ? "" : "EXECABORT Transaction discarded because of: ").append(kOutOfMemory));
+    return EvalStatus::kRefused;
+  }
   bool changed = false;
   if (const Answered answered = find_changes(ctx, watched, changed)) return *answered;
   if (changed) {

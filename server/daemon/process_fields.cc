@@ -9,20 +9,12 @@
 #include <cstdio>
 
 #include "base/version.h"
+#include "server/commands/rows/size_limit.h"
 #include "server/observe/process_facts.h"
 #include "server/runtime/spare_memory_purger.h"
 
 namespace cairn::server {
 namespace {
-
-std::string human(uint64_t bytes) {
-  constexpr std::pair<uint64_t, char> kUnits[] = {
-      {1ull << 40, 'T'}, {1ull << 30, 'G'}, {1ull << 20, 'M'}, {1ull << 10, 'K'}};
-  for (const auto& [size, name] : kUnits) {
-    if (bytes >= size) return fmt::format("{:.2f}{}", static_cast<double>(bytes) / static_cast<double>(size), name);
-  }
-  return fmt::format("{}B", bytes);
-}
 
 std::string system_name() {
   utsname name{};
@@ -75,13 +67,13 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("clients", "maxclients", std::to_string(s_.clients->clients_max()));
 
   add("memory", "used_memory", std::to_string(process.rss_bytes));
-  add("memory", "used_memory_human", human(process.rss_bytes));
+  add("memory", "used_memory_human", human_bytes(process.rss_bytes));
   add("memory", "used_memory_rss", std::to_string(process.rss_bytes));
-  add("memory", "used_memory_rss_human", human(process.rss_bytes));
+  add("memory", "used_memory_rss_human", human_bytes(process.rss_bytes));
   add("memory", "used_memory_peak", std::to_string(peak_rss_));
-  add("memory", "used_memory_peak_human", human(peak_rss_));
+  add("memory", "used_memory_peak_human", human_bytes(peak_rss_));
   add("memory", "total_system_memory", std::to_string(system_memory()));
-  add("memory", "total_system_memory_human", human(system_memory()));
+  add("memory", "total_system_memory_human", human_bytes(system_memory()));
   add("memory", "maxmemory", "0");
   add("memory", "maxmemory_human", "0B");
   add("memory", "maxmemory_policy", "noeviction");
@@ -102,7 +94,6 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("stats", "instantaneous_input_kbps", fmt::format("{:.2f}", rate(last_.bytes_in, before_.bytes_in) / 1024));
   add("stats", "instantaneous_output_kbps", fmt::format("{:.2f}", rate(last_.bytes_out, before_.bytes_out) / 1024));
   add("stats", "rejected_connections", std::to_string(net.rejected.get()));
-  add("stats", "evicted_keys", "0");
   add("stats", "slowlog_length", std::to_string(s_.slow_log->entries().size()));
   add("cpu", "used_cpu_sys", fmt::format("{:.6f}", process.cpu_system_s));
   add("cpu", "used_cpu_user", fmt::format("{:.6f}", process.cpu_user_s));

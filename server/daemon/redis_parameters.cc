@@ -8,6 +8,7 @@
 #include "base/ascii.h"
 #include "base/text.h"
 #include "server/commands/command.h"
+#include "server/commands/rows/size_limit.h"
 #include "server/session/answers/info_reply.h"
 #include "server/tls/node_tls.h"
 
@@ -71,21 +72,6 @@ std::string value_of(const NodeConfig& config, const RedisParameter& parameter) 
       return std::to_string(number / unit(parameter.form));
     }
   }
-}
-
-// Redis' unit names: k is 1000, kb is 1024.
-bool parse_memory(std::string_view text, uint64_t& bytes) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), bytes);
-  if (error != std::errc{}) return false;
-  std::string suffix(end, text.data() + text.size());
-  for (char& c : suffix) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
-  constexpr std::pair<std::string_view, uint64_t> kUnits[] = {
-      {"", 1},          {"b", 1},          {"k", 1000},          {"kb", 1024},
-      {"m", 1'000'000}, {"mb", 1'048'576}, {"g", 1'000'000'000}, {"gb", 1'073'741'824}};
-  for (const auto& [name, size] : kUnits) {
-    if (suffix == name) return !__builtin_mul_overflow(bytes, size, &bytes);
-  }
-  return false;
 }
 
 Result<std::string> number_for(const KeySpec& key, const RedisParameter& parameter, const std::string& value) {
@@ -175,10 +161,8 @@ constexpr FixedGroup kFixedGroups[] = {
      "rdbcompression=yes,sanitize-dump-payload=yes,set-max-intset-entries=512,stop-writes-on-bgsave-error=yes,"
      "stream-node-max-bytes=4096,stream-node-max-entries=100,zset-max-listpack-entries=128,"
      "zset-max-listpack-value=64,zset-max-ziplist-entries=128,zset-max-ziplist-value=64"},
-    {"Cairn keeps its data on disk; storage.block_cache_bytes, storage.hot_row_bytes and "
-     "storage.memtable_budget_bytes bound its caches and memtables",
-     "maxmemory=0"},
-    {"Cairn keeps its data on disk and evicts no keys; give them an expiry", "maxmemory-policy=noeviction"},
+    // A connection answers these two for the keyspace that it has selected, once the node has loaded.
+    {"it is a setting of each keyspace; see `cairnd keyspace set`", "maxmemory=0,maxmemory-policy=noeviction"},
     {"each connection has its own limits; see client-output-buffer-limit and client-query-buffer-limit",
      "maxmemory-clients=0"},
     {"Cairn writes no RDB file; every acknowledged write is on disk already", "save="},

@@ -81,6 +81,7 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
                                      replica_.retention,
                                      runner_.evaluator().indexes()};
   const CommandCall call = waiting.command.call(argv);
+  if (replica_.uses.active()) replica_.uses.note(call, (call.spec->flags & kWrite) != 0);
   // Only the evaluation knows where the keys of several databases lie.
   const bool anywhere =
       has_databases(replica_.shape) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||

@@ -37,13 +37,12 @@ constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the comma
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
     : replica_(replica),
       leadership_(leadership),
-      evaluator_(
-          replica.tablet, replica.shape, replica.options, replica.loop,
-          {leadership.term(), ++replica.leaderships, replica.audience.get(),
-           replica.convergent() ? &replica.host.row_steps() : nullptr,
-           [this](std::string_view key) { return queues_.may_use(evaluating_, key) && !participant_.locks(key); },
-           [this] { return queues_.all().empty() && participant_.holds_nothing(); }, replica.script_us,
-           replica.evaluations}),
+      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop,
+                 {leadership.term(), ++replica.leaderships, replica.audience.get(),
+                  replica.convergent() ? &replica.host.row_steps() : nullptr,
+                  [this](std::string_view key) { return is_free(key, evaluating_); },
+                  [this] { return queues_.all().empty() && participant_.holds_nothing(); }, replica.script_us,
+                  replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
 

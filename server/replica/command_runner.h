@@ -66,6 +66,10 @@ class CommandRunner {
 
   // True: a FLUSHDB, a SWAPDB or another command has outdated what the waiting command has read or written so far.
   bool is_void(const WaitingCommand& waiting) const;
+  // True: no transaction has locked the key, and no waiting command but `waiting`, which may be null, holds it.
+  bool is_free(std::string_view key, const WaitingCommand* waiting) const {
+    return queues_.may_use(waiting, key) && !participant_.locks(key);
+  }
   // Adds keys to those that a waiting command holds. False: other commands had or have some of them, so the command
   // must run again when it is next in their queues.
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);

@@ -128,6 +128,7 @@ void Replica::core_changed() {
   if (leader && !leadership_ && !abandoned_) {
     leadership_ = std::make_unique<Leadership>(state_, applier_, rule_);
     if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportFenceUpdater
+    state_.uses.begin_leading();
     state_.metrics.leader_changes.add_owned();
   }
   choose_to_tell();

@@ -9,6 +9,7 @@
 #include "server/call/internal_commands.h"
 #include "server/replica/commit/ack_gate.h"
 #include "server/replica/log_applier.h"
+#include "server/replica/replica_cache.h"
 #include "storage/tablet/stats.h"
 #include "storage/tablet/write_pacer.h"
 
@@ -50,6 +51,7 @@ class Replica final : private LogDriverOwner {
   void set_gate(const AckGate& gate);
   Retention retention() const { return state_.retention; }
   void set_retention(Retention retention) { state_.retention = retention; }
+  ReplicaCache cache() { return {state_, leadership_.get()}; }
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const;
   bool is_elected() const { return leadership_ != nullptr; }  // It may not lead yet.
@@ -111,8 +113,6 @@ class Replica final : private LogDriverOwner {
   void compact_log(bool force);
   // A follower receives a snapshot, and will need what is written meanwhile.
   void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
-  // The tablet's files are damaged, the log is not: serves nothing until a snapshot is installed.
-  void tablet_damaged() { step(consensus::Damaged{}); }
 
   // Orders of group 0. The leader takes the next step of the order in `row`, if one is due.
   void pursue(const sharding::RangeDescriptor& row);

@@ -19,6 +19,12 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not count
+
+// A read that has found none of its keys is no use of them.
+bool counts_as_use(const Evaluation& result) {
+  return result.outcome == Evaluation::Outcome::kReplied &&
+         (result.effect_bytes > 0 || result.lookups.hits > 0 || result.lookups.misses == 0);
+}
 }  // namespace
 
 void CommandRunner::begin_turn() {
@@ -194,6 +200,8 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   const Evaluation result =
       evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr);
   replica_.metrics.evaluations.add_owned();
+  if (replica_.uses.active() && counts_as_use(result)) [[unlikely]]
+    replica_.uses.note(call, result.effect_bytes > 0, evaluator_.take_used_keys());
   if (call.place.needs_all_keys && result.outcome == Evaluation::Outcome::kReplied && call.spec != &kWakeCommand)
     count_if_crossing(call, evaluator_.has_crossed_slots(), {result.effect_bytes, 0});
   const std::string_view batch = evaluator_.batch().bytes();

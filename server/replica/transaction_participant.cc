@@ -7,6 +7,7 @@
 #include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
+#include "server/commands/eviction.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
@@ -99,6 +100,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
                                                                                  const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
+  if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
   if (is_cut() && spec.place != CommandPlace::kHome)
     return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {

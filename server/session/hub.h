@@ -95,7 +95,8 @@ class SessionHub {
   Peers* peers = nullptr;                     // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
-  SaveCommands* saves = nullptr;  // null: there is no process around the node
+  KeyspaceLimits* size_limits = nullptr;  // Null while the node loads.
+  SaveCommands* saves = nullptr;          // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;

@@ -99,7 +99,7 @@ ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, In
   const bool writes = (spec.flags & kWrite) != 0;
   const Consistency level = with_.value_or(writes ? client_.writes : client_.reads);
   if (writes && level == Consistency::kOne) written_.add_early();
-  return {client_.id, sequence, level, served_at};
+  return {client_.id, sequence, level, served_at, client_.no_touch && sink_.level() >= kEvictionLevel};
 }
 
 // A script counts as a read of the keys that it names.

@@ -51,6 +51,22 @@ std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::str
 
 bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
 
+Result<void> check_no_eviction(Target& target, const Plan& plan) {
+  std::set<uint64_t> numbers;
+  for (const auto& [from, to] : plan.databases) numbers.insert(to);
+  for (const auto& [ruled, through] : plan.ruled) numbers.insert(ruled);
+  for (const uint64_t number : numbers) {
+    const Result<std::string> info = target.call(number, {"INFO", "memory"});
+    // A user who may not ask is not held up.
+    if (!info || !info->contains("\nmaxmemory_policy:")) continue;
+    if (info->contains("\nmaxmemory:0\r") || info->contains("\nmaxmemory_policy:noeviction\r")) continue;
+    return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster evicts keys; give it the maxmemory-policy "
+                                                "noeviction until the import has ended",
+                                                number)};
+  }
+  return {};
+}
+
 Result<std::map<std::string, std::string>> libraries_of(Target& target) {
   CAIRN_TRY(const std::string reply, target.call(0, {"FUNCTION", "DUMP"}));
   CAIRN_TRY(const std::vector<std::string> dump, leaves_of(reply));

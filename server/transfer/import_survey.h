@@ -71,6 +71,8 @@ inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms !=
 
 // Returns the function libraries of the cluster: each name with its source text.
 Result<std::map<std::string, std::string>> libraries_of(Target& target);
+// Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
+Result<void> check_no_eviction(Target& target, const Plan& plan);
 
 // A Sink that reads a whole source, and makes the Plan for importing or comparing it. It asks the cluster questions,
 // but writes nothing. So an import that the survey refuses, for a key that exists or a value that Cairn cannot hold,

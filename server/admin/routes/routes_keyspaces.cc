@@ -49,6 +49,9 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"sloppy_quorum", replication.sloppy},
           {"siblings", replication.siblings},
           {"retention", retention_ms != 0 ? json(long_duration_text(retention_ms)) : json(nullptr)},
+          {"max_bytes", chosen(facts.chosen.limit.max_bytes)},
+          {"eviction", to_string(facts.chosen.limit.policy)},
+          {"used_bytes", facts.used_bytes ? json(*facts.used_bytes) : json(nullptr)},
           {"compaction", std::move(compaction)},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
@@ -139,6 +142,10 @@ void take_choices(const json& body, KeyspaceRecord& record) {
     record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
   record.replication_factor = body.value("replication_factor", record.replication_factor);
   record.ranges_min = body.value("ranges_min", record.ranges_min);
+  if (body.contains("max_bytes"))
+    record.limit.max_bytes = body.at("max_bytes").is_null() ? 0 : body.at("max_bytes").get<uint64_t>();
+  if (body.contains("eviction"))
+    record.limit.policy = choice_named<EvictionPolicy>(kEvictionPolicyNames, body.at("eviction"));
   record.rules.clear();
   for (const json& prefix : body.value("prefixes", json::array())) record.rules.push_back({prefix.get<std::string>()});
 }
@@ -158,6 +165,13 @@ json loss_of_change(const Directory& directory, KeyspaceId id, const json& body)
   const auto mode = [](const KeyspaceRecord& record) { return record.replication.gate.value_or(AckGate()).mode; };
   if (is_weak(mode(after)) && mode(after) > mode(before))
     losses.emplace_back("can lose acknowledged writes in a failover");
+  const auto evicts_above = [](const SizeLimit& limit) {
+    return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction ? limit.max_bytes : UINT64_MAX;
+  };
+  const bool evicts_lasting_keys = evicts_above(after.limit) != UINT64_MAX && !is_volatile(after.limit.policy);
+  if (evicts_above(after.limit) < evicts_above(before.limit) ||
+      (evicts_lasting_keys && is_volatile(before.limit.policy)))
+    losses.push_back(fmt::format("evicts keys above {} bytes", after.limit.max_bytes));
   if (losses.empty()) return nullptr;
   return fmt::format("keyspace {} {}", is_default(id) ? "default" : before.name, fmt::join(losses, ", and "));
 }
@@ -193,6 +207,8 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     }
     if (record_.ranges_min != 0 && s_.node->directory().level() < kSoleRangeLevel)
       return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
+    if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
+      return done_(conflict(why, "max_bytes"));
     // What this node would refuse, the leader may grant: it knows more.
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -284,6 +300,8 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(why, "ranges_min"));
   if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
     return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
+  if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
+    return done(conflict(why, "max_bytes"));
   if (dry_run) return done(grant_of("+keyspace default is changed\r\n", true, "/v1/keyspaces"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
@@ -305,7 +323,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return done(Problem{.status = 400,
                         .detail = "nothing is chosen",
                         .hint = "Name compaction, retention, compression, rebalancing, ranges_min, replication_factor, "
-                                "prefixes, durability or a quorum.",
+                                "prefixes, max_bytes, eviction, durability or a quorum.",
                         .field = "compaction"}
                     .reply());
   }

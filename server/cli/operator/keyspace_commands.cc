@@ -7,6 +7,7 @@
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/commands/rows/size_limit.h"
 
 namespace cairn::server {
 namespace {
@@ -37,6 +38,10 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
       {{"--window", "TIME|default", "of twcs, such as 1h"}, "/compaction/window"},
       {choice("--compression", "of its SSTables", {"none", "lz4", "zstd", "default"}), "/compression"},
       {{"--retention", "TIME", "how long its data stays, such as 30d"}, "/retention"},
+      {{"--max-bytes", "SIZE|default", "its size limit, such as 10GiB or 512mb"}, "/max_bytes"},
+      {choice("--eviction", "which keys go above the limit",
+              {kEvictionPolicyNames.begin(), kEvictionPolicyNames.end()}),
+       "/eviction"},
       {{"--prefix", "PREFIX", "keys that begin so belong to it; may be repeated", false, true}, "/prefixes"}};
   if (!of_new) return options;
   options.insert(
@@ -57,6 +62,9 @@ json option_value(const CliArgument& argument, const CliInput& input) {
   const std::string text = input.text(argument.name);
   if (text == "default") return nullptr;
   uint64_t number = 0;
+  // The configuration writes 1GiB for what Redis calls 1gb.
+  const std::string size = text.ends_with("iB") ? text.substr(0, text.size() - 2) + 'b' : text;
+  if (argument.value.starts_with("SIZE") && parse_memory(size, number)) return number;
   return argument.value.starts_with('N') && parse_whole_text(text, number) ? json(number) : json(text);
 }
 
@@ -73,6 +81,14 @@ std::string keyspace_path(const OperatorCall& call, std::string_view rest = {}) 
   return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(rest);
 }
 
+std::string size_limit_cell(const json& keyspace) {
+  const json limit = keyspace.value("max_bytes", json());  // An older node does not have it.
+  if (limit.is_null()) return value_cell(limit);
+  const json& used = keyspace.at("used_bytes");
+  return fmt::format("{}/{},{}", human_bytes(used.is_null() ? 0 : used.get<uint64_t>()),
+                     human_bytes(limit.get<uint64_t>()), value_cell(keyspace.at("eviction")));
+}
+
 std::string keyspaces_view(const json& keyspaces) {
   return table_view({{"KEYSPACE", "/name"},
                      {"NUMBER", "/number"},
@@ -85,6 +101,7 @@ std::string keyspaces_view(const json& keyspaces) {
                      {"COMPACTION", "/compaction/strategy"},
                      {"COMPRESSION", "/compression/algorithm"},
                      {"RETENTION", "/retention"},
+                     {"LIMIT", "", size_limit_cell},
                      {"PREFIXES", "/prefixes"}})(keyspaces);
 }
 

@@ -320,6 +320,7 @@ std::string Forwarding::encode(uint64_t session, const Stream& stream, const Ite
   frame_.needs_all_keys = call.place.needs_all_keys;
   frame_.database = call.place.database;
   frame_.consistency = call.target.consistency;
+  frame_.no_touch = call.target.no_touch;
   frame_.terms.reset();
   if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
   std::string frame = frame_.encode();

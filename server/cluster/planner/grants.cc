@@ -58,6 +58,7 @@ class Grant {
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
       case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
+      case Request::Kind::kLimitKeyspace: return limit_keyspace(request_, directory_);
       case Request::Kind::kFillVacancy: return fill_vacancy(request_.serial, facts_);
       case Request::Kind::kCreateIndex:
       case Request::Kind::kDropIndex:

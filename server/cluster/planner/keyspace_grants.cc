@@ -212,6 +212,11 @@ class KeyspaceGrant {
     record.retention_ms = wanted_.retention_ms;
     if (const std::string why = retention_objection(record, has_retention(id), directory_.level()); !why.empty())
       return objection("{}", why);
+    record.limit = wanted_.limit;
+    if (id == kCursorKeyspace && record.limit != SizeLimit())
+      return objection("the keyspace {} holds no keys of clients", kCursorsName);
+    if (const std::string why = size_limit_objection(record, directory_.level()); !why.empty())
+      return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
@@ -307,6 +312,24 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }
 
+Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& directory) {
+  const KeyspaceId id{static_cast<uint32_t>(request.slot)};
+  const auto wanted = SizeLimitChange::decode(request.text);
+  if (!wanted) return objection("the leader of the system range cannot read this size limit");
+  if (!directory.keyspaces().contains(id) || id == kCursorKeyspace)
+    return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
+  KeyspaceRecord record = directory.keyspace(id);
+  record.limit = wanted->applied_to(record.limit);
+  if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
+    return objection("{}", why);
+  DirectoryChange change;
+  change.events = {fmt::format("keyspace {} has maxmemory {} and the policy {}",
+                               is_default(id) ? "default" : record.name, record.limit.max_bytes,
+                               to_string(record.limit.policy))};
+  change.keyspaces[id] = std::move(record);
+  return change;
+}
+
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kCrossRangeLevel)
@@ -319,6 +342,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   }
   KeyspaceRecord record = directory.keyspace();
   record.number = static_cast<uint32_t>(number);
+  record.limit = {};  // A cache in database 0 must not make another database lose keys.
   record.name = fmt::format("db{}", number);
   for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);
   // `default` may have these three from the row of the cluster.

@@ -24,6 +24,8 @@ Result<void> check_keyspace_name(std::string_view name);  // Checks only the for
 
 // As grant(), for the requests that name a keyspace.
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
+// Changes the size limit of a keyspace, also of `default`, and nothing else (Request::Kind::kLimitKeyspace).
+Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& directory);
 // Creates a keyspace for a database number that has none (Request::Kind::kFillVacancy). The change is empty if the
 // number has one.
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);

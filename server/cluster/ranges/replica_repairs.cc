@@ -27,7 +27,7 @@ void ReplicaRepairs::tablet_damaged(RangeId range, const Error& error) {
   if (loop_.stopped() || replica == nullptr) return;
   loop_.note(LogLevel::kError, range, to_string(error));
   asked_.try_emplace(range, 0);
-  replica->tablet_damaged();
+  replica->step(consensus::Damaged{});  // Its log is whole. It serves nothing until a snapshot is installed.
 }
 
 void ReplicaRepairs::tick() {

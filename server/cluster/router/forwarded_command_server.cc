@@ -76,7 +76,8 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const SharedB
   relay_.command_came(from);
   const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
                            frame->consistency,
-                           frame->terms.has_value()};
+                           frame->terms.has_value(),
+                           frame->no_touch};
   Replica* replica = ranges_.find(frame->range);
   KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   place.needs_all_keys = frame->needs_all_keys;

@@ -32,7 +32,7 @@ void ImportFenceUpdater::confirm_leaders() {
       Replica* replica = ranges_.find(range);
       if (replica == nullptr) continue;
       confirmed_[range] = term;
-      replica->set_retention({replica->retention().ms, import_for(*replica)});
+      replica->set_retention({replica->retention().ms, import_for(*replica), replica->retention().cache});
     }
   });
 }

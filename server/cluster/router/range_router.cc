@@ -9,6 +9,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
+#include "server/commands/eviction.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/leaving.h"
 #include "server/replica/replica.h"
@@ -124,12 +125,13 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
     if (is_elected(range)) return refuse(target, range, node_.identity.node);
     return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   }
-  if (target.kind == Kind::kStep) return deliver(target, kCallbackLost);
+  if (target.kind == Kind::kStep || call.spec == &kEvictCommand) return deliver(target, kCallbackLost);
   forwarding_.note_leader_search(target);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
 }
 
 void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) {
+  if (call.spec == &kEvictCommand) return deliver(call.target, kCallbackLost);  // The next leader weighs the range.
   if (awaited(call.target))
     forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
 }

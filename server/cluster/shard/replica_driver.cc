@@ -158,6 +158,18 @@ void ReplicaDriver::forget(Replica& replica) {
 
 // ---- what replicas ask for ----
 
+bool ReplicaDriver::admits_writes(Replica& replica) {
+  if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
+    return false;
+  return admission_.admits(replica);
+}
+
+void ReplicaDriver::wrote(Replica& replica, size_t bytes) {
+  if (replica.retention().cache.limited) [[unlikely]]
+    size_limits_.wrote(replica, bytes);
+  admission_.wrote(replica, bytes);
+}
+
 ConvergentRowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
 
 void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(replica, cut); }

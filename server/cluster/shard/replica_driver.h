@@ -6,6 +6,7 @@
 #include <set>
 #include <vector>
 
+#include "server/cluster/cache/size_limits.h"
 #include "server/cluster/router/cluster_pub_sub.h"
 #include "server/cluster/shard/write_admission.h"
 #include "server/cluster/state/node_state.h"
@@ -22,7 +23,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
                 WriteAdmission& admission, RangeRouter& range_router, ClusterPubSub& messaging,
                 ConvergentRanges& convergent, Snapshots& snapshots, SplitsAndMerges& reshapes, ReplicaRepairs& repairs,
-                IndexMaintenance& index_maintenance, CutImages& cut_images)
+                IndexMaintenance& index_maintenance, CutImages& cut_images, SystemRowStore& shared_rows)
       : ShardPart(part),
         host_(host),
         storage_(storage),
@@ -35,7 +36,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         reshapes_(reshapes),
         repairs_(repairs),
         index_maintenance_(index_maintenance),
-        cut_images_(cut_images) {}
+        cut_images_(cut_images),
+        size_limits_(part, ranges, range_router, shared_rows) {}
 
   bool any_touched() const { return !touched_.empty(); }
   // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
@@ -44,6 +46,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void on_log_durable(LogPosition position);
   void touch_those_with_orders();
   void expire_keys();
+  SizeLimits& size_limits() { return size_limits_; }
   void forget(Replica& replica);  // The replica is about to be destroyed.
   // Counts the replicas' changes of status, their events and their removals.
   uint64_t status_changes() const { return status_changes_; }
@@ -81,8 +84,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   bool has_room() const override { return admission_.has_room(); }
   bool has_memory_for_large() const override { return admission_.has_memory_for_large(); }
   bool has_memory() const override { return admission_.has_memory(); }
-  bool admits_writes(Replica& replica) override { return admission_.admits(replica); }
-  void wrote(Replica& replica, size_t bytes) override { admission_.wrote(replica, bytes); }
+  bool admits_writes(Replica& replica) override;
+  void wrote(Replica& replica, size_t bytes) override;
   ReplicaMetrics& metrics() override { return counters_.replica; }
   ConvergentRowSteps& row_steps() override;
 
@@ -101,6 +104,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   ReplicaRepairs& repairs_;
   IndexMaintenance& index_maintenance_;
   CutImages& cut_images_;
+  SizeLimits size_limits_;
   uint64_t status_changes_ = 0;
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // The effects of these ranges are proposed when the running log write is done.

@@ -21,6 +21,7 @@ Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeSta
   hub_.keyspaces.known = false;
   hub_.peers = &messaging_;
   hub_.shared = &shared_rows_;
+  hub_.size_limits = &size_limits();
   hub_.run_after = [this](Duration delay, Task task) { loop_.run_after(delay, std::move(task)); };
 }
 
@@ -70,6 +71,7 @@ void Shard::tick(Instant now) {
   host_.check_reserve();
   admission_.resume();
   driver_.expire_keys();
+  size_limits().tick();
 }
 
 void Shard::stop() {
@@ -91,6 +93,7 @@ void Shard::replica_added(Replica& replica) {
   follow_times(replica);
   if (!is_default(replica.keyspace())) follow_keyspace(replica);
   follow_durability(replica);
+  size_limits().follow(replica);
 }
 
 void Shard::replica_removed(Replica& replica) {
@@ -107,6 +110,7 @@ void Shard::snapshot_installed(Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
   if (repairs_.mended(replica.range())) repairs_.count_mended(replica.range());
   if (replica.range() == kSystemRange) host_.system_replaced();
+  size_limits().follow(replica);
   if (!replica.shape().is_first()) ranges_.shapes_changed();
 }
 

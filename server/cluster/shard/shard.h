@@ -53,6 +53,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   const ClusterUserStore& user_row() const { return user_row_; }
   SystemRowStore& shared_rows() { return shared_rows_; }
   ReplicaReports& reports() { return reports_; }
+  SizeLimits& size_limits() { return driver_.size_limits(); }
   AdminCommandRunner& admin_commands() { return admin_commands_; }
   FrameSender& sender() { return sender_; }
   ShardStorage& storage() { return storage_; }
@@ -116,7 +117,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   CutImages cut_images_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_, host_};
   ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,
-                        convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_};
+                        convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_,   shared_rows_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
   ConvergentRanges convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};

@@ -15,6 +15,7 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
     case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
     case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
+    case FrameKind::kRangeSizes: return size_limits().on_frame(frame.view());
     case FrameKind::kCutRequest:
     case FrameKind::kCutAnswer: return cuts_.calls().on_frame(from.node, frame.view());
     case FrameKind::kRelay:

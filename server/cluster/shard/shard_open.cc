@@ -76,6 +76,7 @@ Result<void> Shard::open() {
   options.expiry = &row_expiry;
   options.expired_grace_ms = kExpiredGraceMs;
   options.classify = &classify_row;
+  options.has_weight = &row_has_weight;
   options.families = row_families();
   options.keeps_expired = true;  // until follow_times()
   CAIRN_TRY(auto opened,
@@ -98,6 +99,7 @@ void Shard::directory_changed() {
   const auto imports = hub_.keyspaces.imports;
   shared_rows_.follow_directory();
   follow_keyspaces();
+  size_limits().follow_directory();
   if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
   if (node_.directory_loaded) {
     for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
@@ -156,7 +158,7 @@ void Shard::follow_times(Replica& replica) {
   const uint64_t import = shared_rows_.import_watch().import_for(replica);
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
-  replica.set_retention({record.retention_ms, import});
+  replica.set_retention({record.retention_ms, import, replica.retention().cache});
   replica.tablet().set_windows(windows_of(replica.keyspace(), record));
 }
 

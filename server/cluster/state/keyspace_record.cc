@@ -58,7 +58,8 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  const bool has_tail = window_ms != 0 || retention_ms != 0 || ranges_min != 0;
+  const bool has_limit = limit != SizeLimit();
+  const bool has_tail = window_ms != 0 || retention_ms != 0 || ranges_min != 0 || has_limit;
   const bool plain = replication == Replication() && !has_tail;
   if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;
   put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
@@ -78,7 +79,10 @@ std::string KeyspaceRecord::encode() const {
   if (!has_tail) return out;
   put_varint(out, window_ms);
   put_varint(out, retention_ms);
-  if (ranges_min != 0) put_varint(out, ranges_min);
+  if (ranges_min != 0 || has_limit) put_varint(out, ranges_min);
+  if (!has_limit) return out;
+  put_varint(out, limit.max_bytes);
+  put_u8(out, static_cast<uint8_t>(limit.policy));
   return out;
 }
 
@@ -108,7 +112,8 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
     r.retention_ms = in.varint();
   }
   if (in.ok() && !in.at_end()) r.ranges_min = static_cast<uint32_t>(in.varint());
-  if (!in.ok()) return std::nullopt;
+  if (in.ok() && !in.at_end()) r.limit = {in.varint(), static_cast<EvictionPolicy>(in.u8())};
+  if (!in.ok() || r.limit.policy > EvictionPolicy::kVolatileTtl) return std::nullopt;
   return r;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/types.h"
 #include "consensus/protocol.h"
+#include "server/commands/rows/size_limit.h"
 #include "server/replica/commit/ack_gate.h"
 #include "sharding/rebalancing.h"
 
@@ -75,6 +76,8 @@ struct KeyspaceRecord {
 
   // The least number of ranges that merges leave. 0: as many as at creation. It is stored from kSoleRangeLevel on.
   uint32_t ranges_min = 0;
+
+  SizeLimit limit = {};  // It is stored from kEvictionLevel on.
 
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);

@@ -33,6 +33,17 @@ std::string retention_objection(const KeyspaceRecord& record, bool retained, uin
   return {};
 }
 
+std::string size_limit_objection(const KeyspaceRecord& record, uint32_t level) {
+  if (record.limit == SizeLimit()) return {};
+  if (level < kEvictionLevel) {
+    return fmt::format("a size limit needs level {}; docs/operating/upgrading.md tells when the level rises",
+                       kEvictionLevel);
+  }
+  if (is_convergent(record.replication.protocol))
+    return "a size limit needs one leader: the consensus quorum and sites evict no keys";
+  return record.retention_ms != 0 ? "a keyspace with a retention has no size limit" : "";
+}
+
 storage::TimeWindows windows_of(KeyspaceId id, const KeyspaceRecord& record) {
   return {record.window_ms != 0 ? record.window_ms : Retention{record.retention_ms}.usual_window_ms(),
           has_retention(id)};

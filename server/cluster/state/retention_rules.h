@@ -1,4 +1,4 @@
-// Which retention and window a keyspace may choose, and what its tablets are told of them. Pure.
+// Which retention, window and size limit a keyspace may choose, and what its tablets are told of them. Pure.
 #pragma once
 
 #include <string>
@@ -15,6 +15,9 @@ inline constexpr uint64_t kKeptMsMax = uint64_t{100} * 365 * 24 * 60 * 60 * 1000
 // Why the keyspace cannot have the retention and the window of `record`, or empty if it can. `retained` says that it
 // was created with a retention, or is being created with one. `level` is the cluster level.
 std::string retention_objection(const KeyspaceRecord& record, bool retained, uint32_t level);
+
+// Why the keyspace cannot have the size limit and the policy of `record`, or empty if it can.
+std::string size_limit_objection(const KeyspaceRecord& record, uint32_t level);
 
 storage::TimeWindows windows_of(KeyspaceId id, const KeyspaceRecord& record);
 

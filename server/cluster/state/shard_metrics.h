@@ -12,6 +12,7 @@ struct KeyspaceMetrics {
   uint64_t syncs = 0;        // The durable log writes for which a replica of the keyspace has waited.
   uint64_t repairs = 0;      // Read repairs, delivered hints, rows changed by anti-entropy, and mended replicas.
   uint64_t unavailable = 0;  // The commands that have found no quorum.
+  uint64_t evicted = 0;      // The keys that ranges led here have evicted.
   LogPosition last_sync = {};
 };
 
@@ -47,6 +48,7 @@ struct ShardMetrics {
   Counter commands_local;  // The commands that a local leader has taken directly.
   Counter frames;          // The frames sent to other nodes, for replication and for commands.
   Counter handovers;
+  Counter evicted;   // The keys that ranges led here have evicted.
   Counter messages;  // The published messages that were sent to their subscribers from here.
   // How often published messages could not reach the range that has the slot of their channel.
   Counter messages_dropped;

@@ -305,12 +305,13 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(const Group& group) {
 
 TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
-  TransactionEvaluator::Facts facts{{},
-                                    audience_,
-                                    node_.level(),
-                                    {record.retention_ms, leased_import(keyspace, hub_)},
-                                    node_.options.replica,
-                                    loop_.random() | 1};
+  TransactionEvaluator::Facts facts{
+      {},
+      audience_,
+      node_.level(),
+      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->state_of(keyspace)},
+      node_.options.replica,
+      loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
   facts.keyspace.number = record.number;
   facts.indexes = node_.directory.indexes(keyspace).catalog;

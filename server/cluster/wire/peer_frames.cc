@@ -74,10 +74,11 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
   return f;
 }
 
-constexpr uint16_t kAllKeysBit = 0x8000;
+constexpr uint16_t kAllKeysBit = 0x8000, kNoTouchBit = 0x4000;
 
 std::string ForwardFrame::encode() const {
-  const auto marked_slot = static_cast<uint16_t>(needs_all_keys ? slot | kAllKeysBit : slot);
+  const auto marked_slot =
+      static_cast<uint16_t>(slot | (needs_all_keys ? kAllKeysBit : 0) | (no_touch ? kNoTouchBit : 0));
   size_t bytes = 8 * kVarintBytesMax + 6;
   for (std::string_view arg : argv) bytes += written_bytes(arg);
   std::string frame = unfilled_string(bytes);
@@ -109,7 +110,8 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::ve
   f.epoch = in.varint();
   f.proto = in.u8();
   const uint16_t marked_slot = in.u16();
-  f.slot = marked_slot % kAllKeysBit;
+  f.slot = marked_slot % kNoTouchBit;
+  f.no_touch = (marked_slot & kNoTouchBit) != 0;
   f.needs_all_keys = marked_slot >= kAllKeysBit;
   const uint64_t n = count(in);
   f.argv.reserve(n);
@@ -121,7 +123,7 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::ve
     const bool needless = has_level ? f.consistency == Consistency::kDefault : f.database == 0;
     if (needless || f.database >= 16 || f.consistency > Consistency::kSession) return std::nullopt;
   }
-  if (f.argv.empty() || (f.proto != 2 && f.proto != 3) || f.slot >= 16384) return std::nullopt;
+  if (f.argv.empty() || (f.proto != 2 && f.proto != 3)) return std::nullopt;
   return finish(in, std::move(f));
 }
 

@@ -42,6 +42,7 @@ enum class FrameKind : uint8_t {
   kSnapshotResume = 36,
   kReportRequest = 37,  // replica_report.h
   kReport = 38,
+  kRangeSizes = 43,  // range_sizes.h
   kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
   kJoin = 48,
@@ -105,6 +106,7 @@ struct ForwardFrame {
   };
   std::optional<Terms> terms;
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
+  bool no_touch = false;        // It is the next bit of the slot, from kEvictionLevel on. See ReplyTarget.
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame,
                                             std::vector<std::string_view> memory = {});  // for argv

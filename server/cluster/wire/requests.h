@@ -34,9 +34,10 @@ struct Request {
     kSurvivors,    // In a recovery, `node` reports the replicas that it holds, in `text` (planner/recovery.h).
     kFillVacancy,  // The database number `serial` gets a keyspace like `default`, unless it has one.
     // In the requests about indexes, `slot` is the id of the keyspace.
-    kCreateIndex,  // `text` is the definition of the index.
-    kDropIndex,    // `serial` is the id of the index. 0 drops all indexes that have a name.
-    kTellOfIndex,  // The index `serial` has failed for the reason in `text`, or else is built to `node` percent.
+    kCreateIndex,    // `text` is the definition of the index.
+    kDropIndex,      // `serial` is the id of the index. 0 drops all indexes that have a name.
+    kTellOfIndex,    // The index `serial` has failed for the reason in `text`, or else is built to `node` percent.
+    kLimitKeyspace,  // The keyspace with the id `slot` takes the SizeLimitChange in `text`.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -46,7 +47,9 @@ struct Request {
   storage::AppliedPosition position = {};
   std::string text = {};
 
-  bool of_keyspace() const { return kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace; }
+  bool of_keyspace() const {
+    return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace;
+  }
   bool names_index() const { return kind == Kind::kCreateIndex || kind == Kind::kDropIndex; }
   std::string encode() const {
     std::string out;
@@ -67,7 +70,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kTellOfIndex ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kLimitKeyspace ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -14,7 +14,7 @@ struct RestoreOptions {
   bool replace = false, absolute = false;
 };
 
-// Cairn evicts nothing, so IDLETIME and FREQ are only checked.
+// IDLETIME and FREQ are only checked here. They change no row, and KeyUses takes them from the arguments.
 bool parse_restore_options(Call& call, RestoreOptions& options) {
   int64_t idle = -1, frequency = -1;
   for (size_t at = 4; at < call.argv.size(); ++at) {

@@ -40,6 +40,21 @@ std::string_view redis_encoding(Call& call, KeyAccess& key) {
   }
   return "stream";
 }
+
+// Answers OBJECT IDLETIME or OBJECT FREQ.
+void answer_use(Call& call, bool frequency) {
+  const EvictionPolicy policy = call.ctx.rows.cache.policy;
+  if (frequency != is_lfu(policy)) {
+    return call.reply.error(
+        std::string(frequency ? "ERR An LFU maxmemory policy is not selected, access frequency not tracked."
+                              : "ERR An LFU maxmemory policy is selected, idle time not tracked.") +
+        " Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.");
+  }
+  const std::optional<KeyUse> use = tracks_uses(policy) ? call.ctx.rows.use_of(call.argv[2]) : KeyUse();
+  if (!use)
+    return call.reply.error("ERR the use of a key is not known in a transaction across ranges or a long script");
+  call.count(frequency ? use->frequency : use->idle_ms / 1000);
+}
 }  // namespace
 
 void run_object(Call& call) {
@@ -48,10 +63,8 @@ void run_object(Call& call) {
   KeyAccess key(call.ctx, call.argv[2]);
   if (!call.take(key.load()) || !key.found()) return call.reply.null();
   if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));
-  if (!call.is(1, "FREQ")) return call.count(call.is(1, "REFCOUNT"));
-  call.reply.error(
-      "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching "
-      "between policies at runtime LRU and LFU data will take some time to adjust.");
+  if (call.is(1, "REFCOUNT")) return call.count(1);
+  answer_use(call, call.is(1, "FREQ"));
 }
 
 }  // namespace cairn::server

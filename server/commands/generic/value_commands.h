@@ -26,10 +26,10 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .key_flags = "RW access update", .arguments = "key:key db:int",
      .summary = "Moves a key to another database", .since = "1.0.0",
      .differs = "Needs [databases](keyspaces.md#databases)"},
-    {.name = "OBJECT", .arity = -2, .flags = kReadOnly, .first_key = 2, .last_key = 2, .step = 1,
+    {.name = "OBJECT", .arity = -2, .flags = kReadOnly | kKeepsIdle, .first_key = 2, .last_key = 2, .step = 1,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_object>,
      .session = SessionCommand::kContainer, .summary = "Facts about the value of a key", .since = "2.2.3"},
-    {.name = "RESTORE", .arity = -4, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "RESTORE", .arity = -4, .flags = kWrite | kDenyOom | kRestoresUse, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_restore>, .key_flags = "OW update",
      .arguments = "key:key ttl:int serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds:int@5.0.0] [FREQ"
@@ -52,7 +52,7 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
 });
 
 inline constexpr auto kMigrationCommands = std::to_array<CommandSpec>({
-    {.name = "RESTORE-ASKING", .arity = -4, .flags = kWrite | kDenyOom | kAsking, .first_key = 1, .last_key = 1,
+    {.name = "RESTORE-ASKING", .arity = -4, .flags = kWrite | kDenyOom | kAsking | kRestoresUse, .first_key = 1, .last_key = 1,
      .step = 1, .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_restore>, .key_flags = "OW update",
      .arguments = "key:key ttl:int serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds:int@5.0.0] [FREQ"

@@ -3,6 +3,7 @@
 #include "server/commands/rows/row_format.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::server {
 
@@ -38,5 +39,7 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   if (meta.encoding == Encoding::kChunkedString) row.more_bytes = meta.count;
   return row;
 }
+
+bool row_has_weight(std::string_view row_key) { return !sharding::changed_key_of(row_key).empty(); }
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -14,6 +15,7 @@
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/notice.h"
 #include "server/commands/rows/row_limits.h"
+#include "server/commands/rows/size_limit.h"
 #include "server/commands/rows/work_budget.h"
 
 namespace cairn::storage {
@@ -195,6 +197,9 @@ class RowView : public RowLimits {
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
 
+  // Only the leader's loop knows how a key has been used. Requires: tracks_uses(cache.policy).
+  virtual std::optional<KeyUse> use_of(std::string_view /*key*/) { return std::nullopt; }
+
   void drop_kept() { kept_.clear(); }
   // Where several commands make one evaluation, what the last one has read is no longer used.
   virtual void end_command() { drop_kept(); }
@@ -215,6 +220,8 @@ class RowView : public RowLimits {
 
   uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
   bool importing = false;  // It follows one, and this evaluation may write.
+
+  CacheState cache;
 
   // The keyspace says how time series are kept.
   uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever

@@ -58,6 +58,7 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   if ((call.options & kRestricted) != 0) call.rights = {in.bytes(), in.bytes(), in.varint()};
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
   call.prefixes = in.rest();
+  call.allows_oom = argv[0] == kScriptDeletingCommand.name;
   call.keys = rest.first(static_cast<size_t>(keys));
   call.arguments = rest.subspan(call.keys.size());
   return call;

@@ -39,6 +39,7 @@ struct ScriptCall {
     uint64_t session = 0;
   };
   Rights rights = {};
+  bool allows_oom = false;  // The script has the flag `allow-oom`. The name of its command tells that.
 
   bool may_use(std::string_view key) const;
   uint64_t identity() const;  // Identifies the call's program. Calls with a {tag} have an identity of their own.

@@ -6,6 +6,7 @@
 
 #include "server/commands/acl/authorize.h"
 #include "server/commands/databases.h"
+#include "server/commands/eviction.h"
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -151,6 +152,10 @@ class ScriptRun final : private lua::Host {
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
     if (bars_writes(ctx_.rows) && (flags & kWrite) != 0) return std::string(kFollowsImport);
+    // As in Redis, a script that has begun to write may finish.
+    if (ctx_.rows.cache.full && (flags & kDenyOom) != 0 && !call_.allows_oom &&
+        ctx_.rows.written().count == effects_start_.count)
+      return std::string(kOutOfMemory);
     return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
   }
 

@@ -11,6 +11,7 @@
 #include "server/replica/commit/range_clock.h"
 #include "server/replica/commit/replica_host.h"
 #include "server/replica/evaluation/intents.h"
+#include "server/replica/evaluation/key_uses.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/retention.h"
@@ -44,7 +45,8 @@ struct ReplicaState {
   const std::shared_ptr<const SubscriberCounts> audience = host.audience();
   const Lifetime life = {};
   RangeClock clock = {};
-  Retention retention = {};  // How long the keyspace keeps the samples of time series.
+  Retention retention = {};
+  KeyUses uses = {};
   OpenChunks open_chunks = {};
   Intents intents{shape.keyspace_id};
   // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.

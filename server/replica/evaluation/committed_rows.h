@@ -106,6 +106,7 @@ class ReplicaView : public RowView {
   void set_retention(Retention retention) {
     retention_ms = retention.ms;
     import = retention.import;
+    cache = retention.cache;
     block_period_ms = retention.block_period_ms();
   }
   void set_limits(const RowLimits& limits) { static_cast<RowLimits&>(*this) = limits; }
@@ -132,6 +133,10 @@ class ReadOnlyView : public ReplicaView {
     return {};
   }
   bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) final { return needs_leader_ = true; }
+  std::optional<KeyUse> use_of(std::string_view /*key*/) final {
+    needs_leader_ = true;
+    return std::nullopt;
+  }
   Effects written() const final { return {}; }
 
  protected:

@@ -61,6 +61,7 @@ std::string Evaluator::take_batch() {
   set_limits(options_);
   if (state == nullptr) return;
   seed_ = state->seed;
+  if (!state->chunked.empty()) cache.full = false;  // It was admitted, and its own chunks may have filled the keyspace.
   for (LongString& text : state->chunked) text.used = false;
   for (NewOwner& owner : state->owners) owner.used = false;
 }

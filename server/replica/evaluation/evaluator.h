@@ -17,6 +17,7 @@
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/database_change_tracker.h"
+#include "server/replica/evaluation/key_uses.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/overlay.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -76,6 +77,7 @@ class Evaluator final : private ReplicaView {
     std::function<bool(std::string_view key)> may_use;  // Says whether the running script may use a key.
     std::function<bool()> is_alone;    // Says whether no command waits in the range, and no transaction holds a key.
     uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
+    const KeyUses* uses = nullptr;
   };
 
   // The references outlive the evaluator.
@@ -172,6 +174,9 @@ class Evaluator final : private ReplicaView {
   uint64_t random() override;
   bool use_key(std::string_view key) override;
   bool use_all_keys() override { return setting_.is_alone(); }
+  std::optional<KeyUse> use_of(std::string_view key) override {
+    return setting_.uses != nullptr && setting_.uses->active() ? std::optional(setting_.uses->of(key)) : std::nullopt;
+  }
   bool script_may_go_on() override;
   uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 

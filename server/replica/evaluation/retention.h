@@ -1,8 +1,11 @@
-// How long a keyspace keeps the samples of its time series, and what follows from that (docs/using/keyspaces.md). Pure.
+// What a keyspace keeps: for how long the samples of its time series, and how much in all (docs/using/keyspaces.md).
+// Pure.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+
+#include "server/commands/rows/size_limit.h"
 
 namespace cairn::server {
 
@@ -14,6 +17,7 @@ struct Retention {
   uint64_t ms = 0;  // How long samples are kept. 0: for ever.
   // Not 0 while an import writes into the keyspace (see RowView). The keyspace then keeps what has expired.
   uint64_t import = 0;
+  CacheState cache = {};
 
   uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
   uint64_t usual_window_ms() const { return ms / kShares; }

@@ -1,4 +1,4 @@
-// CONFIG: the parameters of this node.
+// CONFIG: the parameters of this node, and the few of the cluster and of the selected keyspace.
 #include <set>
 
 #include "base/ascii.h"
@@ -11,7 +11,8 @@
 namespace cairn::server {
 namespace {
 
-const std::string kEventsParameter = "notify-keyspace-events";  // of the whole cluster
+const std::string kEventsParameter = "notify-keyspace-events";                           // of the whole cluster
+const std::string kLimitParameter = "maxmemory", kPolicyParameter = "maxmemory-policy";  // of the selected keyspace
 
 // A node that loads does not know its cluster.
 bool shows_all_databases(const ConnectionCall& call) {
@@ -23,6 +24,11 @@ void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(ClusterWideValues::Name::kEventClasses);
+  if (call.hub.size_limits != nullptr) {
+    const SizeLimit limit = call.hub.size_limits->limit_of(call.client.selected.keyspace);
+    parameters[kLimitParameter] = std::to_string(limit.max_bytes);
+    parameters[kPolicyParameter] = to_string(limit.policy);
+  }
   if (shows_all_databases(call)) parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
@@ -40,11 +46,42 @@ void get(const ConnectionCall& call) {
   }
 }
 
+void refuse_parameter(const ConnectionCall& call, const std::string& name, const std::string& why) {
+  call.reply.error("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + why);
+}
+
+// Adds one of the two parameters of a size limit to `change`. Returns why it cannot be taken, or nothing.
+std::string take_limit(const ConnectionCall& call, const std::string& name, std::string_view value,
+                       SizeLimitChange& change) {
+  if (name == kLimitParameter) {
+    if (!parse_memory(value, change.max_bytes.emplace())) return "argument must be a memory value";
+  } else if (change.policy = parse_eviction_policy(value); !change.policy) {
+    return "argument(s) must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, "
+           "allkeys-lru, allkeys-lfu, allkeys-random, noeviction";
+  }
+  const KeyspaceId keyspace = call.client.selected.keyspace;
+  return call.hub.size_limits->objection_to(keyspace, change.applied_to(call.hub.size_limits->limit_of(keyspace)));
+}
+
+// Changes what the system range keeps: first the limit, which it may refuse, and then the classes of events.
+void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit,
+                std::optional<uint32_t> events) {
+  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, events](const ReplyDone& done) {
+    const auto set_events = [&hub, events, done](std::string_view reply) {
+      if (!events || reply.starts_with('-')) return done(reply);
+      const auto text = [events](std::string_view) { return Result<std::string>(event_classes_text(*events)); };
+      hub.shared->change(ClusterWideValues::Name::kEventClasses, text, done);
+    };
+    limit ? hub.size_limits->change_limit(keyspace, *limit, set_events) : set_events({});
+  });
+}
+
 void set(const ConnectionCall& call) {
   if (call.argv.size() % 2 != 0) return call.reply.error(kSyntaxError);
   Parameters::Changes changes;
   std::set<std::string> seen;
   std::optional<uint32_t> events;
+  std::optional<SizeLimitChange> limit;
   for (size_t i = 2; i < call.argv.size(); i += 2) {
     std::string name = ascii_lower(call.argv[i]);
     if (!seen.insert(name).second) {
@@ -52,25 +89,29 @@ void set(const ConnectionCall& call) {
                                            "') - duplicate parameter"));
     }
     if (name == "databases" && shows_all_databases(call) && call.argv[i + 1] == std::to_string(kDatabases)) continue;
-    if (name != kEventsParameter) {
+    if ((name == kLimitParameter || name == kPolicyParameter) && call.hub.size_limits != nullptr) {
+      const std::string why = take_limit(call, name, call.argv[i + 1], limit ? *limit : limit.emplace());
+      if (!why.empty()) return refuse_parameter(call, name, why);
+    } else if (name != kEventsParameter) {
       changes.emplace_back(std::move(name), call.argv[i + 1]);
     } else if (events = parse_event_classes(call.argv[i + 1]); !events) {
-      return call.reply.error("ERR CONFIG SET failed (possibly related to argument '" + name +
-                              "') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+      return refuse_parameter(call, name, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }
   }
   if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
   const bool old_level = call.sink.level() < kCollectionsLevel;
   if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
+  if (old_level) events.reset();
+  if (limit) {
+    const SizeLimit present = call.hub.size_limits->limit_of(call.client.selected.keyspace);
+    if (limit->applied_to(present) == present) limit.reset();
+  }
+  // A transaction cannot wait for the system range. It is refused before any parameter has changed.
+  if ((limit || events) && call.late == nullptr) return set_shared(call, limit, events);
   if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
     return call.reply.error("ERR " + done.error().message);
   }
-  if (!events || old_level) return call.reply.ok();
-  call.answer_later([&shared = *call.hub.shared, text = event_classes_text(*events)](ReplyDone done) {
-    shared.change(
-        ClusterWideValues::Name::kEventClasses, [text](std::string_view) { return Result<std::string>(text); },
-        std::move(done));
-  });
+  limit || events ? set_shared(call, limit, events) : call.reply.ok();
 }
 
 void resetstat(const ConnectionCall& call) {

@@ -1,6 +1,8 @@
 // INFO and the other commands about the node as a whole.
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/ascii.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/answers/info_reply.h"
@@ -23,8 +25,27 @@ std::string with_key_counts(std::string text, const KeyCounts& counts) {
   return text.replace(first, end - first, lines);
 }
 
+// The section `memory` tells the size limit of the selected keyspace.
+InfoSections with_size_limit(InfoSections sections, const ConnectionCall& call) {
+  const auto memory = std::ranges::find(sections, "memory", &InfoSections::value_type::first);
+  if (call.hub.size_limits == nullptr || memory == sections.end()) return sections;
+  auto& fields = memory->second;
+  const auto show = [&fields](std::string_view name, std::string value) {
+    const auto known = std::ranges::find_if(fields, [name](const auto& field) { return field.first == name; });
+    (known != fields.end() ? *known : fields.emplace_back(name, "")).second = std::move(value);
+  };
+  const KeyspaceId keyspace = call.client.selected.keyspace;
+  const SizeLimit limit = call.hub.size_limits->limit_of(keyspace);
+  show("maxmemory", std::to_string(limit.max_bytes));
+  show("maxmemory_human", human_bytes(limit.max_bytes));
+  show("maxmemory_policy", std::string(to_string(limit.policy)));
+  if (const auto bytes = call.hub.size_limits->size_of(keyspace)) show("used_memory_dataset", std::to_string(*bytes));
+  return sections;
+}
+
 void info(const ConnectionCall& call) {
-  std::string text = info_text(call.sink.info_sections(), call.argv.subspan(1), call.sink.whole(), call.stats);
+  std::string text =
+      info_text(with_size_limit(call.sink.info_sections(), call), call.argv.subspan(1), call.sink.whole(), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
   if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));

@@ -1,0 +1,445 @@
+#include "server/cluster/cache/keyspace_evictor.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include "server/call/outcome.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/range_router.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/commands/eviction.h"
+#include "server/replica/evaluation/key_use_table.h"
+#include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSizesToldEvery = kSecond, kSizeSilentAfter = 3 * kSecond;
+constexpr uint64_t kSizeNewsShare = 256;  // A change by this part of the limit is told before the next tick.
+constexpr Duration kAwaitApplied = kMillisecond, kEvictionPause = 5 * kMillisecond;
+// A write that waits here may belong to a transaction that has locked the only victims of another node. So the writes
+// run when none of them was admitted for this long.
+constexpr Duration kHeldForSizeMax = 250 * kMillisecond;
+constexpr Duration kExhaustedTrusted = kSecond;  // Later, any write makes the walk go through the range again.
+constexpr uint64_t kSampleRowsMin = 512, kSampleRowsMax = 16'384;
+constexpr uint64_t kWalkPageRowsMax = 4096, kWalkPageBytesMax = 1U << 20U;
+// One command evicts at most so many keys, which takes about two milliseconds.
+constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
+
+uint64_t less_or_zero(uint64_t number, uint64_t less) { return number - std::min(number, less); }
+
+uint64_t bytes_in(const RangeSizesFrame& frame) {
+  uint64_t bytes = 0;
+  for (const auto& [range, size] : frame.ranges) bytes += size.bytes;
+  return bytes;
+}
+
+RangeSize without_freed(RangeSize size, uint64_t freed) {
+  size.bytes = less_or_zero(size.bytes, freed);
+  return size;
+}
+}  // namespace
+
+// ---- events ----
+
+void KeyspaceEvictor::set_limit(const SizeLimit& limit) {
+  const SizeLimit before = std::exchange(limit_, limit);
+  if (before.policy != limit.policy) {
+    victims_.clear();
+    walk_.sample.clear();
+    walk_.found = true;  // The rest of this range says nothing about its beginning.
+    for (auto& [range, own] : led_) own.size.exhausted = false;
+    for (auto& [range, heard] : heard_) heard.size.exhausted = false;
+  }
+  follow_leaders();
+  settle();
+  wake();
+}
+
+void KeyspaceEvictor::tick() {
+  ticked_ = true;
+  wake();
+}
+
+void KeyspaceEvictor::take(const RangeSizesFrame& frame) {
+  for (const auto& [range, size] : frame.ranges) {
+    if (const auto known = heard_.find(range);
+        known == heard_.end() || known->second.size.generation <= size.generation)
+      heard_[range] = {size, loop_.now()};
+  }
+  balance_.heard_news();
+  wake();
+}
+
+void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
+  if (std::exchange(evaluating_own_, false)) return;
+  balance_.wrote(bytes);
+  written_ += bytes;
+  const auto own = led_.find(replica.range());
+  if (own != led_.end()) own->second.written += bytes;
+  if (own == led_.end() || written_ >= balance_.weighing_step()) wake();
+}
+
+bool KeyspaceEvictor::admits() {
+  if (passing_ || balance_.admits()) return true;
+  if (!std::exchange(holds_, true)) {
+    held_since_ = loop_.now();
+    wake();
+  }
+  return false;
+}
+
+void KeyspaceEvictor::wake() {
+  if (!std::exchange(woken_, true)) loop_.run_later(life_.guard([this] { step(); }));
+}
+
+void KeyspaceEvictor::wake_after(Duration pause) {
+  if (std::exchange(timer_set_, true)) return;
+  loop_.run_after(pause, life_.guard([this] {
+    timer_set_ = false;
+    wake();
+  }));
+}
+
+void KeyspaceEvictor::step() {
+  woken_ = false;
+  uses_.set_time(loop_.now());
+  follow_leaders();
+  const bool all_due = ticked_ || holds_ || written_ >= balance_.weighing_step();
+  if (all_due) written_ = 0;
+  for (auto& [range, own] : led_) {
+    own.weighing_due = own.weighing_due || all_due;
+    weigh(range, own);
+  }
+  settle();
+  tell_peers();
+  if (balance_.own_excess() > 0) evict();
+  // Deletions may keep a full keyspace unweighed for ever. Its writes are refused after one weighing.
+  resume_writes((balance_.full() && just_weighed_) || loop_.now() >= held_since_ + kHeldForSizeMax);
+  ticked_ = just_weighed_ = false;
+}
+
+// ---- sizes ----
+
+KeyspaceEvictor::Led* KeyspaceEvictor::led(RangeId range, uint64_t serial) {
+  const auto found = led_.find(range);
+  return found != led_.end() && found->second.serial == serial ? &found->second : nullptr;
+}
+
+void KeyspaceEvictor::follow_leaders() {
+  std::erase_if(led_, [this](const auto& entry) {
+    const auto& [range, own] = entry;
+    const Replica* replica = ranges_.find(range);
+    if (replica != nullptr && replica->is_elected() && replica->core().term() == own.term &&
+        replica->shape().generation == own.generation)
+      return false;
+    if (own.weighed) heard_[range] = {without_freed(own.size, own.freed), loop_.now()};
+    return true;
+  });
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
+    Replica* replica = ranges_.find(span.range);
+    if (replica == nullptr || !replica->is_elected() || led_.contains(span.range)) continue;
+    led_[span.range] = {
+        .serial = ++serials_, .term = replica->core().term(), .generation = replica->shape().generation};
+    replica->cache().set_full(balance_.full());
+  }
+  if (ticked_) std::erase_if(heard_, [this](const auto& entry) { return !ranges_.map().has(entry.first); });
+}
+
+void KeyspaceEvictor::settle() {
+  using Leader = SizeBalance::Range::Leader;
+  std::vector<SizeBalance::Range> all;
+  uint64_t unweighed = 0;
+  const Instant now = loop_.now();
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
+    SizeBalance::Range& range = all.emplace_back(RangeSize(), Leader::kSilent);
+    const auto own = led_.find(span.range);
+    const auto heard = heard_.find(span.range);
+    if (own != led_.end()) unweighed += own->second.written;
+    if (own != led_.end() && own->second.weighed) {
+      range = {without_freed(own->second.size, own->second.freed), Leader::kThisNode};
+    } else if (heard != heard_.end()) {
+      range = {heard->second.size, now < heard->second.at + kSizeSilentAfter ? Leader::kPeer : Leader::kSilent};
+    }
+    // A size from before a split would count the keys of the new neighbour twice.
+    const sharding::RangeDescriptor* row = node_.directory.find_range(span.range);
+    if (row != nullptr && range.size.generation < row->generation) range.size = {};
+  }
+  balance_.update(limit_, all, unweighed);
+  for (const auto& [range, own] : led_) ranges_.find(range)->cache().set_full(balance_.full());
+}
+
+void KeyspaceEvictor::tell_peers() {
+  RangeSizesFrame frame{keyspace_, {}};
+  for (const auto& [range, own] : led_) {
+    if (own.weighed) frame.ranges.emplace_hint(frame.ranges.end(), range, without_freed(own.size, own.freed));
+  }
+  const uint64_t bytes = bytes_in(frame), told = bytes_in(told_);
+  const uint64_t change = std::max(bytes, told) - std::min(bytes, told);
+  const bool urgent = ticked_ || change > limit_.max_bytes / kSizeNewsShare || balance_.full() || told_full_;
+  const bool due = loop_.now() >= told_at_ + kSizesToldEvery || (urgent && frame.ranges != told_.ranges);
+  if (frame.ranges.empty() || !due) return;
+  const std::string encoded = frame.encode();
+  for (const auto& [node, report] : node_.liveness) {
+    if (report.liveness.reachable) sender_.send(node, encoded);
+  }
+  told_ = std::move(frame);
+  told_at_ = loop_.now();
+  told_full_ = balance_.full();
+}
+
+// With `all` the writes run whatever the balance says.
+void KeyspaceEvictor::resume_writes(bool all) {
+  if (!holds_ || (!all && !balance_.admits())) return;
+  holds_ = false;
+  passing_ = all;
+  // The range that comes first takes most of what is admitted, so they take turns.
+  std::vector<RangeId> order;
+  for (const auto& [range, own] : led_) order.push_back(range);
+  if (!order.empty()) std::ranges::rotate(order, order.begin() + static_cast<ptrdiff_t>(++resumptions_ % order.size()));
+  for (const RangeId range : order) {
+    if (Replica* replica = ranges_.find(range)) replica->resume_held();
+  }
+  passing_ = false;
+}
+
+void KeyspaceEvictor::weigh(RangeId range, Led& own) {
+  Replica& replica = *ranges_.find(range);
+  // A new leader may not have applied the evictions of the one before until it takes commands.
+  if (!own.weighing_due || own.weighing || own.evicting || (!own.weighed && !replica.leads())) return;
+  const LogIndex applied = replica.applied();
+  const bool at_rest = applied >= replica.core().last_index() && !replica.has_unproposed();
+  const bool unchanged = own.weighed && applied == own.weighed_at;
+  if (applied < own.evicted_at || (unchanged && !at_rest)) return wake_after(kAwaitApplied);
+  own.weighing_due = false;
+  if (unchanged) {
+    own.written = 0;
+    return;
+  }
+  own.weighing = true;
+  own.weighed_at = applied;
+  const uint64_t unapplied = at_rest ? 0 : std::max<uint64_t>(replica.backlog().pending_bytes, 1);
+  replica.tablet().count(loop_.unless_stopped(
+      life_.guard([this, range, serial = own.serial, written = less_or_zero(own.written, unapplied),
+                   freed = own.freed](const Result<storage::RowSum>& sum) {
+        Led* const counted = led(range, serial);
+        if (counted == nullptr) return;
+        counted->weighing = false;
+        if (!sum) {
+          counted->weighed_at = {};  // The next tick tries again.
+          return;
+        }
+        weighed(*counted, *sum, written, freed);
+      })));
+}
+
+// The sum includes `written` and `freed` of what the range has counted.
+void KeyspaceEvictor::weighed(Led& own, const storage::RowSum& sum, uint64_t written, uint64_t freed) {
+  const auto at_least_zero = [](int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); };
+  RangeSize size{own.generation, at_least_zero(sum.bytes), at_least_zero(sum.rows), at_least_zero(sum.expiring),
+                 own.size.exhausted};
+  size.exhausted = size.exhausted && size == own.size && loop_.now() < own.exhausted_at + kExhaustedTrusted;
+  own.size = size;
+  own.weighed = just_weighed_ = true;
+  own.written = less_or_zero(own.written, written);
+  own.freed = less_or_zero(own.freed, freed);
+  wake();
+}
+
+// ---- the walk ----
+
+// Returns about how many victims have so many bytes. Too many do no harm, because an eviction stops at its bytes.
+uint64_t KeyspaceEvictor::victims_for(uint64_t bytes) const {
+  uint64_t all_bytes = 0, keys = 0;
+  for (const auto& [range, own] : led_) {
+    all_bytes += own.size.bytes;
+    keys += own.size.keys;
+  }
+  const uint64_t mean = std::max<uint64_t>(std::min(all_bytes / std::max<uint64_t>(keys, 1), victim_bytes_), 1);
+  return (bytes + mean - 1) / mean;
+}
+
+// Fetches the next page of the sample, or chooses the victims if the sample is complete.
+void KeyspaceEvictor::walk_on() {
+  if (walk_.fetching) return;
+  const auto has_victims = [this](const auto& entry) { return evictable_keys(entry.second.size, limit_.policy) > 0; };
+  uint64_t keys = 0, ranges = 0;
+  for (const auto& entry : led_ | std::views::filter(has_victims)) {
+    keys += entry.second.size.keys;
+    ++ranges;
+  }
+  const uint64_t wanted =
+      std::clamp(2 * kSampledPerVictim * victims_for(balance_.own_excess()), kSampleRowsMin, kSampleRowsMax);
+  const bool seen_enough = walk_.sample.size() >= wanted || walk_.rows >= std::min(keys, kSampleRowsMax);
+  if ((seen_enough && !walk_.sample.empty()) || walk_.ends > ranges || ranges == 0) {
+    walk_.rows = walk_.ends = 0;
+    keep_worst(victims_ = std::exchange(walk_.sample, {}));
+    return victims_.empty() ? wake_after(kEvictionPause) : wake();
+  }
+  auto at = std::find_if(led_.lower_bound(walk_.range), led_.end(), has_victims);
+  if (at == led_.end()) at = std::ranges::find_if(led_, has_victims);
+  if (std::exchange(walk_.range, at->first) != at->first) walk_.after.clear();
+  if (walk_.after.empty()) {
+    walk_.size_at_entry = at->second.size;
+    walk_.found = false;
+  }
+  // A small keyspace is sampled once, and not the same keys twice.
+  const uint64_t lacking = walk_.rows < keys ? std::min(wanted, keys - walk_.rows + 1) : wanted;
+  const storage::RowPage page{.prefix = {},
+                              .start_after = walk_.after,
+                              .rows_max = std::min(lacking, kWalkPageRowsMax),
+                              .bytes_max = kWalkPageBytesMax,
+                              .value_bytes_max = kRankedValueBytes,
+                              .skip = &sharding::meta_row_behind};
+  walk_.fetching = true;
+  auto done = [this, page, range = at->first, serial = at->second.serial](Result<storage::FetchResult> result) {
+    walk_.fetching = false;
+    follow_leaders();
+    Led* const own = led(range, serial);
+    if (own == nullptr || !result) {
+      walk_.range = range.next();
+      walk_.after.clear();
+      return wake_after(kEvictionPause);
+    }
+    uint64_t bytes = 0;
+    for (const auto& [key, value] : result->prefixes.front()) bytes += key.size() + value.size();
+    const bool last = !page.full(result->prefixes.front().size(), bytes);
+    take_page(range, *own, std::move(result->prefixes.front()), last);
+    wake();
+  };
+  ranges_.find(at->first)->tablet().fetch({{}, {page}, nullptr}, loop_.unless_stopped(life_.guard(std::move(done))));
+}
+
+void KeyspaceEvictor::take_page(RangeId range, Led& own, std::vector<std::pair<std::string, std::string>> rows,
+                                bool last) {
+  walk_.after = last ? "" : rows.back().first;
+  const ReplicaCache cache = ranges_.find(range)->cache();
+  const bool tracked = tracks_uses(limit_.policy);
+  SeededRandom random(loop_.random());
+  std::string key;
+  for (auto& [row_key, value] : rows) {
+    if (!sharding::user_key_of_meta_row(row_key, key)) continue;
+    ++walk_.rows;
+    const uint64_t expire_ms = expiry_in_meta_row(value);
+    if (expire_ms == 0 && is_volatile(limit_.policy)) continue;
+    const KeyUse use = tracked ? cache.use_of(key) : KeyUse();
+    walk_.found = true;
+    const bool shunned = shuns_used_ && !cache.is_free(key);
+    const uint64_t rank = shunned ? 0 : eviction_rank(limit_.policy, use, expire_ms, random.next()) | 1U;
+    walk_.sample.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms});
+  }
+  if (!last) return;
+  // The census counts a hash as expiring if only its fields do, so it cannot tell this.
+  if (!walk_.found && is_volatile(limit_.policy) && own.size == walk_.size_at_entry && own.freed == 0) {
+    own.size.exhausted = true;
+    own.exhausted_at = loop_.now();
+  }
+  walk_.range = range.next();
+  ++walk_.ends;
+}
+
+// ---- eviction ----
+
+void KeyspaceEvictor::evict() {
+  if (loop_.now() < paused_until_) return wake_after(kEvictionPause);
+  if (victims_.empty()) return walk_on();
+  struct Batch {
+    KeyspaceId rows;  // The id in the rows of its keys. It tells the databases of a range apart.
+    std::vector<std::string> keys = {};
+  };
+  std::map<RangeId, Batch> batches;
+  std::vector<Victim> later, in_use;
+  const uint64_t excess = balance_.own_excess(), wanted = victims_for(excess);
+  uint64_t chosen = 0;
+  std::string key;
+  for (; chosen < wanted && !victims_.empty(); victims_.pop_back()) {
+    Victim& victim = victims_.back();
+    const auto own = led_.find(victim.range);
+    Replica* replica = own != led_.end() && own->second.weighed ? ranges_.find(victim.range) : nullptr;
+    if (replica == nullptr || !replica->leads()) {
+      paused_until_ = loop_.now() + kEvictionPause;  // The range splits, or its leader changes.
+      continue;
+    }
+    const KeyspaceId rows{get_big_u32(victim.meta_key.data())};
+    const auto batch = batches.find(victim.range);
+    const size_t most = replica->shape().has_indexes() ? kIndexedEvictedAtOnce : kEvictedAtOnce;
+    // A range is weighed between two evictions, if that is due.
+    if (own->second.evicting || (own->second.weighing_due && !own->second.weighing && own->second.freed > 0) ||
+        (batch != batches.end() && (batch->second.rows != rows || batch->second.keys.size() == most))) {
+      later.push_back(std::move(victim));
+      continue;
+    }
+    (void)sharding::user_key_of_meta_row(victim.meta_key, key);
+    const ReplicaCache cache = replica->cache();
+    if (tracks_uses(limit_.policy) && uses_.now_ms() - cache.use_of(key).idle_ms != victim.used_ms) continue;
+    if (!cache.is_free(key)) {
+      in_use.push_back(std::move(victim));
+      continue;
+    }
+    batches.try_emplace(victim.range, rows).first->second.keys.push_back(key);
+    ++chosen;
+  }
+  const bool stuck = chosen == 0 && later.empty() && !in_use.empty();
+  victims_.insert(victims_.end(), std::make_move_iterator(later.rbegin()), std::make_move_iterator(later.rend()));
+  for (const auto& [range, batch] : batches)
+    evict_from(range, batch.rows, batch.keys, (excess / wanted + 1) * batch.keys.size());
+  if (stuck || chosen > 0) shuns_used_ = stuck;
+  if (stuck) return free_victims(in_use);
+  if (chosen > 0 || victims_.empty()) wake();
+}
+
+// The writes that wait for the limit may be what holds all victims, as when one list fills the keyspace. So they run
+// now, and the first victim that is free afterwards goes before another write can take it.
+void KeyspaceEvictor::free_victims(const std::vector<Victim>& in_use) {
+  resume_writes(true);
+  balance_.let_one_write_pass();
+  paused_until_ = loop_.now() + kEvictionPause;
+  wake_after(kEvictionPause);
+  std::string key;
+  for (const Victim& victim : in_use) {
+    (void)sharding::user_key_of_meta_row(victim.meta_key, key);
+    Replica* replica = ranges_.find(victim.range);
+    if (replica != nullptr && replica->cache().is_free(key))
+      return evict_from(victim.range, {get_big_u32(victim.meta_key.data())}, {key}, balance_.own_excess());
+  }
+}
+
+void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes) {
+  Replica* replica = ranges_.find(range);
+  if (replica == nullptr || !replica->leads()) return;
+  Led& own = led_.at(range);
+  own.evicting = true;
+  own.freed += bytes;  // The reply corrects this.
+  balance_.evicting(bytes);
+  const auto answered = [this, range, serial = own.serial, bytes](std::string_view reply) {
+    const Evicted evicted = decode_bulk<Evicted>(reply).value_or(Evicted());
+    counters_.evicted.add_owned(evicted.keys);
+    counters_.keyspaces.of(keyspace_).evicted += evicted.keys;
+    if (evicted.keys == 0) paused_until_ = loop_.now() + kEvictionPause;
+    if (evicted.keys > 0) victim_bytes_ = evicted.bytes / evicted.keys;
+    wake();
+    Led* const done = led(range, serial);
+    Replica* leader = ranges_.find(range);
+    if (done == nullptr || leader == nullptr) return;
+    done->evicting = false;
+    done->freed = less_or_zero(done->freed + evicted.bytes, bytes);
+    // A command that was given up may still commit.
+    done->evicted_at = reply.starts_with('-') ? leader->core().last_index() : leader->cache().answered_index();
+    done->weighing_due = true;
+  };
+  const std::string request = EvictionRequest{bytes, is_volatile(limit_.policy)}.encode();
+  std::vector<std::string_view> argv{kEvictCommand.name, request};
+  argv.insert(argv.end(), keys.begin(), keys.end());
+  const CommandCall call{&kEvictCommand, argv, {rows, 0}, 2, {router_.callback(life_.guard(answered))}};
+  std::string reply;
+  RespWriter writer(reply, 2);
+  evaluating_own_ = true;
+  const bool replied = replica->execute(call, writer);
+  evaluating_own_ = false;
+  if (replied) router_.deliver(call.target, reply);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,53 @@
+// Compares the size of a keyspace with its limit, and says what follows for this node: how much it evicts, and whether
+// writes run, wait or are refused (docs/internals/decisions/eviction.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <span>
+
+#include "server/cluster/wire/range_sizes.h"
+#include "server/commands/rows/size_limit.h"
+
+namespace cairn::server {
+
+// Returns the number of the range's keys that the policy may evict.
+uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy);
+
+// Invariant: only what was weighed makes keys go. A write that has not been weighed may have replaced a value, so it
+// can only make other writes wait.
+class SizeBalance {
+ public:
+  struct Range {
+    enum class Leader : uint8_t { kThisNode, kPeer, kSilent };
+    RangeSize size;
+    Leader leader = Leader::kThisNode;
+  };
+
+  // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unweighed` is what this node's leaders have
+  // written and not weighed since. A limit of 0 admits everything.
+  void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unweighed);
+  void wrote(uint64_t bytes);
+  void evicting(uint64_t bytes) { evicted_since_news_ += bytes; }
+  void heard_news() { evicted_since_news_ = 0; }  // Another node has told its sizes.
+  void let_one_write_pass();
+
+  uint64_t size() const { return size_; }
+  bool full() const { return full_; }
+  uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
+  // False: writes wait. A full keyspace admits them, to be refused, once no deletion can have been overlooked.
+  bool admits() const;
+  uint64_t weighing_step() const;  // When so many bytes are written, the ranges are weighed before the next tick.
+
+ private:
+  uint64_t ceiling() const;
+
+  uint64_t limit_ = 0, size_ = 0, own_excess_ = 0;
+  uint64_t unweighed_ = 0;
+  bool full_ = false;
+  // Until the other nodes tell how they have evicted their shares, the rest of the excess is theirs.
+  uint64_t evicted_since_news_ = 0;
+  // Above the ceiling, writes may add half of what the size falls. So they go on after a limit was lowered by much.
+  int64_t credit_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,57 @@
+// The size limits of all keyspaces on one node (docs/using/cache.md). It tells the replicas what the directory says,
+// has a KeyspaceEvictor for each keyspace with a limit, and owns the table of uses that they share.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "server/call/peers.h"
+#include "server/cluster/state/shard_part.h"
+#include "server/replica/evaluation/key_use_table.h"
+
+namespace cairn::server {
+
+class KeyspaceEvictor;
+class RangeRouter;
+class Ranges;
+class Replica;
+class SystemRowStore;
+
+// Thread safety: on the range loop.
+class SizeLimits final : ShardPart, public KeyspaceLimits {
+ public:
+  SizeLimits(const ShardPart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows);
+  ~SizeLimits() override;
+
+  void follow_directory();
+  void follow(Replica& replica);  // The replica is new, or has got a snapshot.
+  void tick();
+  void on_frame(std::string_view frame);
+
+  // These two are for a replica whose keyspace has a limit. False: its writes wait for Replica::resume_held().
+  bool admits(const Replica& replica);
+  void wrote(const Replica& replica, size_t bytes);
+
+  KeyUseTable& uses() { return uses_; }  // It is empty unless a keyspace has the policy LRU or LFU.
+
+  // KeyspaceLimits
+  SizeLimit limit_of(KeyspaceId keyspace) const override;
+  CacheState state_of(KeyspaceId keyspace) const override;
+  std::optional<uint64_t> size_of(KeyspaceId keyspace) const override;
+  std::string objection_to(KeyspaceId keyspace, const SizeLimit& limit) const override;
+  void change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) override;
+
+ private:
+  KeyspaceId resolved(KeyspaceId keyspace) const;
+  SizeLimit enforced(KeyspaceId keyspace, SizeLimit limit) const;
+
+  Ranges& ranges_;
+  RangeRouter& router_;
+  SystemRowStore& shared_rows_;
+  KeyUseTable uses_;
+  bool follows_ = false;                    // The directory has been whole at least once.
+  std::map<KeyspaceId, SizeLimit> limits_;  // The keyspaces with a limit or a policy, as the replicas know them.
+  std::map<KeyspaceId, std::unique_ptr<KeyspaceEvictor>> evictors_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,30 @@
+#include "server/cluster/cache/victim_sample.h"
+
+#include <algorithm>
+#include <functional>
+
+#include "base/codec.h"
+#include "server/commands/rows/row_format.h"
+
+namespace cairn::server {
+
+uint64_t expiry_in_meta_row(std::string_view value) {
+  const bool expires = value.size() >= kRankedValueBytes && (static_cast<uint8_t>(value[1]) & kHasExpiry) != 0;
+  return expires ? get_fixed<uint64_t>(&value[2]) : 0;
+}
+
+uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random) {
+  constexpr unsigned kIdleBits = 48;
+  if (is_lru(policy)) return use.idle_ms;
+  if (is_lfu(policy)) return uint64_t{static_cast<uint8_t>(UINT8_MAX - use.frequency)} << kIdleBits | use.idle_ms;
+  return policy == EvictionPolicy::kVolatileTtl ? ~expire_ms : random;
+}
+
+void keep_worst(std::vector<Victim>& sample) {
+  const auto end = sample.begin() + static_cast<ptrdiff_t>((sample.size() + kSampledPerVictim - 1) / kSampledPerVictim);
+  std::ranges::nth_element(sample, end, std::greater<>(), &Victim::rank);
+  sample.erase(end, sample.end());
+  std::ranges::sort(sample, {}, &Victim::rank);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,31 @@
+// Ranks a sample of keys by an eviction policy, and chooses the worst of them. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "server/commands/rows/size_limit.h"
+
+namespace cairn::server {
+
+inline constexpr size_t kSampledPerVictim = 8;
+inline constexpr size_t kRankedValueBytes = 10;  // So much of a meta row tells its expiry.
+
+struct Victim {
+  uint64_t rank = 0;  // The key with the highest rank goes first.
+  RangeId range;
+  std::string meta_key;
+  uint64_t used_ms = 0;  // Under LRU and LFU: when the key was last used, by the clock of the KeyUseTable.
+};
+
+uint64_t expiry_in_meta_row(std::string_view value);  // 0: the key never expires.
+// `use` counts under LRU and LFU, and `random` under the random policies.
+uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random);
+// Keeps one in kSampledPerVictim of the sample, and at least one. The highest rank comes last.
+void keep_worst(std::vector<Victim>& sample);
+
+}  // namespace cairn::server

@@ -1,0 +1,41 @@
+// Decides which commands of a range's leader count as uses of their keys, and keeps those in the node's KeyUseTable.
+#pragma once
+
+#include <string_view>
+
+#include "server/call/command_call.h"
+
+namespace cairn::server {
+
+class KeyUseTable;
+
+// The databases of one keyspace share the entry of a key. Thread safety: on the range loop.
+class KeyUses {
+ public:
+  // `table` is null unless the policy needs it. It outlives every later call.
+  void follow(KeyUseTable* table, KeyspaceId keyspace, EvictionPolicy policy);
+  bool active() const { return table_ != nullptr; }
+  // Reports an election. From now on a key that the table lacks counts as last used at this moment.
+  void begin_leading();
+
+  // The functions from here on require active().
+  // Notes a command that has run. `wrote`: it had effects. `used`: the keys that its scripts have used.
+  void note(const CommandCall& call, bool wrote, const KeyNames& used = {}) const;
+  KeyUse of(std::string_view key) const;
+
+ private:
+  struct Manner {
+    bool no_touch = false, wrote = false;
+  };
+  void note_command(const CommandSpec& spec, Argv argv, Manner manner) const;
+  void note_key(std::string_view key, Manner manner) const;
+  void restore_use(Argv argv) const;
+  uint64_t hash_of(std::string_view key) const;
+
+  KeyUseTable* table_ = nullptr;
+  KeyspaceId keyspace_;
+  EvictionPolicy policy_ = EvictionPolicy::kNoEviction;
+  uint32_t since_ = 0;  // The KeyUseTable::Stamp from which on this leader has noted all uses.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,30 @@
+#include "server/replica/replica_cache.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/replica/leadership.h"
+
+namespace cairn::server {
+
+void ReplicaCache::follow(CacheState state, KeyUseTable& uses) {
+  replica_.retention.cache = state;
+  replica_.uses.follow(tracks_uses(state.policy) ? &uses : nullptr, replica_.shape.keyspace_id, state.policy);
+}
+
+void ReplicaCache::set_full(bool full) { replica_.retention.cache.full = full; }
+
+KeyUse ReplicaCache::use_of(std::string_view key) const { return replica_.uses.of(key); }
+
+bool ReplicaCache::is_free(std::string_view key) const {
+  if (leadership_ == nullptr) return false;
+  CommandRunner& runner = leadership_->runner();
+  return runner.is_free(key, nullptr) || (CAIRN_PLANTED("evicts-locked-key") && runner.participant().locks(key));
+}
+
+LogIndex ReplicaCache::answered_index() const {
+  return std::max(replica_.core().commit_index(),
+                  leadership_ != nullptr ? leadership_->gate().answered_index() : LogIndex());
+}
+
+}  // namespace cairn::server

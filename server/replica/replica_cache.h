@@ -1,0 +1,36 @@
+// What the size limit of a keyspace may set in one of its replicas, and ask of it.
+#pragma once
+
+#include <string_view>
+
+#include "base/types.h"
+#include "server/commands/rows/size_limit.h"
+
+namespace cairn::server {
+
+class KeyUseTable;
+class Leadership;
+struct ReplicaState;
+
+// It is a view, made for a few calls. Thread safety: on the range loop.
+class ReplicaCache {
+ public:
+  // `leadership` is null on a follower.
+  ReplicaCache(ReplicaState& replica, Leadership* leadership) : replica_(replica), leadership_(leadership) {}
+
+  // `uses` is the node's table, which is not empty if the policy needs it.
+  void follow(CacheState state, KeyUseTable& uses);
+  void set_full(bool full);
+  KeyUse use_of(std::string_view key) const;  // Requires: the policy tracks uses.
+
+  // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.
+  bool is_free(std::string_view key) const;
+  // Every write that has got its reply is in the tablet once this index is applied.
+  LogIndex answered_index() const;
+
+ private:
+  ReplicaState& replica_;
+  Leadership* leadership_;
+};
+
+}  // namespace cairn::server
