@@ -11,7 +11,7 @@ EQUAL = """MOVE a 0; MOVE a 99; MOVE a x; MOVE a 99999999999; ACL GETUSER defaul
     CONFIG SET lazyfree-lazy-expire x; CONFIG SET appendfsync x"""
 TAKEN = {"maxmemory": "0mb", "maxmemory-policy": "NoEviction", "save": "", "appendonly": "no", "appendfsync": "everysec", "hz": 100,
          "lua-time-limit": 5000, "list-max-ziplist-size": -5, "stop-writes-on-bgsave-error": "no", "lazyfree-lazy-expire": "yes"}
-REFUSED = {"maxmemory": ("1gb", "storage.block_cache_bytes"), "maxmemory-policy": ("allkeys-lru", "evicts no keys"),
+REFUSED = {"maxmemory": ("much", "a memory value"), "maxmemory-clients": ("1gb", "each connection"),
            "save": ("900 1", "no RDB file"), "busy-reply-threshold": (100, "60 s"), "tls-port": (1, "client.tls_listen")}
 
 

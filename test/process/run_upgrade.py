@@ -9,7 +9,7 @@ from load import Load
 from operations import call, get, join, order, wait_whole
 from run_failover import check_history
 
-LEVEL = 15
+LEVEL = 16
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
@@ -108,6 +108,7 @@ def upgrade(workspace):
     cluster = Cluster(workspace.path, binary=RELEASED).start()
     first, second, third = cluster.nodes
     ask(first, "SET", "old", "value")
+    ask(first, "HSET", "old hash", *(word for i in range(200) for word in (i, "x" * 50_000)))
     load = Load(cluster.ports(), rate=3000)
     load.start()
     old_level = level_of(first)
@@ -145,6 +146,7 @@ def upgrade(workspace):
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
         expect(all(level_of(each) == old_level for each in cluster.nodes), "another level in a mixed cluster")
+        expect(str(ask(first, "CONFIG", "SET", "maxmemory", "1gb")).startswith("ERR") == (old_level < 16), "a size limit in a mixed cluster")
         if old_level >= 3:
             check_group(node)
             reply = ask(node, "ZRANK", "ranks", "a", "WITHSCORE")
@@ -156,6 +158,8 @@ def upgrade(workspace):
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at the new level")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
+    expect(ask(second, "CONFIG", "SET", "maxmemory", "1gb") == b"OK", "a size limit at the new level")
+    wait_for(lambda: 10_000_000 < get(cluster, "/v1/keyspaces/default")["used_bytes"] < 15_000_000, "the weight of the released build's hash")
     for node in cluster.nodes * 2 * (old_level >= 3):
         check_group(node)
     expect(ports_of_slots(third) <= {port + old_offset for port in cluster.ports()}, "an upgraded cluster names new ports")

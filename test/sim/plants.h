@@ -97,7 +97,8 @@ inline std::vector<std::string_view> plants() {
           "half-runs-for-all",
           "follower-read-after-split",
           "clear-drops-intent",
-          "built-before-published"};
+          "built-before-published",
+          "evicts-locked-key"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a

@@ -1,8 +1,8 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, collections, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts, security,
-                       series, sharding, transfer)
+from .features import (any_keys, backups, cache, collections, failover, indexes, job_queues, large_commands, memory, messages, placement, scripts,
+                       security, series, sharding, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -53,6 +53,7 @@ FEATURES = {
     "others-wait": Section(large_commands.others_wait, rounds=3, keys=500_000),
     "collections-memory": Section(memory.collections_memory, mib=10_240),
     "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
+    "cache": Section(cache.cache, rounds=3, seconds=1, keys=10_000),
     "series-codecs": Section(series.codecs, data=".", sets=None),
     "series-files": Section(series.files, data=".", sets=None),
     "series-add": Section(series.add, rounds=5, seconds=1),

@@ -4,6 +4,7 @@
 
 #include "test/sim/crossing/deleted_keyspace.h"
 #include "test/sim/crossing/revocation.h"
+#include "test/sim/crossing/tiny_limit.h"
 #include "test/sim/crossing/trial.h"
 
 namespace cairn::sim::crossing {
@@ -29,6 +30,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
     stage.subject().settle();
     stage.subject().audit_rows();
     if (stage.restricted()) revoke_under_faults(stage);
+    if (!stage.convergent() && !stage.has_retention()) live_under_tiny_limit(stage, plan.choices);
     if (!is_default(stage.keyspace())) delete_and_make_again(stage);
   } catch (const Violation& violation) {
     report.violations = {violation.what(), choices.text()};
