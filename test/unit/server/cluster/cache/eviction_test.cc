@@ -1,5 +1,5 @@
 // The pure parts of a size limit: the balance of a keyspace, the table of uses, the choice of victims, and formats.
-#include <catch2/catch_test_macros.hpp>
+#include <catch2/catch.hpp>
 
 #include "base/checksum.h"
 #include "server/cluster/cache/size_balance.h"
