@@ -36,6 +36,7 @@ struct TabletStoreOptions {
   RowFamilies families = {};                   // Block rows are never counted, and go without a grace.
   uint64_t machine_memory_bytes = UINT64_MAX;  // Bounds what the kernel's page cache can hold.
   size_t open_tables_max = SIZE_MAX;           // The store closes further SSTable files, and opens them when needed.
+  RowFilter has_weight = nullptr;              // For Tablet::weigh(). It needs `classify`. Null: no row has a weight.
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

@@ -1,8 +1,8 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, collections, console, failover, indexes, job_queues, large_commands, larger_than_memory, memory, messages,
-                       placement, scripts, security, series, sharding, transfer)
+from .features import (any_keys, backups, cache, collections, console, failover, indexes, job_queues, large_commands, larger_than_memory, memory,
+                       messages, placement, scripts, security, series, sharding, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -55,6 +55,7 @@ FEATURES = {
     "memory-budget": Section(larger_than_memory.memory_budget, mib=256),
     "cold": Section(larger_than_memory.cold, rounds=3, seconds=2, mib=256),
     "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
+    "cache": Section(cache.cache, rounds=3, seconds=1, keys=10_000),
     "series-codecs": Section(series.codecs, data=".", sets=None),
     "series-files": Section(series.files, data=".", sets=None),
     "series-add": Section(series.add, rounds=5, seconds=1),
