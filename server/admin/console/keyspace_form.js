@@ -10,7 +10,6 @@ const EVICTIONS = [
   "volatile-ttl",
 ];
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
-const nodeKnows = (name) => () => state.keyspaces.some((k) => name in k);
 const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] : "");
 
 // The size in the largest unit that keeps it exact.
@@ -106,9 +105,9 @@ const FIELDS = [
     nullable: true,
     read: (k) => (k.max_bytes ? exactSize(k.max_bytes) : ""),
     write: (text) => (text.trim() === "" ? 0 : parseSize(text)),
-    applies: nodeKnows("max_bytes"),
+    applies: (k) => !convergent(k),
   },
-  { name: "eviction", label: "Eviction", choices: EVICTIONS, applies: nodeKnows("eviction") },
+  { name: "eviction", label: "Eviction", choices: EVICTIONS, applies: (k) => !convergent(k) },
 ];
 
 const form = $("keyspace-form");

@@ -32,9 +32,7 @@ const copiesText = ({ replication_factor: wanted }) =>
 
 function limitCell(k) {
   const used = typeof k.used_bytes === "number" ? sizeText(k.used_bytes) + " of " : "";
-  const cell = make("td", "bounds wide", k.max_bytes ? `${used}${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
-  cell.hidden = $("limit-head").hidden;
-  return cell;
+  return make("td", "bounds wide", k.max_bytes ? `${used}${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
 }
 
 function keyspaceRow(k) {
@@ -66,7 +64,6 @@ export function showKeyspaces(keyspaces) {
   const ranges = keyspaces.reduce((sum, k) => sum + k.ranges, 0);
   $("n-keyspaces").textContent =
     `${count(keyspaces.length, "keyspace")}; with the system range, the cluster has ${plain.format(ranges + 1)} ranges`;
-  $("limit-head").hidden = !keyspaces.some((k) => "max_bytes" in k);
   fillTable("keyspaces", keyspaces.map(keyspaceRow));
   offerKeyspaces(
     $("series-keyspace"),

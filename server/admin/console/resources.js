@@ -44,7 +44,15 @@ function showDisk(metrics) {
 const MEMORY_HELP = new Map([
   ["memtables", "Writes that are not in tables yet"],
   ["block_cache", "Blocks of tables that were read"],
+  ["key_caches", "Rows that are read often, and the uses of keys for eviction"],
+  ["table_indexes", "Indexes and filters of all tables"],
+  ["compactions", "Buffers of flushes, compactions and scans"],
   ["log_entries", "Kept for followers that are behind"],
+  ["commands", "Commands that wait, and writes that no majority has yet"],
+  ["queries", "Hits of queries that are under way"],
+  ["scripts", "The memory of Lua"],
+  ["transactions", "Rows of transactions across ranges"],
+  ["backups", "Chunks of a backup or a restore"],
   ["connections", "Buffers of clients"],
   ["allocator_free", "Kept by the allocator for reuse"],
   ["other", "Code, stacks, and all that is not counted by itself"],
@@ -52,9 +60,9 @@ const MEMORY_HELP = new Map([
 
 // The node names the consumers of its memory, so a new one shows without a change here.
 function memoryParts(metrics) {
-  const nameOf = ({ labels }) => labels.consumer ?? labels.subsystem,
+  const nameOf = ({ labels }) => labels.subsystem,
     sumOf = (rows, name) => rows.reduce((sum, row) => sum + (nameOf(row) === name ? row.value : 0), 0);
-  const used = metrics.get("cairn_memory_used_bytes") ?? metrics.get("cairn_memory_bytes") ?? [],
+  const used = metrics.get("cairn_memory_bytes") ?? [],
     refused = metrics.get("cairn_memory_refusals_total") ?? [];
   return [...new Set([...used, ...refused].map(nameOf))].filter(Boolean).map((name) => {
     const refusals = sumOf(refused, name);
@@ -65,7 +73,7 @@ function memoryParts(metrics) {
 
 function showMemory(metrics) {
   const budget = total(metrics, "cairn_memory_budget_bytes"),
-    resident = total(metrics, "cairn_memory_resident_bytes") || total(metrics, "cairn_process_resident_memory_bytes");
+    resident = total(metrics, "cairn_process_resident_memory_bytes");
   [$("t-memory").textContent, $("u-memory").textContent] = bytes(resident);
   $("t-memory-sub").textContent =
     "resident" + (budget > 0 ? `, ${Math.round((100 * resident) / budget)} % of a budget of ${sizeText(budget)}` : "");

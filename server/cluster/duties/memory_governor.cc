@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/memory_budget.h"
+#include "server/cluster/cache/size_limits.h"
 #include "server/cluster/shard/shards.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -52,18 +53,20 @@ void MemoryGovernor::tick() {
 }
 
 void MemoryGovernor::measure_storage() {
+  MemoryBudget& budget = *state_.memory;
   uint64_t memtables = 0, blocks = 0, keys = 0, indexes = 0, jobs = 0, commands = 0;
   for (const auto& shard : shards_) {
     const storage::StoreResources store = shard->store().resources();
     memtables += shard->store().memtable_bytes();
     blocks += store.cache_bytes;
-    keys += store.hot_row_bytes;
+    KeyUseTable& uses = shard->size_limits().uses();
+    uses.set_bytes_max(budget.total() / 16 / state_.shards);
+    keys += store.hot_row_bytes + uses.bytes();
     indexes += store.index_bytes;
     jobs += store.job_bytes;
     // The effects of a write that is not committed are in the log, and once more in the leader's overlay.
     commands += shard->counters().replica.waiting_bytes + shard->counters().replica.pending_bytes;
   }
-  MemoryBudget& budget = *state_.memory;
   budget.set_measured(MemoryConsumer::kMemtables, memtables);
   budget.set_measured(MemoryConsumer::kBlockCache, blocks);
   budget.set_measured(MemoryConsumer::kKeyCaches, keys);

@@ -20,7 +20,7 @@ inline constexpr uint32_t kTransferLevel = 13;      // Continuous imports, consi
 inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/operating/upgrading.md lists for it
 // The leader of a keyspace's only range runs commands of any slots, and scripts may list keys.
 inline constexpr uint32_t kSoleRangeLevel = 15;
-// A keyspace may have a size limit and evict keys, and a command may be traced across nodes.
+// A keyspace may have a size limit and evict keys, and a query may ask for the ranks of its hits first.
 inline constexpr uint32_t kEvictionLevel = 16;
 inline constexpr uint32_t kBuildLevel = kEvictionLevel;
 
