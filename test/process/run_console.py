@@ -114,6 +114,8 @@ def check_nodes(browser, workspace, node):
     for part in ("#p-disk", "#p-memory"):
         expect(browser.value("[...document.querySelectorAll('%s b')].every(b => /^[0-9.]+ [KMG]?i?B$/.test(b.innerText))" % part),
                "the parts: %s" % browser.text(part))
+    shows(browser, "#t-memory-sub", "of a budget of")
+    shows(browser, "#p-memory", "Block cache")
     own = browser.until("[...document.querySelectorAll('#nodes .node')].map(n => n.innerText).find(t => t.includes('this one') && /Leads\\s+\\d/.test(t))",
                         "the leaderships of the node")
     expect(all(fact in own for fact in ("commands/s", "Memory", "Disk", "Version", "of its 17 ranges")), "the card of the node: %s" % own)

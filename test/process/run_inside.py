@@ -199,11 +199,15 @@ def check_new_keyspace(browser, workspace, node):
     browser.click("[aria-label='Change keyspace pages']")
     browser.enter("[name=compaction]", "stcs")
     browser.enter("[name=durability]", "own-disk")
+    browser.enter("[name=max_bytes]", "1.5 GiB")
+    browser.enter("[name=eviction]", "allkeys-lfu")
     browser.click("#keyspace-yes")
     shows(browser, "#keyspace-wrong", "can lose acknowledged writes")
     browser.click("#keyspace-yes")
     shows(browser, "#keyspaces", "stcs")
+    shows(browser, "#keyspaces", "allkeys-lfu")
     made = get(node, "/v1/keyspaces/pages")
+    expect(made["max_bytes"] == 3 << 29, "the size limit: %s" % made)
     expect(made["sharding"] == "range" and made["compression"]["origin"] == "configuration", "only what was chosen: %s" % made)
     range_id = get(node, "/v1/ranges?keyspace=pages")[0]["id"]
     for query, strategy in (("?keyspace=pages", "stcs"), ("?range=%d" % range_id, "stcs"), ("", "ics")):
