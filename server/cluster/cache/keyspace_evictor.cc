@@ -83,8 +83,12 @@ void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
   if (own == led_.end() || written_ >= balance_.weighing_step()) wake();
 }
 
-bool KeyspaceEvictor::admits() {
+bool KeyspaceEvictor::admits(RangeId range) {
   if (passing_ || balance_.admits()) return true;
+  // An eviction may stand behind a long command that has claimed one of its keys, and that needs to write its pieces.
+  const auto own = led_.find(range);
+  if (own != led_.end() && own->second.evicting && loop_.now() >= own->second.evicting_since + kHeldForSizeMax)
+    return true;
   if (!std::exchange(holds_, true)) {
     held_since_ = loop_.now();
     wake();
@@ -412,6 +416,7 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
   if (replica == nullptr || !replica->leads()) return;
   Led& own = led_.at(range);
   own.evicting = true;
+  own.evicting_since = loop_.now();
   own.freed += bytes;  // The reply corrects this.
   balance_.evicting(bytes);
   const auto answered = [this, range, serial = own.serial, bytes](std::string_view reply) {

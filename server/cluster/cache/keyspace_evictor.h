@@ -32,7 +32,7 @@ class KeyspaceEvictor : ShardPart {
   void tick();
   void take(const RangeSizesFrame& frame);
   void wrote(const Replica& replica, size_t bytes);
-  bool admits();
+  bool admits(RangeId range);
 
   uint64_t size() const { return balance_.size(); }
   bool full() const { return balance_.full(); }
@@ -49,7 +49,7 @@ class KeyspaceEvictor : ShardPart {
     LogIndex weighed_at = {};  // The applied index at the last weighing.
     LogIndex evicted_at = {};  // The last eviction is applied together with this index.
     RangeSize size = {};
-    Instant exhausted_at = 0;
+    Instant exhausted_at = 0, evicting_since = 0;
     // These count the bytes since the last weighing began.
     uint64_t written = 0, freed = 0;
   };

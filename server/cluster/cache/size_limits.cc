@@ -92,7 +92,7 @@ void SizeLimits::on_frame(std::string_view frame) {
 
 bool SizeLimits::admits(const Replica& replica) {
   const auto evictor = evictors_.find(replica.keyspace());
-  return evictor == evictors_.end() || evictor->second->admits();
+  return evictor == evictors_.end() || evictor->second->admits(replica.range());
 }
 
 void SizeLimits::wrote(const Replica& replica, size_t bytes) {
