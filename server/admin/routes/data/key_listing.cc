@@ -15,14 +15,14 @@ using nlohmann::json;
 // Searches in rounds of one command each. Keys with an order are read by CAIRN.RANGE from the prefix on. All others are
 // read by SCAN, which has to pass every key of the keyspace. A request therefore stops after kSearchTime, with the keys
 // that it has found and a cursor, however few they are.
-class KeyListing : public std::enable_shared_from_this<KeyListing> {
+class KeySearch : public std::enable_shared_from_this<KeySearch> {
  public:
   static constexpr Duration kSearchTime = 400 * kMillisecond;
   static constexpr uint64_t kRoundKeysMax = 50'000;
   static constexpr uint64_t kGrowth = 8;  // The keys of a round differ from those of the last by this factor at most.
   static constexpr size_t kPageKeyBytes = size_t{1} << 20;
 
-  KeyListing(std::shared_ptr<KeyReader> reader, std::string prefix, uint64_t limit)
+  KeySearch(std::shared_ptr<KeyReader> reader, std::string prefix, uint64_t limit)
       : reader_(std::move(reader)),
         prefix_(std::move(prefix)),
         limit_(limit),
@@ -162,7 +162,7 @@ void answer_key_listing(const AdminSources& sources, const CallPointer& call, co
   if (!prefix || !cursor) return done((prefix ? cursor : prefix).error().reply());
   const auto reader = KeyReader::open(sources, call, done, *prefix);
   if (!reader) return done(reader.error().reply());
-  std::make_shared<KeyListing>(*reader, *prefix, call->body.value("limit", uint64_t{50}))->start(*cursor);
+  std::make_shared<KeySearch>(*reader, *prefix, call->body.value("limit", uint64_t{50}))->start(*cursor);
 }
 
 }  // namespace cairn::server

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "base/memory_budget.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
