@@ -95,6 +95,12 @@ void MemberStatusHistory::look(const HostFacts& host) {
   if (!members.empty()) load_.record(now, members);
 }
 
+HistoryCopy MemberStatusHistory::copy_of_load(size_t span) const {
+  HistoryCopy copy{load_.points(span), std::nullopt, s_.node->now(), s_.node->wall_ms()};
+  if (load_.latest() != nullptr) copy.latest = *load_.latest();
+  return copy;
+}
+
 std::optional<uint64_t> MemberStatusHistory::down_since_ms(NodeId node) const {
   const auto found = down_ms_.find(node);
   return found == down_ms_.end() ? std::nullopt : std::optional(found->second);

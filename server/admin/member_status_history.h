@@ -13,6 +13,14 @@
 
 namespace cairn::server {
 
+// One span of the ClusterHistory, and both clocks at that moment. Another thread may read it.
+struct HistoryCopy {
+  std::vector<ClusterHistory::Point> points;
+  std::optional<ClusterHistory::Point> latest;
+  Instant now = 0;
+  uint64_t wall_ms = 0;
+};
+
 // Thread safety: on the range loop, except for start().
 class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHistory> {
  public:
@@ -24,7 +32,7 @@ class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHist
 
   void look(const HostFacts& host);
   const NodeFacts& own() const { return own_; }
-  const ClusterHistory& load() const { return load_; }
+  HistoryCopy copy_of_load(size_t span) const;  // `span` is an index into ClusterHistory::kSpans.
   // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
   // has not been since this node started.
   std::optional<uint64_t> down_since_ms(NodeId node) const;

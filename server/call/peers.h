@@ -86,6 +86,7 @@ class SaveCommands {
 class KeyspaceLimits {
  public:
   virtual ~KeyspaceLimits() = default;
+  virtual bool knows_limits() const = 0;  // False: the node has not loaded the directory yet.
   virtual SizeLimit limit_of(KeyspaceId keyspace) const = 0;
   virtual CacheState state_of(KeyspaceId keyspace) const = 0;
   virtual std::optional<uint64_t> size_of(KeyspaceId keyspace) const = 0;  // None: it has no limit, and is not weighed.

@@ -182,6 +182,8 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
     replica_.metrics.evaluations.add_owned();
     replica_.metrics.reads_by_lease.add_owned();
     replica_.metrics.lookups.add(result.lookups);
+    if (replica_.uses.active() && counts_as_use(result)) [[unlikely]]
+      replica_.uses.note(call, false, {});
     return true;
   }
   reply.rollback(reply_start);

@@ -81,6 +81,12 @@ def settings(workspace):
     replies = first.pipeline([("SELECT", 2), ("CONFIG", "SET", "maxmemory", "7mb"), ("CONFIG", "GET", "maxmemory")])
     expect(replies[2][1] == b"7340032" and get(cluster, "/v1/keyspaces/db2")["max_bytes"] == 7 << 20, "the limit of a vacant number")
 
+    ok(first, "ACL", "SETUSER", "tenant", "on", "nopass", "db=3", "~*", "+@all")
+    tenant = cluster.nodes[0].client_connection()
+    ok(tenant, "AUTH", "tenant", "any")
+    for words in (("maxmemory", 1), ("maxmemory-policy", "allkeys-lru")):
+        expect(tenant("CONFIG", "SET", *words).startswith("NOPERM"), "a user of one database sets %s" % words[0])
+
     node = cluster.nodes[0]
     expect("1.00M,volatile-ttl" in cairnd_at(node, *"keyspace create pages --ranges 1 --max-bytes 1MiB --eviction volatile-ttl".split()), "the table")
     expect("evicts keys above 1000 bytes" in cairnd_at(node, *"keyspace set pages --max-bytes 1k".split(), code=2), "the question")
@@ -142,6 +148,8 @@ def full_keyspace(workspace):
         expect(client("CAIRN.ONCE", policy, "INCR", "count") == 1, "a token keeps its reply")
         expect(client("LPOP", "queue") == b"a" and client("EVAL", "return redis.call('lpop', KEYS[1])", 2, "queue", "b") == b"b", "pops")
         expect(client("EVAL", "#!lua flags=allow-oom\nreturn redis.call('incr', KEYS[1])", 1, "count") == 2, "allow-oom")
+        script = "redis.call('del', KEYS[1]) return redis.call('set', KEYS[1], 1)"
+        expect(OOM in str(client("EVAL", "#!lua\n" + script, 1, "b")) and client("EVAL", script, 1, "b") == b"OK", "scripts that delete first")
         reads = metrics(cluster.nodes[0].admin)["cairn_lsm_disk_fetches_total"]
         for _ in range(300):
             expect(client("SET", "a", 1) == OOM, "it stays full")
@@ -201,6 +209,20 @@ def uses_of_keys(workspace):
     client.pipeline([("GET", "k0000007")] * 500)
     found = subprocess.run(["redis-cli", "-p", str(client.port), "--hotkeys"], capture_output=True, text=True, timeout=30).stdout
     expect(re.search(r"hot key found with counter: \d\d\s+keyname: \"?k0000007", found), found[-400:])
+
+
+def uses_on_one_node(workspace):
+    """A node that leads all ranges reads keys of several slots at once."""
+    node = Cluster(workspace.path, 1).start().nodes[0]
+    client = node.client_connection()
+    limit(client, 0, "allkeys-lru")
+    ok(client, "SET", "k", VALUE)
+    ok(client, "RESTORE", "k", 0, client("DUMP", "k"), "REPLACE", "IDLETIME", 1000)
+    for path, body in (("list", {}), ("value", {"key": "k"})):
+        expect(call(node, "POST", "/v1/keys/" + path, {"keyspace": "default", **body})[0] == 200, "the browser of keys")
+    expect(client("OBJECT", "IDLETIME", "k") >= 1000, "the browser of keys is no use")
+    ok(client, "MGET", "k", "other")
+    expect(client("OBJECT", "IDLETIME", "k") < 1000, "MGET is a use")
 
 
 def eviction_is_seen(workspace):
@@ -282,7 +304,8 @@ def restores_and_imports(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (settings, weights, full_keyspace, policies, uses_of_keys, eviction_is_seen, under_load, one_large_key, restores_and_imports):
+    for check in (settings, weights, full_keyspace, policies, uses_of_keys, uses_on_one_node, eviction_is_seen, under_load, one_large_key,
+                  restores_and_imports):
         runner.check("cache_" + check.__name__, check)
     runner.finish()
 

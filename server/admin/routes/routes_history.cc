@@ -3,20 +3,12 @@
 #include <algorithm>
 #include <cmath>
 
-#include "server/cluster/node_admin.h"
+#include "base/executor.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
-
-// What an answer needs of the range loop. The admin thread turns it into JSON.
-struct HistoryCopy {
-  std::vector<ClusterHistory::Point> points;
-  std::optional<ClusterHistory::Point> latest;
-  Instant now = 0;
-  uint64_t wall_ms = 0;
-};
 
 json history_latency_json(const std::optional<ClusterHistory::Latency>& latency) {
   if (!latency) return nullptr;
@@ -60,15 +52,13 @@ json history_json(const HistoryCopy& copy, const ClusterHistory::Span& span, boo
           {"latest", copy.latest ? history_point_json(copy, *copy.latest, true) : json(nullptr)}};
 }
 
-void answer_history(const AdminSources& s, const ClusterHistory& history, const RouteCall& call,
+void answer_history(const AdminSources& s, const MemberStatusHistory& history, const RouteCall& call,
                     const AdminDone& done) {
   const auto& spans = ClusterHistory::kSpans;
   const std::string_view name = call.text("span") != nullptr ? std::string_view(*call.text("span")) : "1h";
   const auto span = static_cast<size_t>(std::ranges::find(spans, name, &ClusterHistory::Span::name) - spans.begin());
   const bool with_nodes = call.text("nodes") != nullptr && *call.text("nodes") == "true";
-  HistoryCopy copy{history.points(span), std::nullopt, s.node->now(), s.node->wall_ms()};
-  if (history.latest() != nullptr) copy.latest = *history.latest();
-  s.admin_executor->post([copy = std::move(copy), span, with_nodes, done] {
+  s.admin_executor->post([copy = history.copy_of_load(span), span, with_nodes, done] {
     done(json_reply(history_json(copy, ClusterHistory::kSpans.at(span), with_nodes)));
   });
 }
@@ -95,7 +85,7 @@ Route history_route(const AdminSources& sources, std::shared_ptr<const MemberSta
           .body = {},
           .answers = {{200, kJson, "ClusterHistory", "At most 181 points"}},
           .run = [&sources, watch = std::move(watch)](const CallPointer& call, const AdminDone& done) {
-            answer_history(sources, watch->load(), *call, done);
+            answer_history(sources, *watch, *call, done);
           }};
 }
 

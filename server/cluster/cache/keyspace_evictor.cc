@@ -170,7 +170,7 @@ void KeyspaceEvictor::settle() {
     }
     // A size from before a split would count the keys of the new neighbour twice.
     const sharding::RangeDescriptor* row = node_.directory.find_range(span.range);
-    if (row != nullptr && range.size.generation < row->generation) range.size = {};
+    if (range.size.generation < std::max(span.generation, row != nullptr ? row->generation : 0)) range.size = {};
   }
   balance_.update(limit_, all, unweighed);
   for (const auto& [range, own] : led_) ranges_.find(range)->cache().set_full(balance_.full());

@@ -35,6 +35,7 @@ class SizeLimits final : ShardPart, public KeyspaceLimits {
   KeyUseTable& uses() { return uses_; }  // It is empty unless a keyspace has the policy LRU or LFU.
 
   // KeyspaceLimits
+  bool knows_limits() const override { return follows_; }
   SizeLimit limit_of(KeyspaceId keyspace) const override;
   CacheState state_of(KeyspaceId keyspace) const override;
   std::optional<uint64_t> size_of(KeyspaceId keyspace) const override;

@@ -142,12 +142,13 @@ void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& c
   });
   std::string input;
   append_command(input, {}, LineWords{"SELECT", std::to_string(database)});
+  append_command(input, {}, LineWords{"CLIENT", "NO-TOUCH", "ON"});  // A look at a key must not save it from eviction.
   for (const LineWords& command : commands) append_command(input, {}, command);
   const auto take_replies = [this, id](std::string replies, bool answered) {
     if (!answered) return finish_read(id, Error{ErrorCode::kUnavailable, "the session was closed"});
     if (!replies.starts_with('+'))
       return finish_read(id, Error{ErrorCode::kUnavailable, std::string(first_line_of(replies))});
-    replies.erase(0, replies.find('\n') + 1);  // This drops the reply of SELECT.
+    replies.erase(0, replies.find('\n', replies.find('\n') + 1) + 1);  // These are the replies of SELECT and CLIENT.
     finish_read(id, std::move(replies));
   };
   read.session.run(input, take_replies, std::max(kept_max, kShortReplyBytes));

@@ -14,6 +14,19 @@ namespace {
 using Reason = Denial::Reason;
 constexpr size_t kObjectBytesMax = 1024;
 
+// A size limit can empty the selected keyspace, and with the sharding `whole` that is every database.
+bool may_cause_eviction(const Invocation& command) {
+  const Argv argv = command.argv;
+  if (command.spec->name != "CONFIG" || command.subcommand == nullptr || !equals_ignoring_case(argv[1], "SET"))
+    return false;
+  for (size_t at = 2; at + 1 < argv.size(); at += 2) {
+    if (equals_ignoring_case(argv[at], "MAXMEMORY") && argv[at + 1] != "0") return true;
+    if (equals_ignoring_case(argv[at], "MAXMEMORY-POLICY") && !equals_ignoring_case(argv[at + 1], "NOEVICTION"))
+      return true;
+  }
+  return false;
+}
+
 // One command before one selector. Each part says whether it is allowed.
 class Hearing {
  public:
@@ -56,7 +69,7 @@ class Hearing {
 
   bool named_databases() {
     switch (needs_.databases) {
-      case RequiredPermissions::Databases::kNone: return true;
+      case RequiredPermissions::Databases::kNone: return !may_cause_eviction(command_) || deny(Reason::kDatabase, "*");
       case RequiredPermissions::Databases::kSelected: return database(context_.selected());
       case RequiredPermissions::Databases::kAll: return deny(Reason::kDatabase, "*");
       case RequiredPermissions::Databases::kFirst: return database(argv_[1]);

@@ -160,10 +160,11 @@ class ScriptRun final : private lua::Host {
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
     if (bars_writes(ctx_.rows) && (flags & kWrite) != 0) return std::string(kFollowsImport);
-    // As in Redis, a script that has begun to write may finish.
-    if (ctx_.rows.cache.full && (flags & kDenyOom) != 0 && !call_.allows_oom &&
-        ctx_.rows.written().count == effects_start_.count)
+    // As in Redis, a script that has begun to write may finish, and one that declares flags may not even delete.
+    const uint64_t refused_if_full = call_.program.text.starts_with("#!") ? kWrite : kDenyOom;
+    if (ctx_.rows.cache.full && (flags & refused_if_full) != 0 && !call_.allows_oom && !has_called_write_)
       return std::string(kOutOfMemory);
+    has_called_write_ = has_called_write_ || (flags & kWrite) != 0;
     return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
   }
 
@@ -247,6 +248,7 @@ class ScriptRun final : private lua::Host {
   const ScriptCall& call_;
   const SharedSelectors selectors_ = selectors_of(call_);
   const RowView::Effects effects_start_;
+  bool has_called_write_ = false;
   size_t notices_counted_;
   size_t notice_bytes_ = 0;
   ScriptCommandStats calls_;

@@ -89,7 +89,9 @@ void set(const ConnectionCall& call) {
                                            "') - duplicate parameter"));
     }
     if (name == "databases" && shows_all_databases(call) && call.argv[i + 1] == std::to_string(kDatabases)) continue;
-    if ((name == kLimitParameter || name == kPolicyParameter) && call.hub.size_limits != nullptr) {
+    if (name == kLimitParameter || name == kPolicyParameter) {
+      if (call.hub.size_limits == nullptr || !call.hub.size_limits->knows_limits())
+        return call.reply.error(kLoadingError);
       const std::string why = take_limit(call, name, call.argv[i + 1], limit ? *limit : limit.emplace());
       if (!why.empty()) return refuse_parameter(call, name, why);
     } else if (name != kEventsParameter) {
@@ -102,7 +104,9 @@ void set(const ConnectionCall& call) {
   const bool old_level = call.sink.level() < kCollectionsLevel;
   if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
   if (old_level) events.reset();
-  if (limit) {
+  // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
+  if (limit &&
+      (call.late == nullptr || call.sink.level() < kEvictionLevel || is_vacant(call.client.selected.keyspace))) {
     const SizeLimit present = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     if (limit->applied_to(present) == present) limit.reset();
   }
