@@ -34,6 +34,8 @@ class SharedBytes {
   }
   std::string_view view() const { return view_; }
   size_t size() const { return view_.size(); }
+  // The size, divided among all copies that own the bytes together.
+  size_t share() const { return owner_ ? size() / static_cast<size_t>(owner_.use_count()) : 0; }
   bool empty() const { return view_.empty(); }
   friend bool operator==(const SharedBytes& a, const SharedBytes& b) { return a.view_ == b.view_; }
 

@@ -30,10 +30,12 @@ uint64_t MemoryBudget::used(MemoryConsumer consumer) const {
   return account(consumer).measured + account(consumer).reserved;
 }
 
+uint64_t MemoryBudget::used() const { return committed() + (cache_yields_ ? used(MemoryConsumer::kBlockCache) : 0); }
+
 uint64_t MemoryBudget::committed() const {
   uint64_t bytes = 0;
   for (const Account& one : accounts_) {
-    if (&one != &account(MemoryConsumer::kBlockCache)) bytes += one.measured + one.reserved;
+    if (!cache_yields_ || &one != &account(MemoryConsumer::kBlockCache)) bytes += one.measured + one.reserved;
   }
   return bytes;
 }

@@ -67,12 +67,14 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
   static constexpr uint64_t kSmallBytes = 1U << 20;  // A reservation up to this size is never refused.
 
-  explicit MemoryBudget(uint64_t total) : total_(total) {}
+  // `cache_yields` is false if the block cache has a fixed size. It then counts like any other consumer.
+  explicit MemoryBudget(uint64_t total, bool cache_yields = true) : total_(total), cache_yields_(cache_yields) {}
   static MemoryBudget& or_unlimited(MemoryBudget* budget);  // `budget` is null where a part runs without a node.
 
   uint64_t total() const { return total_; }
   uint64_t used(MemoryConsumer consumer) const;
-  uint64_t committed() const;  // The memory of all consumers but the block cache.
+  uint64_t used() const;       // The memory of all consumers.
+  uint64_t committed() const;  // The same without a block cache that yields.
   // What the block cache may hold. A sixteenth of the budget stays free for what grows between two measurements.
   uint64_t left() const;
   bool exhausted() const { return committed() >= total_; }
@@ -111,6 +113,7 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   void begin(Waiting work);
 
   const uint64_t total_;
+  const bool cache_yields_;
   std::array<Account, kMemoryConsumerNames.size()> accounts_;
   std::atomic<uint64_t> admitted_ = 0;  // The number of living reservations that admit() has made.
   std::deque<Waiting> waiting_;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/key_place.h"
+#include "base/memory_budget.h"
 #include "base/types.h"
 #include "config/settings/redirect.h"
 #include "server/call/copy_request.h"
@@ -95,6 +96,7 @@ class CommandSink {
 
   // Commands that wait take much memory: a connection that waits for replies sends no more before it has them.
   virtual bool crowded() const { return false; }
+  virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
 
   // The client of `session` sends nothing more, and may be gone. From now on its commands run only if they can do so at
   // once: those that wait for a leader or for memory, here or at another node, are answered with kClientClosed and

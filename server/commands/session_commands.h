@@ -22,7 +22,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only LIST and KILL USER reach [other nodes](clients.md#one-server). NO-EVICT has no effect"},
+     .differs = "Only LIST and KILL USER reach [other nodes](clients.md#one-server)"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},

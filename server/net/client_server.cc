@@ -1,6 +1,8 @@
 #include "server/net/client_server.h"
 
 #include <fmt/format.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -60,6 +62,7 @@ struct ClientServer::Connection {
   bool closed = false;
   Instant soft_since = 0;          // above the soft output limit since then; 0: below
   Instant stalled_since = kNever;  // Since then the client has had output to take, and has taken none.
+  int queued_in_kernel = 0;        // The bytes of the socket's send queue at the last tick.
   uint64_t soft_taken = 0;         // bytes that the client took in that time
 };
 
@@ -388,10 +391,14 @@ void ClientServer::keep_memory_budget(Instant now) {
   for (const auto& [id, connection] : connections_) {
     const uint64_t held = connection->session.memory_bytes();
     bytes += held;
-    if (!connection->writing) continue;
-    connection->stalled_since = std::min(connection->stalled_since, now);
+    if (!connection->writing || held <= MemoryBudget::kSmallBytes || connection->session.client().no_evict) continue;
+    // The kernel reports room only when much of its queue has left, so the queue itself tells whether the client reads.
+    int queued = 0;
+    (void)::ioctl(connection->fd, SIOCOUTQ, &queued);
+    const bool moves = std::exchange(connection->queued_in_kernel, queued) != queued;
+    connection->stalled_since = moves ? now : std::min(connection->stalled_since, now);
     const Instant active = std::max(connection->stalled_since, connection->session.last_input());
-    if (held > MemoryBudget::kSmallBytes && now >= active + kStalledMax) stalled.emplace(held, connection);
+    if (now >= active + kStalledMax) stalled.emplace(held, connection);
   }
   budget.set_measured(MemoryConsumer::kConnections, bytes);
   for (const auto& [held, connection] : stalled) {

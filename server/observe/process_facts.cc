@@ -49,11 +49,12 @@ uint64_t descriptors_for_clients() {
   return limit - std::min<uint64_t>(512, limit / 4);
 }
 
-// SSTables get what clients do not use, and a quarter of what is set aside. The rest is for the log, the files that are
-// being written, peers and the admin API.
+// SSTables get what is not used by clients, the log, the files that are being written, peers and the admin API.
 uint64_t descriptors_for_tables(uint64_t clients) {
-  const uint64_t for_clients = descriptors_for_clients();
-  return for_clients - std::min(clients, for_clients) + (descriptor_limit() - for_clients) / 4;
+  constexpr uint64_t kOthersMin = 192, kTablesMin = 8;
+  const uint64_t limit = descriptor_limit(), for_clients = descriptors_for_clients();
+  const uint64_t taken = std::min(clients, for_clients) + std::max(kOthersMin, (limit - for_clients) / 4 * 3);
+  return std::max(limit - std::min(limit, taken), kTablesMin);
 }
 
 }  // namespace cairn::server

@@ -27,8 +27,6 @@ constexpr std::string_view kTooManyFetches =
     "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
 // Each may bring strings of 32 MiB, or a whole hash; the others wait.
 constexpr size_t kPageFetchesMax = 16;
-// What a fetch of pages takes from the memory budget before it begins. The second is for pages without a limit.
-constexpr uint64_t kPageFetchBytes = 1U << 20, kLargePageFetchBytes = 8U << 20;
 // The budget never refuses a command so much, so that every value can be read.
 constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 // Of waiting commands that can go on; then others have their turn.
@@ -177,11 +175,9 @@ void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
   }
   if (!pages) return read_from_disk(id, std::move(request), {});
   ++page_fetches_;
-  const bool large = std::ranges::any_of(request.prefixes, [](const storage::RowPage& page) {
-    return page.rows_max == ~0ull && page.bytes_max > kLargePageFetchBytes;
-  });
+  const uint64_t bytes = memory_for_pages(request);
   MemoryBudget::or_unlimited(replica_.options.memory)
-      .admit(MemoryConsumer::kCommands, large ? kLargePageFetchBytes : kPageFetchBytes,
+      .admit(MemoryConsumer::kCommands, bytes,
              life_.guard([this, id, request = std::move(request)](MemoryReservation memory) mutable {
                read_from_disk(id, std::move(request), std::move(memory));
              }));

@@ -152,6 +152,10 @@ void TransactionCommands::queue(const Invocation& command) {
                           " cannot be part of a transaction");
   }
   if (too_much(argv)) return client_.transaction.fail();
+  if (MemoryBudget& budget = sink_.memory_budget(); !client_.of_node && !client_.transaction.reserve(budget)) {
+    sender_.answer_error(budget.refuse(MemoryConsumer::kTransactions));
+    return client_.transaction.fail();
+  }
   // A script that it loads may run later in the same transaction.
   if (spec.name == "SCRIPT" && second == "LOAD") (void)sink_.hub().scripts.load(argv[2]);
   bool has_keys = false;

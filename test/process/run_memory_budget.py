@@ -60,6 +60,18 @@ def clients_that_do_not_read(workspace):
     wait_for(lambda: "memory.budget is used up" in node.tail(20), "the log names the cause")
 
 
+def paused_subscribers(workspace):
+    """A message that many subscribers wait for takes its memory once."""
+    node = Cluster(workspace.path, 1, {"memory.budget": "64MiB"}).start().nodes[0]
+    subscribers = [node.client_connection() for _ in range(30)]
+    for subscriber in subscribers:
+        subscriber("SUBSCRIBE", "news")
+    with node.client_connection(60) as client:
+        expect(client.pipeline([("PUBLISH", "news", b"x" * MIB)] * 12) == [30] * 12, "a subscriber is missing")
+    counted = metrics(node.admin)['cairn_memory_bytes{subsystem="connections"}']
+    expect(counted < 20 * MIB, "12 MiB of messages count as %d bytes" % counted)
+
+
 def more_tables_than_files(workspace, tables):
     files = 1024 if tables > 1024 else 512
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": tables, "cluster.balance": False, "cluster.wait_for_leader": "60s"})
@@ -116,6 +128,7 @@ def main():
     without_uring = ["python3", os.path.join(os.path.dirname(os.path.abspath(__file__)), "../bench/suite/standard/forbid_uring.py")]
     runner.check("memory_three_times_the_budget", three_times_the_budget)
     runner.check("memory_clients_that_do_not_read", clients_that_do_not_read)
+    runner.check("memory_paused_subscribers", paused_subscribers)
     runner.check("memory_more_tables_than_files", lambda workspace: more_tables_than_files(workspace, runner.rounds(600, 5000)))
     runner.check("memory_direct_reads", lambda workspace: direct_reads(workspace, []))
     runner.check("memory_direct_reads_by_aio", lambda workspace: direct_reads(workspace, without_uring))

@@ -140,7 +140,7 @@ def joins_and_leaves(workspace):
     wait_for(lambda: held(cluster) == [12] * 4, "a fair share", 30)
     wait_whole(cluster)
     check_with_redis_cli(first)
-    expect(any("only" in decision["text"] for decision in get(cluster, "/v1/balancer/decisions")), "no move is explained")
+    expect(any("of its keyspace" in decision["text"] for decision in get(cluster, "/v1/balancer/decisions")), "no move is explained")
     leaving = id_of(second)
     with second.client_connection() as itself, first.client_connection() as other:
         expect(other("CLUSTER", "FORGET", itself("CLUSTER", "MYID")) == b"OK", "FORGET")

@@ -66,7 +66,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   void lead_one_more(Done done) override;
   bool reserve_room(uint64_t session, size_t bytes) override { return large_commands_.reserve(session, bytes, now()); }
   void release_room(uint64_t session) override { large_commands_.release(session); }
-  MemoryBudget& memory_budget() const;
+  MemoryBudget& memory_budget() const override;
   bool crowded() const override;
   bool leads_here(KeyPlace place) const override;
   Instant now() const override { return loop_.now(); }

@@ -23,6 +23,7 @@ namespace cairn::server {
 namespace {
 constexpr size_t kKeysOfFirstPage = 16, kKeysOfPageMax = 128;  // A page in the background pins the rows of its keys.
 constexpr size_t kBytesOnLoopMax = size_t{16} << 10;           // of pages; more become a reply in the background
+constexpr size_t kCopiesOfPages = 3;  // A reply takes about twice the bytes of its pages, beside them.
 constexpr size_t kBatchesOfSlice = 1024, kBytesOfSlice = size_t{1} << 20, kSlicesAtOnce = 4;
 constexpr Duration kKeyspacesAwaited = 2 * kSecond;
 constexpr std::string_view kNoSeriesThere = "ERR TSDB: a convergent keyspace holds no time series";
@@ -34,7 +35,8 @@ constexpr ReplyTarget kOwnCall{{ReplyTarget::Kind::kCallback, {}, 0, 0}};
 // A search goes through one keyspace after another. In each range it takes turns: a page of keys, then their series.
 class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<Searching> {
  public:
-  using Ended = std::function<void(Pages pages, size_t bytes, std::string_view error)>;
+  // `memory` counts the pages, and the reply that is made of them.
+  using Ended = std::function<void(Pages pages, MemoryReservation memory, std::string_view error)>;
   Searching(TimeSeriesCommandRunner& owner, const CommandCall& call, const series::Search& search, size_t bytes_max,
             Ended ended)
       : owner_(owner),
@@ -61,7 +63,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     };
     all.done = [this, self = shared_from_this()](const std::vector<std::string>&, std::string_view error) {
       if (error.empty() && !keyspaces_.empty()) return ask_next_keyspace();
-      ended_(std::move(pages_), bytes_, error);
+      ended_(std::move(pages_), std::move(memory_), error);
     };
     ask_all(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
   }
@@ -109,6 +111,9 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     if (!cursor->keys.empty()) cursor->keys_at_once = std::min(2 * done, kKeysOfPageMax);
     bytes_ += page.remaining();
     if (bytes_ > bytes_max_) return failure(kReplyTooLong);
+    MemoryBudget& budget = *owner_.node_.memory;
+    if (!budget.try_reserve(memory_, MemoryConsumer::kQueries, kCopiesOfPages * bytes_))
+      return failure(budget.refuse(MemoryConsumer::kQueries));
     if (!page.at_end()) pages_.emplace_back(page.rest());
     return next_part(cursor);
   }
@@ -124,6 +129,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
   std::set<KeyspaceId> keyspaces_{selected_.keyspace};  // that are not asked yet
   Pages pages_;
   size_t bytes_ = 0;
+  MemoryReservation memory_;
 };
 
 // The batches leave in slices, each in a turn of its own. All ranges get their parts of a slice at once.
@@ -214,6 +220,7 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
     series::ReplyShape shape;
     Pages pages;
     std::string reply;
+    MemoryReservation memory;
   };
   const auto work = std::make_shared<Work>();
   series::Search search;
@@ -226,14 +233,15 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
     work->reply = series::search_reply(work->shape, std::exchange(work->pages, {}), proto);
   };
   const auto deliver = [this, work, target] { range_router_.deliver(target, work->reply); };
-  const auto ended = [=, this](Pages pages, size_t bytes, std::string_view error) {
+  const auto ended = [=, this](Pages pages, MemoryReservation memory, std::string_view error) {
     if (!error.empty()) return range_router_.deliver(target, error);
     work->pages = std::move(pages);
-    if (bytes > kBytesOnLoopMax) return loop_.run_long_command(make_reply, deliver);
+    work->memory = std::move(memory);
+    if (work->memory.bytes() > kCopiesOfPages * kBytesOnLoopMax) return loop_.run_long_command(make_reply, deliver);
     make_reply();
     deliver();
   };
-  if (is_vacant(call.place.keyspace)) return loop_.run_later([ended] { ended({}, 0, {}); });
+  if (is_vacant(call.place.keyspace)) return loop_.run_later([ended] { ended({}, {}, {}); });
   std::make_shared<Searching>(*this, call, search, kReplyBytesMax, ended)->ask_next_keyspace();
 }
 
@@ -259,7 +267,7 @@ Result<KeyspaceId> TimeSeriesCommandRunner::judge(const std::string& name, bool 
 
 void TimeSeriesCommandRunner::search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max,
                                      Done<Pages> done) {
-  const auto ended = [done = std::move(done)](Pages pages, size_t /*bytes*/, std::string_view reply) {
+  const auto ended = [done = std::move(done)](Pages pages, MemoryReservation /*memory*/, std::string_view reply) {
     if (reply.empty()) return done(std::move(pages));
     Error error = error_in(reply);
     if (error.message == kReplyTooLong) error.code = ErrorCode::kInvalidArgument;

@@ -85,7 +85,8 @@ void MemoryGovernor::measure_logs() {
     all += log_memory(replica->core());
   }
   budget.set_measured(MemoryConsumer::kLogEntries, all);
-  const uint64_t share = budget.total() / 16;
+  // A snapshot costs more than a smaller cache does, so the logs may take half of what they and the block cache have.
+  const uint64_t share = std::max(budget.total() / 16, (payloads + budget.left()) / 2);
   if (payloads <= share) return;
   std::vector<uint64_t> sizes;
   for (const auto& [range, replica] : replicas) sizes.push_back(replica->core().log_bytes());
@@ -104,7 +105,7 @@ void MemoryGovernor::measure_logs() {
 void MemoryGovernor::measure_other() {
   MemoryBudget& budget = *state_.memory;
   const uint64_t before = budget.used(MemoryConsumer::kOther);
-  const uint64_t known = budget.committed() - before + budget.used(MemoryConsumer::kBlockCache);
+  const uint64_t known = budget.used() - before;
   const uint64_t now = std::max(process_bytes(), known) - known;
   budget.set_measured(MemoryConsumer::kOther, now >= before ? now : before - (before - now + 15) / 16);
 }
@@ -134,8 +135,8 @@ void MemoryGovernor::warn_if_exhausted() {
     const uint64_t bytes = budget.used(static_cast<MemoryConsumer>(i));
     if (bytes >= budget.total() / 16) parts += fmt::format(", {} {} MiB", kMemoryConsumerNames.at(i), bytes >> 20);
   }
-  loop_.note(LogLevel::kWarn, fmt::format("memory.budget of {} MiB is too small: this node needs {} MiB without its "
-                                          "block cache{}",
+  loop_.note(LogLevel::kWarn, fmt::format("memory.budget of {} MiB is too small: this node needs {} MiB that it cannot "
+                                          "give back{}",
                                           budget.total() >> 20, budget.committed() >> 20, parts));
 }
 

@@ -66,7 +66,7 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   if (read->index.index.value == 0) {
     gathered_[range].push_back(std::move(read));
   } else {
-    fetch(read, *replica, {});
+    fetch(read, {});
   }
   return Taken::kLater;
 }
@@ -174,7 +174,7 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   storage::FetchRequest missing;
   const auto status = evaluate(*replica, call, read->index, &read->fetched, reply, missing);
   if (!status || (status == EvalStatus::kNeedsRows && read->fetches >= kFetchesMax)) return pass_on(*read);
-  if (status == EvalStatus::kNeedsRows) return fetch(read, *replica, std::move(missing));
+  if (status == EvalStatus::kNeedsRows) return fetch(read, std::move(missing));
   finish({call.target.id, read->range});
   router_.deliver(call.target, bytes);
 }
@@ -209,7 +209,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   return status;
 }
 
-void FollowerReads::fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing) {
+void FollowerReads::fetch(const std::shared_ptr<Read>& read, storage::FetchRequest missing) {
   ++read->fetches;
   const uint64_t id = next_fetch_++;
   fetching_.emplace(id, read);
@@ -219,7 +219,17 @@ void FollowerReads::fetch(const std::shared_ptr<Read>& read, Replica& replica, s
   storage::FetchRequest request;
   request.rows = wanted.rows;
   request.prefixes = wanted.prefixes;
-  replica.tablet().fetch(std::move(request), loop_.unless_stopped([this, id](Result<storage::FetchResult> result) {
+  if (request.prefixes.empty()) return read_from_disk(id, std::move(request), {});
+  const uint64_t bytes = memory_for_pages(request);
+  node_.memory->admit(MemoryConsumer::kCommands, bytes,
+                      loop_.unless_stopped([this, id, request = std::move(request)](MemoryReservation memory) mutable {
+                        read_from_disk(id, std::move(request), std::move(memory));
+                      }));
+}
+
+void FollowerReads::read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory) {
+  auto done = [this, id, memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
+    memory = {};
     const auto found = fetching_.find(id);
     if (found == fetching_.end()) return;
     const std::shared_ptr<Read> read = std::move(found->second);
@@ -228,7 +238,11 @@ void FollowerReads::fetch(const std::shared_ptr<Read>& read, Replica& replica, s
     read->fetched.clear();
     read->fetched.add(read->wanted.rows, read->wanted.prefixes, std::move(*result));
     run(read);
-  }));
+  };
+  const auto waiting = fetching_.find(id);
+  Replica* replica = waiting != fetching_.end() ? ranges_.find(waiting->second->range) : nullptr;
+  if (replica == nullptr) return done(Error{ErrorCode::kUnavailable, "the replica has gone"});
+  replica->tablet().fetch(std::move(request), loop_.unless_stopped(std::move(done)));
 }
 
 void FollowerReads::pass_on(Read& read) {

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/memory_budget.h"
 #include "server/call/command_call.h"
 #include "server/call/execution.h"
 #include "server/call/read_index.h"
@@ -90,7 +91,8 @@ class FollowerReads : ShardPart {
   // nullopt: rows are missing, or only the leader can answer.
   std::optional<EvalStatus> evaluate(Replica& replica, const CommandCall& call, const ReadIndex& index,
                                      const FetchedRows* fetched, RespWriter& reply, storage::FetchRequest& missing);
-  void fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing);
+  void fetch(const std::shared_ptr<Read>& read, storage::FetchRequest missing);
+  void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
   void pass_on(Read& read);
   void forget_seen(uint64_t session, std::optional<RangeId> range);
   void finish(const Key& key);

@@ -127,4 +127,12 @@ bool CommittedRows::read_together(const std::vector<storage::RowPage>& pages, st
   return true;
 }
 
+uint64_t memory_for_pages(const storage::FetchRequest& request) {
+  constexpr uint64_t kUnlimitedPageBytes = 8U << 20;
+  const auto unlimited = [](const storage::RowPage& page) {
+    return page.rows_max == UINT64_MAX && page.bytes_max > kUnlimitedPageBytes;
+  };
+  return std::ranges::any_of(request.prefixes, unlimited) ? kUnlimitedPageBytes : kPageFetchBytes;
+}
+
 }  // namespace cairn::server

@@ -23,6 +23,10 @@ using PageRows = std::vector<std::pair<std::string, std::string>>;
 // Of rows that are not in memory, for one command.
 inline constexpr uint64_t kFetchedBytesMax = 512u << 20;
 
+inline constexpr uint64_t kPageFetchBytes = 1U << 20;
+// Returns what a fetch of pages takes from the memory budget before it begins. That is more for pages without a limit.
+uint64_t memory_for_pages(const storage::FetchRequest& request);
+
 // What fetches have brought for one command.
 class FetchedRows {
  public:

@@ -24,6 +24,12 @@ void OutputBuffer::append(SharedBytes segment) {
   segments_.push_back(std::move(segment));
 }
 
+size_t OutputBuffer::capacity() const {
+  size_t bytes = tail_.capacity();
+  for (size_t i = first_; i < segments_.size(); ++i) bytes += segments_[i].share();
+  return bytes;
+}
+
 size_t OutputBuffer::pieces(std::span<iovec> out) const {
   size_t count = 0;
   size_t skip = sent_;

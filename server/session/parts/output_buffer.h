@@ -19,7 +19,7 @@ class OutputBuffer {
   std::string& tail() { return tail_; }  // its end may be taken back while a command writes; the rest only by consume()
   size_t size() const { return segment_bytes_ + tail_.size() - sent_; }
   bool empty() const { return size() == 0; }
-  size_t capacity() const { return segment_bytes_ + tail_.capacity(); }
+  size_t capacity() const;  // A message that several clients wait for counts with this one's share.
 
   // Between two commands: a large tail becomes a segment.
   void set_aside() {

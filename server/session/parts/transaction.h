@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -42,6 +43,13 @@ class Transaction {
   const std::optional<Selection>& selected() const { return selected_; }
   void select(const Selection& selection) { selected_ = selection; }
 
+  // Takes what it has collected so far from the budget, until it ends. False: the budget has no room for that.
+  bool reserve(MemoryBudget& budget) {
+    if (bytes_ <= MemoryBudget::kSmallBytes) return true;
+    if (!memory_) memory_ = std::make_shared<MemoryReservation>();
+    return budget.try_reserve(*memory_, MemoryConsumer::kTransactions, bytes_);
+  }
+
   void begin() { open_ = true; }
   void end() { *this = {}; }  // nothing is watched any more
   void fail() { failed_ = open_; }
@@ -74,6 +82,7 @@ class Transaction {
   std::string key_;
   std::optional<Selection> selected_;
   Watched watched_;
+  std::shared_ptr<MemoryReservation> memory_;
 };
 
 }  // namespace cairn::server
