@@ -7,7 +7,7 @@ import os
 from cluster import Cluster, Runner, expect, info, metrics, wait_for
 
 MIB = 1 << 20
-MEMORY_OF_THREE = 100e6
+MEMORY_OF_THREE = 70e6
 
 
 def on_disk(directory):
@@ -18,10 +18,16 @@ def parts(node, name):
     return {key.split('"')[1]: value for key, value in metrics(node.admin).items() if key.startswith(name + "{")}
 
 
+def resident(node, kind):
+    with open("/proc/%d/status" % node.pid) as status:
+        return 1024 * next(int(line.split()[1]) for line in status if line.startswith(kind + ":"))
+
+
 def empty_nodes(workspace):
     cluster = Cluster(workspace.path).start()
     disk = sum(on_disk(os.path.join(node.directory, "data")) for node in cluster.nodes)
-    memory = sum(metrics(node.admin)["cairn_process_resident_memory_bytes"] for node in cluster.nodes)
+    # The nodes share the pages of the binary and its libraries, so these count once.
+    memory = sum(resident(node, "RssAnon") for node in cluster.nodes) + max(resident(node, "RssFile") for node in cluster.nodes)
     print("  three empty nodes take %.0f MiB of disk and %.0f MiB of memory" % (disk / MIB, memory / MIB))
     expect(disk < 100e6, "%d bytes of disk" % disk)
     expect(memory < MEMORY_OF_THREE, "%d bytes of memory" % memory)
