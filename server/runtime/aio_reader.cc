@@ -36,7 +36,7 @@ AioReader::~AioReader() {
 void AioReader::read(const storage::File& file, uint64_t offset, std::span<char> out, Done done) {
   waiting_.push_back({&file, offset, out, std::move(done)});
   if (std::exchange(submit_posted_, true)) return;
-  loop_.post([this, alive = alive_] {
+  loop_.batch_end().post([this, alive = alive_] {
     if (!*alive) return;
     submit_posted_ = false;
     submit();

@@ -135,7 +135,8 @@ void EventLoop::run(const std::function<void()>& end_turn) {
   const auto guard = boost::asio::make_work_guard(context_);
   lap_ = clock_.now();
   while (!stopped_.load(std::memory_order_relaxed)) {
-    if (poll() == 0) wait();
+    if (poll() == 0 && batch_end_.tasks.empty()) wait();
+    for (Task& task : std::exchange(batch_end_.tasks, {})) task();
     lap(LoopProfile::Phase::kEvents);
     turns_.add_owned();
     end_turn();

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -39,6 +40,10 @@ class EventLoop final : public Executor {
   void stop();
   static constexpr size_t kHandlersPerTurn = 1024;
 
+  // What is posted to this executor runs when the present batch of run() is over, before `end_turn`. So one system call
+  // can serve the whole batch, and the events that it causes do not prolong it. For the loop's own thread only.
+  Executor& batch_end() { return batch_end_; }
+
   boost::asio::io_context& context() { return context_; }
   // How long an idle loop looks for work before it blocks, as long as that finds some more often than not. 0: it
   // blocks at once.
@@ -50,6 +55,16 @@ class EventLoop final : public Executor {
   const LoopProfile& profile() const { return profile_; }
 
  private:
+  struct BatchEnd final : Executor {
+    explicit BatchEnd(EventLoop& owner) : loop(owner) {}
+    void post(Task task) override { tasks.push_back(std::move(task)); }
+    TimerId run_after(Duration delay, Task task) override { return loop.run_after(delay, std::move(task)); }
+    void cancel(TimerId timer) override { loop.cancel(timer); }
+
+    EventLoop& loop;
+    std::vector<Task> tasks;
+  };
+
   void arm();
   void fire();
   size_t poll();  // handlers run
@@ -60,6 +75,7 @@ class EventLoop final : public Executor {
   const Clock& clock_;
   boost::asio::io_context context_;
   boost::asio::steady_timer timer_;
+  BatchEnd batch_end_{*this};
   Instant armed_ = kNever;
   std::map<std::pair<Instant, TimerId>, Task> timers_;
   std::map<TimerId, Instant> due_;

@@ -7,7 +7,7 @@ namespace cairn::server {
 namespace asio = boost::asio;
 
 std::unique_ptr<UringReader> UringReader::create(EventLoop& loop, storage::AsyncReader& otherwise) {
-  auto reads = UringReads::create(loop, otherwise);
+  auto reads = UringReads::create(loop.batch_end(), otherwise);
   if (!reads) return nullptr;
   return std::unique_ptr<UringReader>(new UringReader(loop, std::move(reads)));
 }

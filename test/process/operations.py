@@ -48,6 +48,14 @@ def create_keyspace(cluster: Cluster | Network, **body: Any) -> Any:
     return keyspace
 
 
+def compact_all(node: Node, limit: float = 120) -> None:
+    """Asks for the compaction of all ranges at once, where `cairnd storage compact` takes one after another."""
+    status, text = http_request(node.admin, "POST", "/v1/storage/compact", limit)
+    expect(status < 300, "the compaction: %s" % text)
+    wait_for(lambda: not any(tablet["full_compaction_at"] for tablet in json.loads(http_get(node.admin, "/v1/storage/levels"))),
+             "the end of the compaction", limit, 0.2)
+
+
 def reads_of_ranges(cluster: Cluster) -> float:
     """How often the leader of some range has answered a read, on the nodes that run."""
     return float(sum(value for node in answering(cluster) for name, value in metrics(node.admin).items()

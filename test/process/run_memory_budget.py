@@ -7,6 +7,7 @@ import socket
 
 from cluster import Cluster, Runner, Skipped, expect, info, metrics, wait_for
 from command_line import cairnd
+from operations import compact_all
 from resp import Error, encode
 
 MIB = 1 << 20
@@ -17,8 +18,8 @@ def peak_mib(node):
     return int(status.split("VmHWM:")[1].split()[0]) / 1024
 
 
-def storage(node, verb):
-    cairnd("storage", verb, "--address=127.0.0.1:%d" % node.admin)
+def flush(node):
+    cairnd("storage", "flush", "--address=127.0.0.1:%d" % node.admin)
 
 
 def fill(client, count, size):
@@ -40,7 +41,7 @@ def three_times_the_budget(workspace):
     node = Cluster(workspace.path, 1, {"memory.budget": "96MiB", "cluster.ranges": 64}).start().nodes[0]
     with node.client_connection(120) as client:
         values = fill(client, 10_000, 30_000)
-        storage(node, "compact")
+        compact_all(node)
         read_back(client, values, list(range(len(values))))
     expect(int(info(node.client, "memory")["mem_budget"]) == 96 * MIB, "INFO does not tell the budget")
     expect(metrics(node.admin)['cairn_memory_bytes{subsystem="block_cache"}'] > 8 * MIB, "the block cache has not taken what is left")
@@ -80,7 +81,7 @@ def more_tables_than_files(workspace, tables):
     cluster.wait_ready(180)
     with node.client_connection(120) as client:
         values = fill(client, 12 * tables, 20)
-    storage(node, "flush")
+    flush(node)
     on_disk = len(os.listdir(os.path.join(node.directory, "data", "sst")))
     expect(on_disk > 0.99 * tables, "only %d SSTables" % on_disk)
     node.kill()
@@ -92,7 +93,7 @@ def more_tables_than_files(workspace, tables):
         expect(not any(isinstance(other("PING"), Error) for other in others), "a client is refused")
         read_back(client, values, list(range(len(values))))
         values = fill(client, len(values), 30)
-        storage(node, "compact")
+        compact_all(node)
         read_back(client, values, list(range(len(values))))
     print("  %d SSTables and %d clients with %d files" % (on_disk, len(others), files))
     expect(metrics(node.admin)["cairn_lsm_sstables_closed_total"] > 0, "no file was closed")
@@ -105,7 +106,7 @@ def direct_reads(workspace, prefix):
     chance = random.Random(2)
     with node.client_connection(60) as client:
         values = fill(client, 12_000, 2500)
-        storage(node, "flush")
+        flush(node)
 
         def direct_share(cold):
             before = metrics(node.admin)["cairn_lsm_direct_reads_total"]

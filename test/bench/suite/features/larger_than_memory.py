@@ -11,9 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Callable, Iterator, Sequence
 
-from cluster import Node, expect, metrics
+from cluster import Node, expect, metrics, wait_for
 from command_line import cairnd
 from connection_sections import LoadTool
+from operations import compact_all
 
 from ..clients import CLIENTS, R, ask, seconds
 from ..processes import processor_seconds, status_mib, wait_quiet
@@ -111,7 +112,7 @@ def rocksdb_reads(folder: pathlib.Path, run: Run, writes: int = 0) -> Figures:
     """RocksDB's own benchmark has a thread for each client, direct reads, and no network."""
     said = db_bench(folder, run, "--use_existing_db", "--use_direct_reads", "--histogram", f"--threads={CLIENTS}", f"--duration={round(run.options.seconds)}",
                     "--benchmarks=" + ("readwhilewriting" if writes else "readrandom"), f"--benchmark_write_rate_limit={writes * VALUE_BYTES}")
-    rate, p99, p9999 = (float(re.findall(pattern, said)[0]) for pattern in (r"(\d+) ops/sec", r"P99: ([\d.]+)", r"P99\.99: ([\d.]+)"))
+    rate, p99, p9999 = (float(re.findall(pattern, said)[0]) for pattern in (r"(\d+) ops/sec\b", r"P99: ([\d.]+)", r"P99\.99: ([\d.]+)"))
     return {"rps": rate, "p99_ms": p99 / 1000, "p9999_ms": p9999 / 1000}
 
 
@@ -125,15 +126,17 @@ def restart(node: Node, keys: int, prefix: Sequence[str] = ()) -> None:
     node.terminate()
     node.start(prefix).wait_ready(180)
     wait_quiet([node.pid])
-    gets(node, keys, 6, PIPELINE)
+    wait_for(lambda: gets(node, keys, 2, PIPELINE) and metrics(node.admin)["cairn_lsm_direct_reads_total"], "direct reads", 120)
 
 
 def cold(run: Run) -> None:
     """GETs of values that are in no cache, beside warm ones, fio and RocksDB; --mib is the memory.budget"""
     keys, length, folder = key_count(run), run.options.seconds, run.servers.folder()
-    node = run.servers.cluster(1, {"memory.budget": f"{run.options.mib}MiB", "cluster.balance": False}).nodes[0]
-    fill(node, keys)
-    cairnd("storage", "compact", address(node))
+    # The warm keys have a node of their own, because reading them would teach the other one that its page cache is of use.
+    node, warm = (run.servers.cluster(1, {"memory.budget": f"{run.options.mib}MiB", "cluster.balance": False}).nodes[0] for _ in range(2))
+    for one, count in ((node, keys), (warm, WARM_KEYS)):
+        fill(one, count)
+        compact_all(one, PATIENCE)
     fio: dict[str, Callable[[], Figures]] = {}
     if shutil.which("fio"):
         subprocess.run(["fio", "--name=fill", f"--filename={folder}/fio", f"--size={keys * VALUE_BYTES}", "--rw=write", "--bs=4m", "--direct=1"],
@@ -146,7 +149,7 @@ def cold(run: Run) -> None:
     for side, prefix in ((NO_URING, FORBID), (CAIRN, ())):
         if run.wants(side):
             restart(node, keys, prefix)
-            run.compare(f"{side}, uniform", {"cold": partial(only, rates, uniform), "warm": partial(only, rates, partial(gets, node, WARM_KEYS, length))})
+            run.compare(f"{side}, uniform", {"cold": partial(only, rates, uniform), "warm": partial(only, rates, partial(gets, warm, WARM_KEYS, length))})
             run.compare(f"{side}, pipelined", {"cold": partial(only, ["rps"], partial(uniform, PIPELINE)), **fio})
     for name, options in (("uniform", ()), ("Zipf", ZIPF)):
         run.repeat(f"{CAIRN}, {name} at full speed", partial(uniform, options=options))
@@ -192,7 +195,7 @@ def budget_steps(run: Run, servers: Servers, ranges: int) -> Figures:
     node = servers.cluster(1, settings).nodes[0]
     ask(node.client, "FT.CREATE", "posts", "PREFIX", 1, "post:", "SCHEMA", "at", "NUMERIC", "SORTABLE")
     step("load", node, partial(fill, node, keys - documents), partial(fill, node, documents, "HSET", "post:__next_int__", "at", "__next_int__", "body", "__value__"))
-    step("compact", node, partial(cairnd, "storage", "compact", address(node)))
+    step("compact", node, partial(compact_all, node, PATIENCE))
     step("scan", node, partial(scan_all, node, keys), partial(gets, node, keys - documents, 3, PIPELINE))
     step("search", node, partial(search, node, documents))
     step("back up", node, partial(cairnd, "backup", "create", address(node)))
