@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-inline constexpr size_t kSampledPerVictim = 8;
+inline constexpr size_t kSampledPerVictim = 4;
 inline constexpr size_t kRankedValueBytes = 10;  // So much of a meta row tells its expiry.
 
 struct Victim {

@@ -194,7 +194,8 @@ def budget_steps(run: Run, servers: Servers, ranges: int) -> Figures:
         print(f"    {ranges} ranges, {name}: {peaks[name]:.2f} in {took:.0f} s; then, in MiB: {', '.join(parts)}", flush=True)
     node = servers.cluster(1, settings).nodes[0]
     ask(node.client, "FT.CREATE", "posts", "PREFIX", 1, "post:", "SCHEMA", "at", "NUMERIC", "SORTABLE")
-    step("load", node, partial(fill, node, keys - documents), partial(fill, node, documents, "HSET", "post:__next_int__", "at", "__next_int__", "body", "__value__"))
+    post = ("HSET", "post:__next_int__", "at", "__next_int__", "body", "__value__")
+    step("load", node, partial(fill, node, keys - documents), partial(fill, node, documents, *post))
     step("compact", node, partial(compact_all, node, PATIENCE))
     step("scan", node, partial(scan_all, node, keys), partial(gets, node, keys - documents, 3, PIPELINE))
     step("search", node, partial(search, node, documents))

@@ -129,8 +129,8 @@ TEST_CASE("each policy ranks first the key that it would lose most easily") {
   std::vector<Victim> sample;
   for (uint64_t rank = 0; rank < 17; ++rank) sample.push_back({rank * 5 % 17, {}, {}});
   keep_worst(sample);
-  REQUIRE(sample.size() == 3);
-  CHECK((sample.front().rank == 14 && sample.back().rank == 16));
+  REQUIRE(sample.size() == 5);
+  CHECK((sample.front().rank == 12 && sample.back().rank == 16));
 }
 
 TEST_CASE("a size limit, its changes and the sizes of ranges are read back") {
