@@ -110,7 +110,8 @@ class ClusterWideValues {
   using Change = std::function<Result<std::string>(std::string_view present)>;
 
   virtual ~ClusterWideValues() = default;
-  virtual Currency currency() = 0;  // Tells whether value() and libraries() show every change that was acknowledged.
+  // Tells whether value() and libraries() show every change that was acknowledged. No value changes inside this call.
+  virtual Currency currency() = 0;
   virtual std::string_view value(Name name) const = 0;
   virtual const FunctionLibraries& libraries() = 0;
   // Changes a cluster-wide value. `done` gets an error, or +OK once no node treats the earlier value as current.

@@ -91,18 +91,21 @@ void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
 ClusterWideValues::Currency SystemRowStore::currency() {
   const Instant now = loop_.now();
   if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
-  if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) {
-    catch_up([this, now](LogIndex index) {
-      if (index.value != 0) lease_end_ = now + kSharedLease;
-      loop_.run_later([this, index] {
-        asking_ = false;
-        failed_ = index.value == 0;
-        hub_.resume_postponed();
-        failed_ = false;
-      });
-    });
-  }
+  // A leader of group 0 may answer itself at once, which would replace the values under the caller.
+  if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
   return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
+}
+
+void SystemRowStore::renew_lease() {
+  catch_up([this, asked_at = loop_.now()](LogIndex index) {
+    if (index.value != 0) lease_end_ = asked_at + kSharedLease;
+    loop_.run_later([this, index] {
+      asking_ = false;
+      failed_ = index.value == 0;
+      hub_.resume_postponed();
+      failed_ = false;
+    });
+  });
 }
 
 void SystemRowStore::learn_keyspaces(ReplyDone done) {

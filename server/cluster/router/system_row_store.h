@@ -46,6 +46,7 @@ class SystemRowStore final : ShardPart, public ClusterWideValues {
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up(std::function<void(LogIndex)> done);
+  void renew_lease();
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
   void ask_for_learners();
   void try_fill(uint32_t number, Instant deadline);

@@ -1,0 +1,29 @@
+// The lease under which a node reads the values of the whole cluster.
+#include <catch2/catch.hpp>
+
+#include "server/session/hub.h"
+#include "test/support/node_harness.h"
+
+namespace cairn::server {
+namespace {
+
+TEST_CASE("a lone node that renews its lease replaces no value under the caller that asks for it") {
+  using Currency = ClusterWideValues::Currency;
+  test::NodeHarness h;
+  NodeOptions options = test::NodeHarness::options("one");
+  options.bootstrap = true;
+  options.initial_nodes = 1;
+  const test::HarnessNode& lone = h.start(options);
+  REQUIRE(h.run_until([&] { return lone.node->ready(nullptr); }));
+  h.run_for(3 * kSecond);
+  SessionHub& hub = lone.node->shard(0).router().hub();
+  hub.keyspaces.imports[KeyspaceId{0}] = "an import that group 0 has ended";
+  CHECK(hub.shared->currency() == Currency::kAsking);
+  CHECK(hub.keyspaces.imports.size() == 1);
+  h.run_for(kMillisecond);
+  CHECK(hub.shared->currency() == Currency::kCurrent);
+  CHECK(hub.keyspaces.imports.empty());
+}
+
+}  // namespace
+}  // namespace cairn::server
