@@ -103,6 +103,13 @@ def order(cluster: Cluster, path: str) -> None:
     rest(cluster)
 
 
+def merge(cluster: Cluster, left: int) -> None:
+    """Asks until the range is merged with its right neighbour. A cluster gives a merge up if a replica is not ready within a second."""
+    def is_gone() -> bool:
+        return post(cluster, "/v1/ranges/%d/merge" % left)[0] == 404
+    wait_for(is_gone, "the merge of range %d" % left, 30)
+
+
 def join(cluster: Cluster, settings: dict[str, Any] | None = None) -> Node:
     number = len(cluster.nodes) + 1
     directory = os.path.join(os.path.dirname(cluster.nodes[0].directory), "node%d" % number)

@@ -26,7 +26,7 @@ from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGra
 from any_keys_load import Load
 from cluster import Cluster, Runner, expect, info, metrics, wait_for
 from command_line import run_cairnd
-from operations import call, contend, create_keyspace, get, order, post, reshape_at_random
+from operations import call, contend, create_keyspace, get, merge, order, post, reshape_at_random
 from redis_server import redis_port
 from resp import Client, Error, encode
 from run_admin import ask, check_against
@@ -144,6 +144,8 @@ def merges(workspace, rounds):
                     victim.kill()
                     victim.start()
                     cluster.wait_ready().wait_caught_up()
+                if request == "merge":
+                    merge(cluster, first)
                 wait_for(lambda: len(ranges()) == count, "%d ranges" % count, 30)
     finally:
         load.ending = True

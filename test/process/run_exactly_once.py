@@ -8,7 +8,7 @@ import threading
 
 from busy_client import BusyClient, advance_all, stop_all
 from cluster import Cluster, Runner, expect, metrics, wait_for
-from operations import create_keyspace, get, order
+from operations import create_keyspace, get, merge, order
 from resp import Client, Error
 
 CLIENTS = 50
@@ -143,7 +143,7 @@ def tokens_move(cluster, client, other):
     order(cluster, "/v1/ranges/%d/split?key=m" % left)
     ranges(2)
     repeat(other)
-    order(cluster, "/v1/ranges/%d/merge" % left)
+    merge(cluster, left)
     ranges(1)
     repeat(client)
 
