@@ -1,6 +1,7 @@
 #include "consensus/protocol_event.h"
 
 #include <algorithm>
+#include <array>
 
 namespace cairn::consensus {
 namespace {
@@ -35,6 +36,7 @@ std::string value_text(std::string_view name, const ProtocolEvent& event, Protoc
   if (name == "index")
     return (protocol == Protocol::kMultiPaxos ? "slot " : "entry ") + std::to_string(event.index.value);
   if (name == "why") return *event.why == '\0' ? "" : std::string(": ") + event.why;
+  if (name == "what") return event.why;
   if (name == "times") return count == 1 ? "" : " (" + std::to_string(count) + " times)";
   if (name == "zxid") return zxid_text(event);
   if (name == "epoch") return std::to_string(event.term.value);
@@ -43,6 +45,34 @@ std::string value_text(std::string_view name, const ProtocolEvent& event, Protoc
   const size_t blank = std::min(name.find(' '), name.size());
   const uint64_t number = name.starts_with("first") ? event.first : name.starts_with("second") ? event.second : count;
   return std::to_string(number) + std::string(name.substr(blank)) + (blank == name.size() || number == 1 ? "" : "s");
+}
+
+// Returns how a protocol speaks of a kind that it shares with others, or nothing if it has no words of its own.
+std::string_view own_words(ProtocolEvent::Kind kind, Protocol protocol) {
+  using enum ProtocolEvent::Kind;
+  struct Wording {
+    Protocol protocol;
+    ProtocolEvent::Kind kind;
+    std::string_view text;
+  };
+  static constexpr auto kWordings = std::to_array<Wording>({
+      {Protocol::kMultiPaxos, kFollower, "phase 2b: accepts what {node} proposes in {term}"},
+      {Protocol::kMultiPaxos, kAppended, "accepts the value for {index}, in {term}"},
+      {Protocol::kMultiPaxos, kEntrySent, "phase 2a: asks {node} to accept {index}"},
+      {Protocol::kMultiPaxos, kAckSent, "phase 2b: tells {node} that it has accepted {index}"},
+      {Protocol::kMultiPaxos, kCommitted, "knows that {index} is chosen: a quorum has accepted it"},
+      {Protocol::kMultiPaxos, kCommitSent, "tells {node} that {index} is chosen"},
+      {Protocol::kZab, kEntrySent, "sends {node} the PROPOSAL of {index}"},
+      {Protocol::kZab, kAckSent, "sends {node} the ACK of {index}"},
+      {Protocol::kZab, kCommitSent, "sends {node} the COMMIT of {index}"},
+      {Protocol::kQuorum, kAppended, "writes the new version of the row"},
+      {Protocol::kQuorum, kOnDisk, "has the row on its disk"},
+  });
+  if (protocol == Protocol::kSites) protocol = Protocol::kQuorum;
+  for (const Wording& wording : kWordings) {
+    if (wording.protocol == protocol && wording.kind == kind) return wording.text;
+  }
+  return {};
 }
 
 }  // namespace
@@ -120,14 +150,56 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
     case kFetchedFromSite:
       return {"site-fetched", kFrom, kBurstMs, "has merged {count row} from {node} in another site"};
     case kFilled: return {"filled", kNone, 0, "has all rows, and counts in quorums"};
+    case kReceived: return {"received", kNone, 0, "gets the command from its client"};
+    case kAnswered: return {"answered", kNone, 0, "has the reply for its client"};
+    case kForwarded: return {"forwarded", kTo, 0, "sends {what} to {node}"};
+    case kReplySent: return {"reply-sent", kTo, 0, "sends the reply to {node}"};
+    case kRefused: return {"refused", kTo, 0, "tells {node} that it does not serve the range just now"};
+    case kArrived: return {"arrived", kFrom, 0, "gets {what} from {node}"};
+    case kInDoubt: return {"in-doubt", kNone, 0, "does not know whether the write has committed, and asks for that"};
+    case kWaits: return {"waits", kNone, 0, "waits for {what}"};
+    case kEvaluated: return {"evaluated", kNone, 0, "evaluates {what}"};
+    case kReadFromDisk: return {"read-from-disk", kNone, 0, "has read the missing rows from its disk"};
+    case kLeaseValid: return {"lease-valid", kNone, 0, "holds a valid lease, so it answers without asking anybody"};
+    case kAppended: return {"appended", kNone, 0, "appends {index} to its log, in {term}"};
+    case kEntrySent: return {"entry-sent", kTo, 0, "sends {index} to {node}"};
+    case kOnDisk: return {"on-disk", kNone, 0, "has {index} on its disk"};
+    case kAckSent: return {"ack-sent", kTo, 0, "acknowledges {index} to {node}"};
+    case kMemoryAckSent: return {"memory-ack-sent", kTo, 0, "tells {node} that it has {index} in memory"};
+    case kCommitted: return {"committed", kNone, 0, "knows that {index} is committed: a quorum has it on disk"};
+    case kCommitSent: return {"commit-sent", kTo, 0, "tells {node} that {index} is committed"};
+    case kApplied: return {"applied", kNone, 0, "applies {index} to its memtable"};
+    case kSuperseded: return {"superseded", kNone, 0, "learns that the leader of {term} has decided {index}"};
+    case kTransactionBegun: return {"transaction", kNone, 0, "begins attempt {first} of a transaction across ranges"};
+    case kLocked: return {"locked", kNone, 0, "locks {first key} {what}"};
+    case kLocksTaken: return {"locks-taken", kNone, 0, "cannot lock the keys just now"};
+    case kPrepareRound:
+      return {"prepare-round", kNone, 0, "round 1: asks {first range} to prepare; range {second} is the anchor"};
+    case kPrepared: return {"prepared", kNone, 0, "keeps its share of the writes as an intent, and keeps the locks"};
+    case kCommitRound: return {"commit-round", kNone, 0, "round 2: asks the anchor, range {second}, to commit"};
+    case kDecided: return {"decided", kNone, 0, "is the anchor: its next entry commits the whole transaction"};
+    case kResolved: return {"resolved", kNone, 0, "resolves its intent, and releases the locks"};
+    case kUnlocked: return {"unlocked", kNone, 0, "releases the locks"};
+    case kCoordinates: return {"coordinates", kNone, 0, "coordinates the command, as one of {first replica}"};
+    case kCopyOpened: return {"copy-opened", kNone, 0, "looks at {what}"};
+    case kReplicaAsked: return {"replica-asked", kTo, 0, "asks {node} whether it has the same version"};
+    case kRowSent: return {"row-sent", kTo, 0, "sends the row to {node}"};
+    case kReplicaAnswered: return {"replica-answered", kTo, 0, "answers {node}{why}"};
+    case kQuorumMet: return {"quorum", kNone, 0, "has its {what} quorum, with these nodes: {voters}"};
+    case kMemtable: return {"memtable", kNone, 0, "looks in the memtable{why}"};
+    case kSealedMemtable: return {"sealed-memtable", kNone, 0, "looks in a memtable that waits for its flush{why}"};
+    case kRowCache: return {"row-cache", kNone, 0, "finds the row in its cache of rows"};
+    case kRunSkipped: return {"run-skipped", kNone, 0, "skips a run of level {first}: no table there spans the key"};
+    case kFilter: return {"filter", kNone, 0, "skips table {second} of level {first}: its filter rules the key out"};
+    case kTableSearched: return {"table", kNone, 0, "searches table {second} of level {first}{why}"};
+    case kScan: return {"scan", kNone, 0, "scans rows, which it merges from its memtables and {first table}"};
   }
   return {};
 }
 
 std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t count) {
-  std::string_view rest = facts_of(event.kind).text;
-  if (event.kind == ProtocolEvent::Kind::kFollower && protocol == Protocol::kMultiPaxos)
-    rest = "phase 2b: accepts what {node} proposes in {term}";
+  std::string_view rest = own_words(event.kind, protocol);
+  if (rest.empty()) rest = facts_of(event.kind).text;
   std::string text;
   for (size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {
     const size_t close = rest.find('}');

@@ -1,5 +1,5 @@
-// One step of a replication protocol, for people who watch it (docs/internals/consensus.md, "Events"). It has a fixed
-// size, and no decision depends on it.
+// One step of a replication protocol or of a traced command, for people who watch it (docs/internals/tracing.md). It
+// has a fixed size, and no decision depends on it.
 #pragma once
 
 #include <cstdint>
@@ -70,6 +70,53 @@ struct ProtocolEvent {
     kSentToSite,
     kFetchedFromSite,
     kFilled,
+    // The remaining kinds are steps of a traced command, and never enter an EventRing. These tell its way.
+    kReceived,
+    kAnswered,
+    kForwarded,
+    kReplySent,
+    kRefused,
+    kArrived,
+    kInDoubt,
+    kWaits,
+    kEvaluated,
+    kReadFromDisk,
+    kLeaseValid,
+    // Its entry in the log
+    kAppended,
+    kEntrySent,
+    kOnDisk,
+    kAckSent,
+    kMemoryAckSent,
+    kCommitted,
+    kCommitSent,
+    kApplied,
+    kSuperseded,
+    // Its transaction across ranges
+    kTransactionBegun,
+    kLocked,
+    kLocksTaken,
+    kPrepareRound,
+    kPrepared,
+    kCommitRound,
+    kDecided,
+    kResolved,
+    kUnlocked,
+    // Its quorums
+    kCoordinates,
+    kCopyOpened,
+    kReplicaAsked,
+    kRowSent,
+    kReplicaAnswered,
+    kQuorumMet,
+    // Its reads in storage
+    kMemtable,
+    kSealedMemtable,
+    kRowCache,
+    kRunSkipped,
+    kFilter,
+    kTableSearched,
+    kScan,
   };
   Kind kind = Kind::kLeaderLost;
   NodeId node = {};  // the other one, where there is one

@@ -2,6 +2,7 @@
 // no randomness of its own, no logging. Inputs in, outputs out; the same inputs give the same outputs.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -234,6 +235,8 @@ struct Status {
   NodeId transferring_to;  // 0 = none
   Configuration configuration;
   std::vector<PeerStatus> peers;  // leader only; without itself
+  // The terms of the newest entries, from `last_index` backwards. Where the log has no entry, the term is 0.
+  std::array<Term, 16> last_terms = {};
 };
 
 struct RaftOptions {

@@ -444,6 +444,8 @@ Status LeaderLog::status() const {
   status.applied = applied_;
   status.first_index = log_.first_index();
   status.last_index = log_.last_index();
+  for (uint64_t back = 0; back < status.last_terms.size() && back < status.last_index.value; ++back)
+    status.last_terms.at(back) = log_.term_at(LogIndex{status.last_index.value - back}).value_or(Term());
   status.suspect = suspect_;
   status.damaged = damaged_;
   status.configuration = configuration();

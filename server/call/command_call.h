@@ -11,6 +11,7 @@
 
 #include "base/codec.h"
 #include "base/key_place.h"
+#include "base/trace_id.h"
 #include "base/types.h"
 #include "server/commands/command.h"
 #include "server/commands/consistency.h"
@@ -40,6 +41,7 @@ struct ReplyAddress {
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
   bool wants_receipt = false;  // kPeer: its node asks for the reply if that is lost (in_doubt_write.h)
+  TraceId trace = 0;           // Each node that works for the call notes its steps under this id.
   Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }

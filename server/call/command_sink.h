@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/key_place.h"
+#include "base/trace_id.h"
 #include "base/types.h"
 #include "config/settings/redirect.h"
 #include "server/call/copy_request.h"
@@ -31,6 +32,7 @@ struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
   Consistency consistency = Consistency::kDefault;
+  TraceId trace = 0;
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
 };
 

@@ -174,4 +174,22 @@ std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
   return s;
 }
 
+const char* call_noun(const CommandSpec& spec) {
+  if (&spec == &kReadIndexCommand) return "the request for a read index";
+  if (&spec == &kReadingStepCommand || &spec == &kWritingStepCommand) return "its copy of the key";
+  if (&spec == &indexing::kTermOwnersCommand) return "the lookup of a term in the global index";
+  if (&spec == &indexing::kQueryKeysCommand) return "the query on named keys";
+  if (&spec == &indexing::kQueryPageCommand) return "the query on a whole range";
+  switch (spec.step_kind) {
+    case StepKind::kNone: return "the command";
+    case StepKind::kLock: return "the request to lock keys";
+    case StepKind::kRead: return "the read of the locked keys";
+    case StepKind::kPrepare: return "a share of the transaction's writes";
+    case StepKind::kResolve: return "the outcome of the transaction";
+    case StepKind::kRelease: return "the release of the locks";
+    case StepKind::kRenew: return "the renewal of the locks";
+    default: return "a step of the transaction";
+  }
+}
+
 }  // namespace cairn::server

@@ -44,4 +44,7 @@ struct RangeStatus {
   static std::optional<RangeStatus> decode(std::string_view bytes);
 };
 
+// Returns how a trace speaks of a call: as "the command" of a client, or as what nodes send to each other for it.
+const char* call_noun(const CommandSpec& spec);
+
 }  // namespace cairn::server

@@ -2,7 +2,14 @@
 
 #include <utility>
 
+#include "server/call/trace/trace_recorder.h"
+
 namespace cairn::server {
+
+Loop::Loop(const LoopEnvironment& env, const ClusterWallClock& time)
+    : env_(env), time_(time), traces_(std::make_unique<TraceRecorder>(*env.clock)) {}
+
+Loop::~Loop() { stop(); }
 
 void Loop::note(LogLevel level, RangeId range, std::string_view text) const {
   note(level, "range " + std::to_string(range.value) + ": " + std::string(text));

@@ -1,5 +1,5 @@
-// What every part of a node takes from its event loop: time, random numbers, deferred tasks, other threads and log
-// lines.
+// What every part of a node takes from its event loop: time, random numbers, deferred tasks, other threads, log
+// lines and traces.
 #pragma once
 
 #include <cstdint>
@@ -16,6 +16,8 @@
 #include "server/call/log_level.h"
 
 namespace cairn::server {
+
+class TraceRecorder;
 
 // What a Loop is made of. The daemon gives the real things, and the simulator its own. All outlive the loop.
 struct LoopEnvironment {
@@ -35,10 +37,10 @@ struct LoopEnvironment {
 class Loop {
  public:
   // Both arguments outlive the loop.
-  Loop(const LoopEnvironment& env, const ClusterWallClock& time) : env_(env), time_(time) {}
+  Loop(const LoopEnvironment& env, const ClusterWallClock& time);
   Loop(const Loop&) = delete;
   Loop& operator=(const Loop&) = delete;
-  ~Loop() { stop(); }
+  ~Loop();
 
   Instant now() const { return env_.clock->now(); }
   // Returns the Unix time on which the nodes have agreed.
@@ -48,6 +50,7 @@ class Loop {
   uint64_t random() const { return env_.random->next(); }
   void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
   void note(LogLevel level, RangeId range, std::string_view text) const;  // Puts "range N: " in front of the text.
+  TraceRecorder& traces() const { return *traces_; }
 
   void run_later(Task task) const;
   TimerId run_after(Duration delay, Task task) const;
@@ -76,6 +79,7 @@ class Loop {
 
   const LoopEnvironment& env_;
   const ClusterWallClock& time_;
+  const std::unique_ptr<TraceRecorder> traces_;
   const std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
 };
 

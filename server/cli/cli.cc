@@ -218,6 +218,7 @@ CliTable all_commands() {
   add_keyspace_commands(table);
   add_job_commands(table);
   add_transaction_commands(table);
+  add_trace_command(table);
   add_storage_commands(table);
   add_config_commands(table);
   add_user_commands(table);

@@ -55,6 +55,7 @@ bool BackgroundCommands::takes(const CommandCall& call) const {
 }
 
 void BackgroundCommands::detach(WaitingCommand& waiting) {
+  replica_.trace_wait(waiting.command.target(), "a background thread to evaluate the command");
   waiting.waits_for = WaitsFor::kRows;
   if (runs_scripts(waiting)) {
     written_.resize(kKeyPlaces);

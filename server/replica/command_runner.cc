@@ -158,6 +158,7 @@ void CommandRunner::start_again_later(WaitingCommand& waiting) {
 
 void CommandRunner::start_fetch(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
+  replica_.trace_wait(waiting.command.target(), "rows from its disk");
   storage::FetchRequest request = evaluator_.take_missing(waiting.state);
   // A prefix is read as of now: effects on it that are still pending would be neither in the overlay nor in what was
   // read.
@@ -192,6 +193,7 @@ void CommandRunner::fetch_done(WaitingCommand& waiting, storage::FetchRequest re
                                Result<storage::FetchResult> result) {
   waiting.waits_for = WaitsFor::kNothing;
   if (!result) return fetch_failed(waiting, result.error());
+  replica_.trace(waiting.command.target(), {TraceStepKind::kReadFromDisk});
   waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
   if (waiting.state.fetched.too_large()) return answer(waiting, kTooMuchFetched);
   if (waiting.state.rounds > kFetchRoundsMax) return answer(waiting, kTooManyFetches);

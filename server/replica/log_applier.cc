@@ -120,6 +120,8 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
     replica_.receipts.applied(entry.index, position.time_ms, data->receipts);
     replica_.write_receipts.applied(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
+    if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
+      traced.applied(replica_.range, entry.index);
     if (cut && sound()) replica_.host.marked(replica_.self, *cut);
   }
   if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);

@@ -153,6 +153,10 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   }
   WaitingCommand* waiting = enqueue(call, reply);
   if (waiting == nullptr) return true;
+  if (!detached && !locked)
+    replica_.trace_wait(call.target, behind      ? "room in the log"
+                                     : hold_back ? "a flush"
+                                                 : "an earlier command on its key");
   if (behind) {
     queues_.hold(*waiting, WaitsFor::kLog);
     replica_.metrics.writes_behind.add_owned();
@@ -169,6 +173,8 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
   begin_turn();
   if (queues_.conflicts(call) || participant_.holds_back(call, nullptr)) return false;
   const size_t reply_start = reply.size();
+  if (call.target.trace != 0) [[unlikely]]
+    evaluator_.traced_reads().begin(replica_.traces, replica_.range, call);
   const Evaluation result = evaluator_.read(call, reply, batches_.turn_ms());
   // As in ProposalBatcher::settle_read(): the clock is asked after the rows.
   if (result.outcome == Evaluation::Outcome::kReplied && result.seen_batch <= batches_.done() &&
@@ -191,6 +197,8 @@ bool CommandRunner::evaluate(const CommandCall& call, RespWriter& reply, Waiting
 
 Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   evaluating_ = waiting;
+  if (call.target.trace != 0) [[unlikely]]
+    evaluator_.traced_reads().begin(replica_.traces, replica_.range, call);
   const Evaluation result =
       evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr);
   replica_.metrics.evaluations.add_owned();
@@ -247,6 +255,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   if (!script) waiting->partners.insert(used.begin(), used.end());
   if (!used.empty() && !claim_keys(*waiting, used)) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
+    replica_.trace_wait(call.target, "its long strings to enter the log");
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     start_fetch(*waiting);

@@ -33,6 +33,11 @@ LockMode mode_of(const TransactionStep& step) {
   return std::min(static_cast<LockMode>(Decoder(step.body).u8()), LockMode::kWholeRange);
 }
 
+const char* purpose_of(LockMode mode) {
+  if (mode == LockMode::kWholeRange) return "and all the rest of the range";
+  return mode == LockMode::kShared ? "for reading" : "for writing";
+}
+
 bool is_lock_step(const CommandCall& call) {
   return call.spec == &kLockStep && call.argv.size() >= TransactionStep::kWords;
 }
@@ -176,6 +181,7 @@ void TransactionParticipant::hold(WaitingCommand& waiting) {
     replica_.metrics.lock_waits.add_owned();
     if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
   }
+  replica_.trace_wait(waiting.command.target(), "the locks of another transaction");
   waiting.data_epoch = 0;  // the holder may change what it has read
   queues_.hold(waiting, WaitsFor::kLock);
 }
@@ -291,6 +297,7 @@ bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& 
   const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
   // The anchor decides only while it has its locks. So once they are gone, the absence of a decision is final.
   if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
+  if (in_memory) replica_.trace(call.target, {TraceStepKind::kUnlocked});
   if (spec == &kAskAnchorStep)
     return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
   if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
@@ -315,11 +322,16 @@ bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, co
   if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);
   const Instant now = replica_.loop.now();
   const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
-  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) return say(reply, kKeysTaken);
+  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) {
+    replica_.trace(call.target, {TraceStepKind::kLocksTaken});
+    return say(reply, kKeysTaken);
+  }
   if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
   holder->lease_end =
       std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
+  if (!step.keys.empty())
+    replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});
 
   // From here on it stands in no line: those in front of it there may be waiting for its locks.
   const std::string token = holder->token;
@@ -392,6 +404,7 @@ bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply,
   result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
   std::vector<std::string> others;
   for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
+  replica_.trace(call.target, {request->decides ? TraceStepKind::kDecided : TraceStepKind::kPrepared});
   if (!request->decides) {
     keep_intent(*holder, others.empty() ? "" : others.front());
   } else {
@@ -430,7 +443,10 @@ bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply,
   }
   const size_t start = reply.size();
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
-  if (result.outcome == Evaluation::Outcome::kReplied) release(*holder);
+  if (result.outcome == Evaluation::Outcome::kReplied) {
+    release(*holder);
+    replica_.trace(call.target, {TraceStepKind::kResolved});
+  }
   return runner_.conclude(call, reply, start, result, waiting);
 }
 

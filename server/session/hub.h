@@ -40,6 +40,7 @@ class CommandSink;
 class Exporter;
 class AccessGuard;
 class Session;
+class Tracer;
 
 // The parameters of CONFIG GET and SET. Thread safety: on the range loop.
 class Parameters {
@@ -95,6 +96,7 @@ class SessionHub {
   Peers* peers = nullptr;                     // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
+  Tracer* tracer = nullptr;       // Null while the node loads.
   SaveCommands* saves = nullptr;  // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;

@@ -17,6 +17,8 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
   if (leaves) take_back_script(sequence, bytes);
   const bool complete = leaves || deliver_in_place(sequence, bytes, at);
   if (!leaving_.empty()) send_scripts_across();
+  if (traced_.id() != 0) [[unlikely]]
+    traced_.end_if_answered();
   return complete;
 }
 
@@ -95,11 +97,12 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
 }
 
 ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
-  if (&spec == &kPublishCommand) return {client_.id, sequence, Consistency::kDefault};  // a message has no copies
+  if (&spec == &kPublishCommand)
+    return {client_.id, sequence, Consistency::kDefault, traced_.id()};  // a message has no copies
   const bool writes = (spec.flags & kWrite) != 0;
-  const Consistency level = with_.value_or(writes ? client_.writes : client_.reads);
+  const Consistency level = prefixes_.with.value_or(writes ? client_.writes : client_.reads);
   if (writes && level == Consistency::kOne) written_.add_early();
-  return {client_.id, sequence, level, served_at};
+  return {client_.id, sequence, level, traced_.id(), served_at};
 }
 
 // A script counts as a read of the keys that it names.

@@ -3,6 +3,7 @@
 
 #include "server/session/accounting.h"
 #include "server/session/parts/key_locator.h"
+#include "server/session/traced_command.h"
 
 namespace cairn::server {
 
@@ -33,6 +34,13 @@ struct Barrier {
   std::string denial = {};
 };
 
+// What CAIRN.TRACE and CAIRN.WITH in front of the current command ask for.
+struct CommandPrefixes {
+  std::optional<Consistency> with = {};
+  bool traces = false;
+  uint8_t words = 0;  // The command itself begins behind so many words.
+};
+
 // Takes the commands that a Session has admitted. It opens a slot for each in the ReplyQueue, and answers the command
 // itself, redirects the client, or hands the command to the CommandSink.
 // Invariant: the commands of a connection take effect in their order. A command whose order the ranges cannot keep by
@@ -54,9 +62,13 @@ class CommandSender {
   Barrier::Kind barrier() const { return barrier_.kind; }
   const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }
-  // Returns the consistency that CAIRN.WITH has chosen for the current command, if any.
-  std::optional<Consistency> with() const { return with_; }
-  void set_with(std::optional<Consistency> consistency) { with_ = consistency; }
+  // Makes later commands of the connection wait for all replies that are still to come.
+  void await_replies() {
+    if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
+  }
+  const CommandPrefixes& prefixes() const { return prefixes_; }
+  void set_prefixes(CommandPrefixes prefixes) { prefixes_ = prefixes; }
+  TracedCommand& traced() { return traced_; }
   // Takes a late reply. Returns false if that has completed no reply.
   bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
@@ -119,7 +131,8 @@ class CommandSender {
   CommandAccounting& accounts_;
   KeyLocator places_;
   Barrier barrier_;
-  std::optional<Consistency> with_;
+  CommandPrefixes prefixes_;
+  TracedCommand traced_{client_, hub_, replies_};
   WrittenSlots written_;
   // Scripts that have used keys outside of their slot and must run again as transactions, by sequence. The value is the
   // call as the leader has returned it. Each waits until the earlier replies have come.

@@ -107,7 +107,7 @@ bool CommandSender::may_follow_across(const Invocation& command) const {
 std::optional<KeyPlace> CommandSender::atomic_place(const CommandSpec& spec, Argv argv) const {
   constexpr size_t kKeysMax = 10'000, kBytesMax = 16U << 20;
   if (argv.size() == 2 || argv.size() > 1 + kKeysMax || (spec.flags & kTakesSamples) != 0) return std::nullopt;
-  const Consistency level = with_.value_or(client_.reads);
+  const Consistency level = prefixes_.with.value_or(client_.reads);
   const bool on_followers = level == Consistency::kDefault ? client_.read_only : level >= Consistency::kOne;
   if (!sink_.runs_across_ranges() || ((spec.flags & kWrite) == 0 && on_followers) || bytes_of(argv) > kBytesMax)
     return std::nullopt;
@@ -131,7 +131,8 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = open(spec, argv, place.keyspace);
   if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
-  if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault) {
+  if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault &&
+      traced_.id() == 0) {
     std::string& target = replies_.target(sequence);
     const size_t start = target.size();
     if (RespWriter reply(target, client_.proto); sink_.scan_at_once(argv, place, client_.id, reply)) {

@@ -128,7 +128,7 @@ void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) 
   Decoder in(reply.substr(1));
   hub_.cross_slot_scripts.left(in.u64());
   leaving_[sequence] = in.rest();
-  if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
+  await_replies();
 }
 
 void CommandSender::send_scripts_across() {
@@ -136,7 +136,7 @@ void CommandSender::send_scripts_across() {
   if (!script) return;
   Decoder in(script.mapped());
   const KeyPlace place{KeyspaceId{in.u32()}, kAcrossRanges};
-  const ReplySlot where{client_.id, script.key(), static_cast<Consistency>(in.u8())};
+  const ReplySlot where{client_.id, script.key(), static_cast<Consistency>(in.u8()), traced_.id()};
   std::string bytes;
   RespWriter reply(bytes, in.u8());
   std::vector<std::string_view> words;
@@ -159,7 +159,7 @@ std::optional<std::string> CommandSender::send_script_on(std::vector<std::string
   script[1][0] = static_cast<char>(script[1][0] & ~ScriptCall::kUnplaced);
   written_.add(place);
   const std::vector<std::string_view> words(script.begin(), script.end());
-  const ReplySlot where{client_.id, sequence, with_.value_or(client_.writes)};
+  const ReplySlot where{client_.id, sequence, prefixes_.with.value_or(client_.writes), traced_.id()};
   std::string bytes;
   RespWriter at_once(bytes, client_.proto);
   if (!sink_.execute(*find_queued_command(words[0]), words, place, where, client_.proto, at_once)) return std::nullopt;

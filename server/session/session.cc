@@ -167,6 +167,7 @@ void Session::process() {
     if (scatter_.under_way()) {
       scatter_.go_on(words(), input_.view());
       if (!scatter_.under_way()) consume_command();
+      sender_.traced().end_if_answered();
     } else if (!step()) {
       break;
     }

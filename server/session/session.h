@@ -154,7 +154,7 @@ class Session {
     return !client_.closing && !loaded() && !resting() &&
            (!awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
-  Argv words() const { return parser_.argv().subspan(sender_.with() ? 2 : 0); }
+  Argv words() const { return parser_.argv().subspan(sender_.prefixes().words); }
   void process();
   bool step();  // false: nothing more can be done now
   void consume_command();

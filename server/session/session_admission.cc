@@ -6,6 +6,7 @@
 #include "server/commands/import.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/info/refusals.h"
+#include "server/commands/trace.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
@@ -24,6 +25,19 @@ std::optional<Consistency> prefixed_consistency(const ClientState& client, const
   if (kind == SessionCommand::kWith || (client.transaction.open() && kind != SessionCommand::kExec))
     return std::nullopt;
   return parse_consistency(argv[1]);
+}
+
+// A prefix that is misplaced is not taken off. It then runs as a command of its own, and answers an error.
+[[gnu::noinline]] CommandPrefixes prefixes_of(const ClientState& client, CommandSink& sink, Invocation command) {
+  CommandPrefixes prefixes;
+  if (is_trace(*command.spec)) {
+    if (!command.has_arity() || !trace_objection(command, client, sink).empty()) return prefixes;
+    prefixes = {.traces = true, .words = 1};
+    command = behind_prefix(command);
+  }
+  if (is_prefix(command) && !is_once(*command.spec)) prefixes.with = prefixed_consistency(client, sink, command.argv);
+  if (prefixes.with) prefixes.words += 2;
+  return prefixes;
 }
 
 bool pause_holds(SessionHub& hub, const CommandSpec& spec, Argv argv) {
@@ -195,13 +209,18 @@ bool Session::admit(Argv argv) {
   const bool scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
   if (sender_.barrier() == Barrier::Kind::kScans && (!scan || replies_.size() >= kScansAtOnce)) return false;
   if (sender_.barrier() == Barrier::Kind::kAcross) {
-    sender_.set_with(std::nullopt);
+    sender_.set_prefixes({});
     if (!sender_.may_follow_across(command)) return false;
   }
-  const bool prefixed =
-      command.spec != nullptr && command.spec->session == SessionCommand::kWith && !is_once(*command.spec);
-  sender_.set_with(prefixed ? prefixed_consistency(client_, sink_, argv) : std::nullopt);
-  if (sender_.with()) command = look_up(words());
+  sender_.set_prefixes({});
+  if (command.spec != nullptr && command.spec->session == SessionCommand::kWith) [[unlikely]] {
+    sender_.set_prefixes(prefixes_of(client_, sink_, command));
+    if (sender_.prefixes().traces && !replies_.empty()) {
+      sender_.await_replies();
+      return false;
+    }
+    command = look_up(words());
+  }
   const Invocation sent = command;
   const std::optional<Invocation> once = behind_token(sent);  // it travels as an EXEC that writes
   if (once) command = *once;
@@ -217,7 +236,7 @@ bool Session::admit(Argv argv) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
   } else if (spec != nullptr &&
-             (needs_shared_values(client_, sink_, command, sender_.with().has_value()) ||
+             (needs_shared_values(client_, sink_, command, sender_.prefixes().with.has_value()) ||
               (once && !hub_.keyspaces.known)) &&
              spec->level <= sink_.level() && objection(command).empty() &&
              hub_.shared != nullptr) {  // null: the node loads
@@ -234,7 +253,13 @@ bool Session::admit(Argv argv) {
   if (postponed_) return false;
   std::shared_ptr<LongCommand>& shared = hub_.long_command;
   if (parser_.long_command()) shared = parser_.long_command();
-  execute(sent, refusal);
+  if (sender_.prefixes().traces && refusal.empty()) [[unlikely]] {
+    execute(sent, sender_.traced().begin());
+    sender_.await_replies();
+    sender_.traced().dispatched();
+  } else {
+    execute(sent, refusal);
+  }
   if (shared) shared.reset();
   return true;
 }
@@ -267,8 +292,8 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
   if (!refusal.empty()) return reject(refusal);
   if (const std::string error = objection(command); !error.empty()) return reject(error);
   if (client_.login.restricted) {
-    if (const std::string error = login_.denial_of(sender_.with() ? look_up(parser_.argv()) : sent); !error.empty())
-      return reject(error);
+    const Invocation whole = sender_.prefixes().words != 0 ? look_up(parser_.argv()) : sent;
+    if (const std::string error = login_.denial_of(whole); !error.empty()) return reject(error);
   }
   if (const CommandSpec* newest = once && sent.spec->level > spec->level ? sent.spec : spec;
       newest->level > kFirstLevel && newest->level > sink_.level()) {

@@ -73,6 +73,7 @@ void decode_all(std::string_view payload) {
   round_trip<RangeFactsFrame>(payload, "range facts");
   round_trip<ReportRequestFrame>(payload, "report request");
   round_trip<ReportFrame>(payload, "report");
+  round_trip<TracedEntryFrame>(payload, "traced entry");
   round_trip<Request>(payload, "request");
   round_trip<ShapeEntry>(payload, "shape");
   round_trip<JoinFrame>(payload, "join");

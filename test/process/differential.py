@@ -479,7 +479,7 @@ def shape(value, depth=0):
 
 
 NOT_IN_REDIS = {b"cairn.consistency", b"cairn.import", b"cairn.once", b"cairn.range", b"cairn.resolve", b"cairn.settle",
-                b"cairn.siblings", b"cairn.with",
+                b"cairn.siblings", b"cairn.trace", b"cairn.with",
                 b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
                     b"waitaof delex delifeq digest msetex xackdel xdelex xnack".split())  # of later versions

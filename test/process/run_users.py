@@ -203,7 +203,8 @@ def secrets_stay_hidden(cluster, admin):
         "ACL DRYRUN root AUTH root $", "CONFIG SET masterauth $")]
     for argv in commands:
         user.pipeline([argv, ["MULTI"], argv, ["SET", "k", "v"], ["EXEC"], ["CAIRN.WITH", "quorum", *argv], ["CAIRN.WITH", "nosuch", *argv],
-                       ["CAIRN.WITH", "quorum", "CAIRN.WITH", "quorum", *argv], ["CAIRN.ONCE", "token", *argv], ["COMMAND", "GETKEYS", *argv]])
+                       ["CAIRN.WITH", "quorum", "CAIRN.WITH", "quorum", *argv], ["CAIRN.ONCE", "token", *argv], ["COMMAND", "GETKEYS", *argv],
+                       ["CAIRN.TRACE", *argv], ["CAIRN.WITH", "quorum", "CAIRN.TRACE", *argv]])
     user("ECHO", "the end")
     shown = [admin("SLOWLOG", "GET", 128), admin("ACL", "LOG"), admin("ACL", "LIST"), admin("CLIENT", "LIST"), admin("INFO", "everything")]
     while b"the end" not in shown[-1]:

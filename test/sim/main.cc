@@ -16,6 +16,7 @@
 #include "test/sim/directed/directed.h"
 #include "test/sim/life.h"
 #include "test/sim/plants.h"
+#include "test/sim/traces/traces.h"
 
 using namespace cairn;
 
@@ -35,7 +36,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|addresses|directed|backups] [--pairs] [--trace-hash] "
+               "|addresses|directed|traces|backups] [--pairs] [--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");
   return 2;
@@ -127,6 +128,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
     const sim::LifeReport report = plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing)
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
                                                                : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);

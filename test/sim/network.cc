@@ -133,6 +133,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   const Key key{from.address_, address->second, channel};
   if (!hosts_.contains(from.address_)) return;
   if (channel == Channel::kData && on_send) on_send(from.address_, frame);
+  if (channel == Channel::kData && on_data) on_data(from.self_.node, to, frame);
   Connection& connection = connections_[key];
   connection.to_node = to;
   connection.from_node = from.self_.node;

@@ -20,16 +20,17 @@ json report_json(const ReplicaReport& report) {
                       {"kind", event.kind},
                       {"text", event.text},
                       {"term", event.term},
+                      {"index", event.index},
                       {"to", node_or_null(event.to)},
                       {"from", node_or_null(event.from)},
                       {"count", event.count},
                       {"last_ms", event.last_ms}});
   }
-  return {{"node", report.node.value},  {"role", report.role},
-          {"term", report.term},        {"leader", node_or_null(report.leader)},
-          {"first", report.first},      {"last", report.last},
-          {"commit", report.commit},    {"applied", report.applied},
-          {"events", std::move(events)}};
+  return {{"node", report.node.value}, {"role", report.role},
+          {"term", report.term},       {"leader", node_or_null(report.leader)},
+          {"first", report.first},     {"last", report.last},
+          {"commit", report.commit},   {"applied", report.applied},
+          {"terms", report.terms},     {"events", std::move(events)}};
 }
 
 void range_events(const AdminSources& s, const RouteCall& call, const AdminDone& done) {

@@ -9,6 +9,7 @@
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/local_session.h"
 #include "server/commands/collection/wait.h"
+#include "server/commands/trace.h"
 #include "server/resp/messages.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
@@ -61,9 +62,7 @@ Result<void> check_admin_commands(const std::vector<LineWords>& commands) {
   std::optional<size_t> multi;
   for (size_t at = 0; at < commands.size(); ++at) {
     const std::vector<std::string_view> argv(commands[at].begin(), commands[at].end());
-    Invocation command = look_up(argv);
-    while (command.known() && command.spec->session == SessionCommand::kWith && command.argv.size() > 2)
-      command = look_up(command.argv.subspan(2));
+    const Invocation command = without_prefixes(look_up(argv));
     if (!command.known() || !command.has_arity()) continue;
     const SessionCommand own = command.spec->session;
     if (needs_connection(command))

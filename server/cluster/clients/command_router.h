@@ -86,7 +86,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   Admission admit(CommandCall& call, Way way, RespWriter& reply);
 
   static ReplyTarget target_of(ReplySlot where) {
-    return {{ReplyAddress::Kind::kSession, {}, where.session, where.sequence}, where.consistency};
+    return {{ReplyAddress::Kind::kSession, {}, where.session, where.sequence}, where.consistency, false, where.trace};
   }
   bool answers_early(const WrittenSlots& written) const;
   bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.

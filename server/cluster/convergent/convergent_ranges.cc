@@ -69,7 +69,12 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public ShardPar
       const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
       exchange.answer(source, id, merged.taken ? taken : Note());
     };
-    range.copy->merge({std::string(request.key), std::string(request.body), admits, done, request.number});
+    range.copy->merge({.key = std::string(request.key),
+                       .other = std::string(request.body),
+                       .admits = admits,
+                       .done = done,
+                       .writer = request.number,
+                       .trace = request.trace});
   }
 
   // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
@@ -93,7 +98,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public ShardPar
         },
         [this, source, found, id = request.id](std::string_view error) {
           exchange.answer(source, id, error.empty() ? found->first : Note());
-        });
+        },
+        request.trace);
   }
 
   // Only while others are there to fill it: until then it is the best that is left.

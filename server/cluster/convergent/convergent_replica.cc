@@ -167,6 +167,7 @@ void ConvergentReplica::tick() {
 
 void ConvergentReplica::run(std::string_view key, bool writes, RowStep step, uint64_t writer) {
   if (!open()) return step.done(kNotOpen);
+  const TraceId trace = step.trace;
   const uint64_t id = steps_.add(std::move(step));
   const CommandSpec& spec = writes ? kWritingStepCommand : kReadingStepCommand;
   const auto number = std::bit_cast<std::array<char, sizeof id>>(id);
@@ -174,7 +175,7 @@ void ConvergentReplica::run(std::string_view key, bool writes, RowStep step, uin
   std::string text;
   RespWriter reply(text, 2);
   const KeyPlace place{replica_.keyspace(), static_cast<uint16_t>(replica_.shape().first_slot)};
-  const ReplyTarget target{{ReplyTarget::Kind::kStep, {}, id, writer}};
+  const ReplyTarget target{{ReplyTarget::Kind::kStep, {}, id, writer}, Consistency::kDefault, false, trace};
   if (replica_.execute({&spec, argv, place, 2, target}, reply)) host_.deliver(target, text);
 }
 
@@ -258,7 +259,8 @@ void ConvergentReplica::save_debts() {
 
 std::string ConvergentReplica::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
 
-void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer) {
+void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer,
+                                 TraceId trace) {
   run(key, true,
       {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
@@ -269,7 +271,7 @@ void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Edit
          next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
          return true;
        },
-       std::move(done)},
+       std::move(done), trace},
       writer);
 }
 
@@ -290,10 +292,11 @@ void ConvergentReplica::merge(Merge merge) {
     if (!one->large || !error.empty() || large_.bytes() > kLargeMergesBytesMax) return one->end(error);
     large_.add(as_large_change(one, place()));
   };
-  edit_row(one->key, place(), edit, done, one->writer);
+  edit_row(one->key, place(), edit, done, one->writer, one->trace);
 }
 
-void ConvergentReplica::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done) {
+void ConvergentReplica::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done,
+                             TraceId trace) {
   run(key, false,
       {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
@@ -301,7 +304,7 @@ void ConvergentReplica::look(std::string_view key, std::move_only_function<void(
          see(row.value);
          return true;
        },
-       std::move(done)});
+       std::move(done), trace});
 }
 
 void ConvergentReplica::change_hint(RangeId range, std::string_view key, Edit edit, StepDone done) {

@@ -26,6 +26,7 @@ namespace cairn::server {
 struct RowStep {
   std::move_only_function<bool(RowView&)> run;
   StepDone done;
+  TraceId trace = 0;
 };
 
 // Thread safety: on the range loop. Each `done` runs once, maybe inside the call, and before the copy is destroyed.
@@ -56,8 +57,8 @@ class ConvergentReplica : ShardPart {
 
   using Edit = RowEdit;
   // `writer`: the session whose command this is, if any.
-  void change(std::string_view key, Edit edit, StepDone done, uint64_t writer = 0) {
-    edit_row(key, row_key(key), std::move(edit), std::move(done), writer);
+  void change(std::string_view key, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
+    edit_row(key, row_key(key), std::move(edit), std::move(done), writer, trace);
   }
   void change_large(LargeChange change);
   // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
@@ -73,9 +74,11 @@ class ConvergentReplica : ShardPart {
     std::move_only_function<void(const Merged&)> done;
     uint64_t writer = 0;
     std::optional<RangeId> hinted = {};
+    TraceId trace = 0;
   };
   void merge(Merge merge);
-  void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done);
+  void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done,
+            TraceId trace = 0);
 
   // A page has the rows of the Merkle leaves from `first` up to but without `end`, after the row key `after`. `next` is
   // the `after` of the next page, or empty if this page is the last.
@@ -137,7 +140,8 @@ class ConvergentReplica : ShardPart {
   void save_debts();
   bool load_control(RowView& rows);
   void write_control(RowView& rows) const;
-  void edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer = 0);
+  void edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer = 0,
+                TraceId trace = 0);
   void read_page(storage::RowPage page, PageDone done);
 
   Replica& replica_;

@@ -30,12 +30,16 @@ bool PeerExchange::ask(NodeId to, Note request, Answered answered) {
   const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
   request.id = asked_.add(to, deadline, {request.epoch, std::move(answered)});
   ++counters_of(request.range).messages;
+  if (request.trace != 0) [[unlikely]]
+    traced_.sending_request(to, request);
   add(to, peer.incarnation, request);
   return true;
 }
 
 void PeerExchange::answer(const Source& to, uint64_t id, Note answer) {
   answer.id = id;
+  if (traced_.owes_answers()) [[unlikely]]
+    traced_.sending_answer(to.node, answer);
   add(to.node, to.mark.life, answer);
 }
 
@@ -65,6 +69,8 @@ void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
   const bool for_this_life = decoded->to_life == node_.identity.incarnation;
   for (const Note& note : decoded->notes) {
     Source source{from.node, {from.incarnation, note.sequence}, note.epoch};
+    if (note.trace != 0) [[unlikely]]
+      traced_.arrived(from.node, note);
     if (!note.is_answer()) {
       ++counters_of(note.range).messages;  // its answer
       for_this_life ? serve(note, source) : answer(source, note.id, {});

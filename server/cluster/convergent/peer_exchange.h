@@ -8,6 +8,7 @@
 
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
+#include "server/cluster/convergent/traced_notes.h"
 #include "server/cluster/convergent/values/notes.h"
 #include "server/cluster/wire/pending_requests.h"
 #include "server/cluster/wire/transport.h"
@@ -55,6 +56,7 @@ class PeerExchange : ShardPart {
   uint64_t sequence_ = 0;
   PendingRequests<Asked> asked_{[](NodeId peer, Asked asked) { asked.answered({}, {peer, {}, asked.epoch}); }};
   std::map<NodeId, Outgoing> outgoing_;
+  TracedNotes traced_{loop_};
 };
 
 }  // namespace cairn::server

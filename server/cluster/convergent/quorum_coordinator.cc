@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "server/call/peers.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -138,6 +139,18 @@ bool QuorumCoordinator::is_met(const ConvergentRange& range, const Call& call) c
   return reading && sloppy && (ranges_.reached(range) & ~nodes) == 0;
 }
 
+void QuorumCoordinator::trace(const Call& call, const consensus::ProtocolEvent& event) const {
+  if (call.trace() != 0) [[unlikely]]
+    loop_.traces().add(call.trace(), call.range, event);
+}
+
+void QuorumCoordinator::trace_quorum(const Call& call, const char* kind) const {
+  if (call.trace() == 0) return;
+  std::vector<consensus::Member> members;
+  for (const NodeId node : call.answered) members.push_back({node, {}});
+  trace(call, {.kind = TraceStepKind::kQuorumMet, .why = kind, .first = consensus::node_bits(members)});
+}
+
 void QuorumCoordinator::begin(const CallPointer& call) {
   call->begin(Call::Phase::kWaiting);
   call->others.clear();
@@ -159,7 +172,11 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
-  if (!can_reach_quorums(*range, *call, reads)) return again_later(call, &QuorumCoordinator::begin);
+  if (!can_reach_quorums(*range, *call, reads)) {
+    if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
+    return again_later(call, &QuorumCoordinator::begin);
+  }
+  trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
   call->actor = range->copy->actor();
   reads ? read(call, *range) : evaluate(call, *range);

@@ -74,6 +74,7 @@ class QuorumCoordinator : ShardPart {
     uint64_t newer = 0;
 
     Consistency level() const { return command.target().consistency; }
+    TraceId trace() const { return command.target().trace; }
     void begin(Phase next_phase);
   };
   using CallPointer = std::shared_ptr<Call>;
@@ -90,6 +91,8 @@ class QuorumCoordinator : ShardPart {
   void pass_on(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool is_met(const ConvergentRange& range, const Call& call) const;
+  void trace(const Call& call, const consensus::ProtocolEvent& event) const;  // Notes a step if the call is traced.
+  void trace_quorum(const Call& call, const char* kind) const;
   void again_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&));
   void give_up(const CallPointer& call, std::string_view refusal);
   void finish(const CallPointer& call, std::string_view reply);

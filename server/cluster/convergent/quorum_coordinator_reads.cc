@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/quorum_coordinator.h"
 
 namespace cairn::server {
@@ -22,7 +23,8 @@ void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
       [this, call, round = call->round](std::string_view error) {
         if (call->round != round) return;
         error.empty() ? judge_read(call, false) : again_later(call, &QuorumCoordinator::begin);
-      });
+      },
+      call->trace());
 }
 
 void QuorumCoordinator::judge_read(const CallPointer& call, bool failed) {
@@ -32,7 +34,10 @@ void QuorumCoordinator::judge_read(const CallPointer& call, bool failed) {
   if (!is_met(*range, *call)) {
     ask_readers(call, *range, failed);
     if (call->outstanding == 0) again_later(call, &QuorumCoordinator::begin);
-  } else if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
+    return;
+  }
+  trace_quorum(*call, "read");
+  if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
     answer_from_rows(call, *range);
   } else {
     evaluate(call, *range);
@@ -46,7 +51,8 @@ void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& ra
   for (const NodeId node : call->asked) asked |= bit_of(range.replicas, node);
   const Instant now = loop_.now();
   const bool first = call->asked.size() == 1;
-  const Note request{Note::Kind::kRead, range.id, call->epoch, 0, hash64(call->row), call->key};
+  Note request{Note::Kind::kRead, range.id, call->epoch, 0, hash64(call->row), call->key};
+  request.trace = call->trace();
   for (size_t i = 0; i < 2 * replicas.size(); ++i) {
     const NodeId node = replicas[(range.id.value + i) % replicas.size()];
     const consensus::Quorum::Nodes bit = bit_of(range.replicas, node);

@@ -3,6 +3,7 @@
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/quorum_coordinator.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
@@ -31,7 +32,8 @@ void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range
       [this, call, round = call->round](std::string_view own) {
         return call->round == round ? edit(call, own) : std::nullopt;
       },
-      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer);
+      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer,
+      call->trace());
 }
 
 bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range) const {
@@ -60,7 +62,10 @@ std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, 
   if (repairs) {
     metrics_.read_repairs.add_owned();
     ++counters_of(call->range).repairs;
-    for (const auto& [source, row] : call->others) ranges_.record(range.id, {EventKind::kReadRepair, source.node});
+    for (const auto& [source, row] : call->others) {
+      ranges_.record(range.id, {EventKind::kReadRepair, source.node});
+      trace(*call, {EventKind::kReadRepair, source.node});
+    }
   }
   if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
   return std::move(run.next);
@@ -70,6 +75,7 @@ void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, 
   const uint64_t epoch = range.replicas.epoch;
   Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
                call->writer,       call->key, row};
+  request.trace = call->trace();
   call->asked = {exchange_.self()};
   for (const NodeId node : range.replicas.all) {
     if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0) send_to(call, node, node, request);
@@ -114,6 +120,7 @@ void QuorumCoordinator::owe(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
     copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
   hints_.note(call.range, replica, call.key);
+  trace(call, {EventKind::kHintNoted, replica});
 }
 
 void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::string_view error) {
@@ -139,6 +146,7 @@ void QuorumCoordinator::judge_write(const CallPointer& call) {
     if (call->outstanding > 0) return;
     return call->wrote ? again_later(call, &QuorumCoordinator::spread_again) : finish(call, call->reply);
   }
+  trace_quorum(*call, "write");
   const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
                          is_blind(*call->command.spec(), range->chosen && range->chosen->siblings);
   if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);

@@ -6,7 +6,9 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
+#include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/commands/leaving.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
@@ -61,6 +63,11 @@ auto each_of(auto& items) {
 }
 
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
+
+[[gnu::noinline]] void trace_answer(const Loop& loop, const OwnedCommand& command, RangeId range, NodeId from,
+                                    uint64_t request, const char* what) {
+  loop.traces().add_arrival(command.target().trace, range, from, what, message_id(TracedMessage::kReply, request));
+}
 
 // A few words can make a healthy leader work for long: a script, or a write of a whole collection.
 Duration longest_work(const CommandSpec& spec) {
@@ -137,6 +144,7 @@ void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall&
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
   if (closed(session)) return host_.deliver(call.target, kWithdrawn);
+  if (call.target.trace != 0) loop_.traces().add_wait(call.target.trace, {}, "the range of its key to be known");
   unrouted_.add(session, call, loop_.now() + wait_for_leader_);
   pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
 }
@@ -237,7 +245,9 @@ void Forwarding::pump(Streams::iterator at) {
     // A leader takes no commands while it logs a change of its range, such as a new index. It is not missing for that.
     if (host_.is_elected(key.second) && loop_.now() < stream.items.front()->arrived + kClosedClientGrace) return;
     stream.lacks_leader = true;
-    note_leader_search(stream.items.front()->command.target());
+    const ReplyTarget& first = stream.items.front()->command.target();
+    note_leader_search(first);
+    if (first.trace != 0) loop_.traces().add_wait(first.trace, key.second, "a node that serves the range");
     if (closed(key.first)) withdraw(key);
   }
 }
@@ -320,6 +330,7 @@ std::string Forwarding::encode(uint64_t session, const Stream& stream, const Ite
   frame_.needs_all_keys = call.place.needs_all_keys;
   frame_.database = call.place.database;
   frame_.consistency = call.target.consistency;
+  frame_.trace = call.target.trace;
   frame_.terms.reset();
   if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
   std::string frame = frame_.encode();
@@ -339,6 +350,11 @@ void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) 
   requests_[item.request] = {at, &item};
   --waiting_;
   metrics_.forwarded.add_owned();
+  if (const TraceId trace = item.command.target().trace; trace != 0) [[unlikely]] {
+    loop_.traces().add(trace, item.range,
+                       {.kind = TraceStepKind::kForwarded, .node = item.peer, .why = call_noun(*item.command.spec())},
+                       message_id(TracedMessage::kCommand, item.request));
+  }
   relay_.send_command(item.way(), std::move(frame));
   if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());
 }
@@ -350,6 +366,10 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   const Key key = request.stream->first;
   Stream& stream = request.stream->second;
   Item* item = request.item;
+  if (item->command.target().trace != 0) [[unlikely]] {
+    const bool refused = frame.status == ForwardReplyFrame::Status::kRefused;
+    trace_answer(loop_, item->command, item->range, from, frame.request, refused ? "a refusal" : "the reply");
+  }
   if (frame.status == ForwardReplyFrame::Status::kReply) {
     if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(request, frame.reply);
     if (item->asking) return;
@@ -401,6 +421,8 @@ void Forwarding::take_back(Stream& stream, Item& item) {
 void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply) {
   CAIRN_ASSERT(item.request != 0 && !item.asking);
   metrics_.doubted.add_owned();
+  if (const TraceId trace = item.command.target().trace; trace != 0)
+    loop_.traces().add(trace, item.range, {TraceStepKind::kInDoubt});
   note_leader_search(item.command.target());
   stream.refused = item.asking = item.doubted = true;
   item.sent = loop_.now();
@@ -452,6 +474,8 @@ void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
   if (item->pieces.empty()) item->pieces.reserve(frame.total);
   item->pieces += frame.data;
   if (item->pieces.size() < frame.total) return;
+  if (item->command.target().trace != 0)
+    trace_answer(loop_, item->command, item->range, from, frame.request, "the reply");
   const std::string reply = std::move(item->pieces);
   answered(request, reply);
 }

@@ -58,7 +58,8 @@ void IndexQuery::ask_next_term() {
   const std::string key = indexing::term_key(index, terms_.back()), id = std::to_string(index);
   terms_.pop_back();
   const std::array<std::string_view, 3> argv{indexing::kTermOwnersCommand.name, key, id};
-  const CommandCall call{&indexing::kTermOwnersCommand, argv, {call_.place.keyspace, sharding::key_slot(key)}, 2, {}};
+  CommandCall call{&indexing::kTermOwnersCommand, argv, {call_.place.keyspace, sharding::key_slot(key)}, 2, {}};
+  call.target.trace = call_.target.trace;
   if (const std::optional<RangeId> range = asker_.router.range_at(call)) asked_for_terms_.push_back(*range);
   asker_.router.ask(call, [self = shared_from_this()](std::string_view reply) {
     if (reply.starts_with('-'))

@@ -4,6 +4,7 @@
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_router.h"
 #include "server/cluster/state/node_state.h"
@@ -104,10 +105,16 @@ bool FollowerReads::fresh(const Key& key, Execution execution, const Replica& re
 void FollowerReads::ask() {
   for (auto& [range, reads] : std::exchange(gathered_, {})) {
     metrics_.rounds.add_owned();
-    router_.ask_leader(kReadIndexCommand, range,
-                       [this, range, asked = loop_.now(), reads = std::move(reads)](std::string_view reply) {
-                         answered(range, asked, reads, reply);
-                       });
+    // The reads share one request, which can carry only one trace.
+    ReplyTarget target;
+    for (const auto& read : reads) {
+      const TraceId trace = read->command.target().trace;
+      if (trace != 0) loop_.traces().add_wait(target.trace = trace, range, "the commit index of the leader");
+    }
+    router_.ask({&kReadIndexCommand, Argv(&kReadIndexCommand.name, 1), {}, 2, target}, range,
+                [this, range, asked = loop_.now(), reads = std::move(reads)](std::string_view reply) {
+                  answered(range, asked, reads, reply);
+                });
   }
 }
 
@@ -189,6 +196,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   FollowerView view(replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,
                     [this] { return loop_.random(); });
   view.set_retention(replica.retention());
+  if (call.target.trace != 0) view.traced_reads().begin(loop_.traces(), replica.range(), call);
   const size_t start = reply.size();
   KeyLookups lookups;
   const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, view, reply, lookups);
@@ -211,6 +219,8 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
 
 void FollowerReads::fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing) {
   ++read->fetches;
+  if (const TraceId trace = read->command.target().trace; trace != 0)
+    loop_.traces().add_wait(trace, read->range, "rows from its disk");
   const uint64_t id = next_fetch_++;
   fetching_.emplace(id, read);
   storage::FetchRequest& wanted = read->wanted;

@@ -1,5 +1,7 @@
 #include "server/cluster/router/forwarded_command_server.h"
 
+#include "server/call/internal_commands.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_router.h"
 #include "server/replica/replica.h"
@@ -49,6 +51,7 @@ void ForwardedCommandServer::on_forward(const PeerIdentity& from, const SharedBy
 // Its node tries again; what that connection sent after it comes back too (target.sequence = its session).
 void ForwardedCommandServer::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
   refused_.refuse(target, range);
+  if (target.trace != 0) loop_.traces().add_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
   send_reply(target.node, ForwardReplyFrame{target.id, ForwardReplyFrame::Status::kRefused, leader, {}}.encode());
 }
 
@@ -76,11 +79,16 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const SharedB
   relay_.command_came(from);
   const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
                            frame->consistency,
-                           frame->terms.has_value()};
+                           frame->terms.has_value(),
+                           frame->trace};
   Replica* replica = ranges_.find(frame->range);
   KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   place.needs_all_keys = frame->needs_all_keys;
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
+  if (target.trace != 0 && call.spec != nullptr) [[unlikely]] {
+    loop_.traces().add_arrival(target.trace, frame->range, from.node, call_noun(*call.spec),
+                               message_id(TracedMessage::kCommand, frame->request));
+  }
   const bool leads = replica != nullptr && replica->leads();
   if (leads && frame->terms) tell_log(*replica, from.node, &*frame->terms);
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
@@ -104,6 +112,8 @@ void ForwardedCommandServer::tell_log(const Replica& leader, NodeId origin, cons
 }
 
 void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view reply) {
+  if (target.trace != 0) [[unlikely]]
+    loop_.traces().add_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
   const bool pieces = relay_.takes_pieces(target.node);
   if (reply.size() > LargeReplySender::kPieceBytes && pieces && reply.size() <= kReplyBytesMax) {
     long_replies_.add(target.node, target.sequence, target.id, std::string(reply));

@@ -22,10 +22,12 @@ RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDo
       proto_(call.proto),
       done_(std::move(done)),
       ask_(std::move(ask)),
-      consistency_(call.target.consistency) {}
+      consistency_(call.target.consistency),
+      trace_(call.target.trace) {}
 
 void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
   CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
+  call.target.trace = trace_;
   // In a convergent keyspace one replica answers a page.
   if (place.keyspace == place_.keyspace && !consensus::is_convergent(place.keyspace))
     call.target.consistency = consistency_;

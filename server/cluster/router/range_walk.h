@@ -57,6 +57,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
 
   const Ask ask_;
   const Consistency consistency_;
+  TraceId trace_;
   Instant scan_until_ = kNever, ask_until_ = kNever;
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/convergent_ranges.h"
 #include "server/cluster/cut/cut_images.h"
 #include "server/cluster/indexes/index_maintenance.h"
@@ -11,6 +12,7 @@
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/ranges/splits_and_merges.h"
 #include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -172,6 +174,10 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
   if (admission_.keeps_back(range, to, message)) return;
   if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to, message);
   if (to_replica.value == 0) return;
+  if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
+    for (const TracedEntry& entry : traced.sending(range, to, message))
+      sender_.send(to, TracedEntryFrame{entry.trace, entry.range, entry.term, entry.index}.encode());
+  }
   std::string frame;
   ConsensusFrame::encode_header(frame, range, from, to_replica);
   consensus::encode_message(frame, message);

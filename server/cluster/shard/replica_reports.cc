@@ -3,10 +3,13 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/range_router.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
+#include "server/session/hub.h"
 #include "server/session/users/denial_log.h"
 
 namespace cairn::server {
@@ -29,9 +32,24 @@ ReplicaReport::Event reported_event(const consensus::EventRing::Record& record, 
           .to = facts.direction == consensus::Direction::kTo ? node : 0,
           .from = facts.direction == consensus::Direction::kFrom ? node : 0,
           .kind = std::string(facts.name),
-          .text = text_of(record.event, protocol, record.count)};
+          .text = text_of(record.event, protocol, record.count),
+          .index = record.event.index.value};
 }
 }  // namespace
+
+ReplicaReports::ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub)
+    : ShardPart(part),
+      ranges_(ranges),
+      relay_(relay),
+      denials_(hub.users.log),
+      traces_(part, {.own_part = [this](TraceId trace) { return own_steps(trace); },
+                     .ask =
+                         [this](TraceId trace, const std::set<NodeId>& nodes, Done done) {
+                           ask(nodes, {.range = {}, .trace = trace}, {{}, std::move(done)});
+                         },
+                     .is_connected = [&hub](uint64_t session) { return hub.find(session) != nullptr; }}) {
+  hub.tracer = &traces_;
+}
 
 std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
   const Replica* replica = ranges_.find(range);
@@ -49,7 +67,41 @@ std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
                        .events = {}};
   for (const consensus::EventRing::Record& record : replica->events().records())
     report.events.push_back(reported_event(record, consensus::protocol_of(replica->keyspace())));
+  if (!has_terms) return report;
+  for (const Term term : core.status().last_terms) {
+    if (term.value != 0) report.terms.insert(report.terms.begin(), term.value);
+  }
   return report;
+}
+
+ReplicaReport ReplicaReports::own_steps(TraceId trace) const {
+  TraceRecorder& recorder = loop_.traces();
+  ReplicaReport report{.node = node_.identity.node, .role = "trace", .events = {}, .clock = loop_.now()};
+  report.under_way = recorder.entries().is_under_way(trace);
+  const TraceRecorder::Trace* known = recorder.find(trace);
+  if (known == nullptr) return report;
+  report.dropped = known->dropped;
+  for (const TraceRecorder::Step& step : known->steps) {
+    const Replica* replica = ranges_.find(step.range);
+    const auto protocol = replica != nullptr ? consensus::protocol_of(replica->keyspace()) : consensus::Protocol::kRaft;
+    ReplicaReport::Event& event =
+        report.events.emplace_back(reported_event({.event = step.event, .count = 1}, protocol));
+    event.range = step.range == kAnyRange ? 0 : step.range.value;
+    event.at = step.at;
+    event.message = step.message;
+  }
+  return report;
+}
+
+void ReplicaReports::on_traced_entry(std::string_view frame) {
+  if (const auto told = TracedEntryFrame::decode(frame))
+    loop_.traces().entries().announced({told->trace, told->range, told->term, told->index});
+}
+
+void ReplicaReports::tick() {
+  pending_.tick(loop_.now());
+  traces_.tick();
+  loop_.traces().tick();
 }
 
 // By group 0, and by the log here, which may know better.
@@ -107,8 +159,12 @@ void ReplicaReports::ask(const std::set<NodeId>& nodes, ReportRequestFrame quest
 void ReplicaReports::on_request(NodeId from, std::string_view frame) {
   const auto asked = ReportRequestFrame::decode(frame);
   if (!asked) return;
-  const ReportFrame answer = asked->of_denials ? ReportFrame{asked->request, {}, own_denials()}
-                                               : ReportFrame{asked->request, own(asked->range)};
+  ReportFrame answer{asked->request, {}};
+  if (asked->of_denials) {
+    answer.denials = own_denials();
+  } else {
+    answer.report = asked->trace != 0 ? own_steps(asked->trace) : own(asked->range);
+  }
   sender_.send(from, answer.encode());
 }
 
@@ -116,6 +172,7 @@ void ReplicaReports::on_report(NodeId from, std::string_view frame) {
   auto told = ReportFrame::decode(frame);
   const auto gathering = told ? pending_.take(from, told->request).value_or(nullptr) : nullptr;
   if (!gathering) return;
+  if (told->report) told->report->heard_at = loop_.now();
   if (told->report && told->report->node == from) gathering->found.replicas.push_back(std::move(*told->report));
   std::ranges::move(told->denials, std::back_inserter(gathering->found.denials));
   gathering->count_answer();

@@ -1,5 +1,5 @@
-// Collects reports from the nodes for operators: how far the replicas of a range are, what they have done lately, and
-// which commands the nodes have denied. It does nothing until it is asked.
+// Collects reports from the nodes for operators: how far the replicas of a range are, what they have done lately,
+// which steps a traced command has taken, and which commands the nodes have denied. It does nothing until it is asked.
 #pragma once
 
 #include <functional>
@@ -8,6 +8,7 @@
 #include <set>
 
 #include "server/cluster/state/shard_part.h"
+#include "server/cluster/trace/trace_collector.h"
 #include "server/cluster/wire/pending_requests.h"
 #include "server/cluster/wire/replica_report.h"
 
@@ -16,12 +17,13 @@ namespace cairn::server {
 class DenialLog;
 class Ranges;
 class Relay;
+class SessionHub;
 
 class ReplicaReports : ShardPart {
  public:
   using Done = std::function<void(RangeReport)>;
-  ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, const DenialLog& denials)
-      : ShardPart(part), ranges_(ranges), relay_(relay), denials_(denials) {}
+  // It registers its TraceCollector with `hub`.
+  ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub);
 
   std::optional<ReplicaReport> own(RangeId range) const;  // None: this node has no replica of the range.
   // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside
@@ -31,7 +33,9 @@ class ReplicaReports : ShardPart {
 
   void on_request(NodeId from, std::string_view frame);
   void on_report(NodeId from, std::string_view frame);
-  void tick() { pending_.tick(loop_.now()); }
+  void on_traced_entry(std::string_view frame);
+  void tick();
+  void stop() { traces_.stop(); }
 
  private:
   struct Gathering {
@@ -42,13 +46,15 @@ class ReplicaReports : ShardPart {
   };
   std::set<NodeId> holders(RangeId range) const;
   std::vector<ReportedDenial> own_denials() const;
+  ReplicaReport own_steps(TraceId trace) const;
   void ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);
 
   const Ranges& ranges_;
   const Relay& relay_;
   const DenialLog& denials_;
-  // The questions that other nodes have not answered yet. Each connection of the admin API collects at most one report
-  // at a time, which bounds their number.
+  TraceCollector traces_;
+  // The questions that other nodes have not answered yet. Each trace and each connection of the admin API collects at
+  // most one report at a time, which bounds their number.
   PendingRequests<std::shared_ptr<Gathering>> pending_{[](NodeId node, const std::shared_ptr<Gathering>& gathering) {
     gathering->found.unreachable.push_back(node);
     gathering->count_answer();

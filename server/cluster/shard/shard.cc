@@ -79,6 +79,7 @@ void Shard::stop() {
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
   router_.stop();
   range_router_.fail_all();
+  reports_.stop();
   if (storage_.has_log()) log().flush();
   loop_.stop();
   range_router_.fail_own_calls();

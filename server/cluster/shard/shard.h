@@ -132,7 +132,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   ConsistentCutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
   RdbExports exports_{part_, cuts_, hub_};  // The constructor registers it with `hub_`.
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
-  ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
+  ReplicaReports reports_{part_, ranges_, relay_, hub_};
   AdminCommandRunner admin_commands_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as directory_changed() has last seen them.
   bool ending_turn_ = false;

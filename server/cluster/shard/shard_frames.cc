@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/shard/shard.h"
 #include "server/replica/replica.h"
 
@@ -15,6 +16,7 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
     case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
     case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
+    case FrameKind::kTracedEntry: return reports_.on_traced_entry(frame.view());
     case FrameKind::kCutRequest:
     case FrameKind::kCutAnswer: return cuts_.calls().on_frame(from.node, frame.view());
     case FrameKind::kRelay:
@@ -71,6 +73,8 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
     if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
     append->entries.clear();  // it learns who leads, for its clients and for a snapshot
   }
+  if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]]
+    traced.received(consensus->range, from.node, *message);
   replica->receive(from.node, std::move(*message));
 }
 

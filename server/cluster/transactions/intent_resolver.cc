@@ -45,7 +45,9 @@ void IntentResolver::forget(const TransactionStepSender& sender, const std::stri
       }
     });
   }
-  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender, anchor).first->second.ids.push_back(id);
+  // The step serves many transactions, so it belongs to the trace of none.
+  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender.traced_as(0), anchor)
+      .first->second.ids.push_back(id);
 }
 
 void IntentResolver::tick() {

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
@@ -38,6 +39,10 @@ constexpr std::string_view kWritesTooMuch =
     "nothing was changed\r\n";
 constexpr std::string_view kTooFewCopies =
     "-CLUSTERDOWN a range of the transaction did not reach its durability; the command was not applied\r\n";
+
+void trace_origin(const Loop& loop, const TransactionStepSender& sender, const consensus::ProtocolEvent& event) {
+  if (sender.trace() != 0) loop.traces().add(sender.trace(), {}, event);
+}
 
 }  // namespace
 
@@ -223,6 +228,8 @@ void TransactionAttempt::evaluate() {
   if (!evaluation().is_paused() && !begin_run()) return gather();
   const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
+  trace_origin(loop_, sender_,
+               {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
   const Evaluated here =
       evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
@@ -305,6 +312,8 @@ std::vector<std::string> TransactionAttempt::step_words() {
 void TransactionAttempt::prepare() {
   CAIRN_ASSERT(!preparing_ && !over_);
   preparing_ = true;
+  const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
+  trace_origin(loop_, sender_, {.kind = TraceStepKind::kPrepareRound, .first = shares_.size() - 1, .second = anchor});
   begin_round(&TransactionAttempt::decide);
   send_to_shares(&TransactionAttempt::prepare_share);
 }
@@ -319,6 +328,8 @@ void TransactionAttempt::decide() {
   CAIRN_ASSERT(preparing_ && !deciding_ && unanswered_ == 0 && !trouble_);
   if (!owner_.ended) return end(End::kAgain);
   deciding_ = true;
+  const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
+  trace_origin(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
   send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
 }
 

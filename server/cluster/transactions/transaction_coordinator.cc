@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/leased_import.h"
 #include "server/cluster/state/node_state.h"
@@ -62,11 +63,12 @@ std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Memb
   return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::identity);
 }
 
-// A group has one set of marks, and one consistency.
+// A group has one set of marks and one consistency. A traced command runs alone, so that its steps are its own.
 bool fits_into_group(const TransactionCoordinator::Member& member) {
   std::vector<std::string_view> argv;
   return !member.alone && member.command.size() <= kBytesInGroupMax && marks_of(member.command, argv).empty() &&
-         member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault;
+         member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault &&
+         member.command.target().trace == 0;
 }
 
 }  // namespace
@@ -252,7 +254,9 @@ void TransactionCoordinator::start(uint64_t number) {
     if (script && listing_scripts_.contains(*script))
       group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
     if (group.listings > kRangesListedSinglyMax) add_all_ranges(group, keyspace);
-    const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency);
+    const TraceId trace = commands.front().target().trace;
+    const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency).traced_as(trace);
+    if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
     const auto all_wanted = [this, number] {
       return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
     };

@@ -13,6 +13,12 @@ TransactionStepSender::TransactionStepSender(RangeRouter& router, KeyspaceId key
       prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
       other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
 
+TransactionStepSender TransactionStepSender::traced_as(TraceId trace) const {
+  TransactionStepSender copy = *this;
+  copy.trace_ = trace;
+  return copy;
+}
+
 std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) const {
   return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
 }
@@ -25,8 +31,9 @@ void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, 
   argv.insert(argv.end(), step.keys.begin(), step.keys.end());
   const bool is_prepare = &spec == &kShareStep || &spec == &kShareDeletingStep;
   if (!done) done = [](std::string_view /*reply*/) {};
-  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_prepare ? prepare_level_ : other_level_}},
-               range_of(key).value_or(kAnyRange), std::move(done), deadline);
+  const ReplyTarget target{{}, is_prepare ? prepare_level_ : other_level_, false, trace_};
+  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, target}, range_of(key).value_or(kAnyRange),
+               std::move(done), deadline);
 }
 
 void TransactionStepSender::resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,

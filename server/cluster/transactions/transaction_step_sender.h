@@ -15,6 +15,9 @@ class TransactionStepSender {
                         Consistency level = Consistency::kDefault);
 
   KeyspaceId keyspace() const { return keyspace_; }
+  TraceId trace() const { return trace_; }
+  // Returns a copy whose steps belong to that trace, or to none if it is 0.
+  TransactionStepSender traced_as(TraceId trace) const;
   std::optional<RangeId> range_of(std::string_view key) const;
 
   // Sends the step to the leader of the range of `key`. `done` may run inside this call.
@@ -27,6 +30,7 @@ class TransactionStepSender {
  private:
   RangeRouter* router_;
   KeyspaceId keyspace_;
+  TraceId trace_ = 0;
   Consistency prepare_level_, other_level_;  // The consistency of prepare steps, and that of all other steps.
 };
 

@@ -78,7 +78,7 @@ constexpr uint16_t kAllKeysBit = 0x8000;
 
 std::string ForwardFrame::encode() const {
   const auto marked_slot = static_cast<uint16_t>(needs_all_keys ? slot | kAllKeysBit : slot);
-  size_t bytes = 8 * kVarintBytesMax + 6;
+  size_t bytes = 8 * kVarintBytesMax + 6 + sizeof trace;
   for (std::string_view arg : argv) bytes += written_bytes(arg);
   std::string frame = unfilled_string(bytes);
   char* out = write_fixed(frame.data(), terms ? FrameKind::kForwardWrite : FrameKind::kForward);
@@ -88,8 +88,10 @@ std::string ForwardFrame::encode() const {
   out = write_varint(write_varint(out, session), epoch);
   out = write_varint(write_fixed(write_fixed(out, proto), marked_slot), argv.size());
   for (std::string_view arg : argv) out = write_bytes(out, arg);
-  if (database != 0 || consistency != Consistency::kDefault) out = write_fixed(out, database);
-  if (consistency != Consistency::kDefault) out = write_fixed(out, consistency);
+  const bool has_level = consistency != Consistency::kDefault || trace != 0;
+  if (database != 0 || has_level) out = write_fixed(out, database);
+  if (has_level) out = write_fixed(out, consistency);
+  if (trace != 0) out = write_fixed(out, trace);
   set_size(frame, static_cast<size_t>(out - frame.data()));
   return frame;
 }
@@ -118,7 +120,11 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::ve
     f.database = in.u8();
     const bool has_level = !in.at_end();
     if (has_level) f.consistency = static_cast<Consistency>(in.u8());
-    const bool needless = has_level ? f.consistency == Consistency::kDefault : f.database == 0;
+    const bool has_trace = !in.at_end();
+    if (has_trace) f.trace = in.u32();
+    const bool needless = has_trace   ? f.trace == 0
+                          : has_level ? f.consistency == Consistency::kDefault
+                                      : f.database == 0;
     if (needless || f.database >= 16 || f.consistency > Consistency::kSession) return std::nullopt;
   }
   if (f.argv.empty() || (f.proto != 2 && f.proto != 3) || f.slot >= 16384) return std::nullopt;

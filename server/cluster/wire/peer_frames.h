@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/trace_id.h"
 #include "base/types.h"
 #include "server/commands/consistency.h"
 #include "server/commands/rows/level.h"
@@ -44,6 +45,7 @@ enum class FrameKind : uint8_t {
   kReport = 38,
   kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
+  kTracedEntry = 47,  // replica_report.h
   kJoin = 48,
   kJoinReply = 49,
   kLife = 50,
@@ -105,6 +107,7 @@ struct ForwardFrame {
   };
   std::optional<Terms> terms;
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
+  TraceId trace = 0;            // It is sent only if it is not 0, which needs kEvictionLevel.
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame,
                                             std::vector<std::string_view> memory = {});  // for argv

@@ -1,5 +1,7 @@
 #include "server/cluster/wire/replica_report.h"
 
+#include <algorithm>
+
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
@@ -24,13 +26,45 @@ std::vector<ReportedDenial> get_denials(Decoder& in) {
   }
   return denials;
 }
+
+enum class ReportSubject : uint8_t { kDenials = 1, kTrace = 2 };
+constexpr uint8_t kReportDetails = 1;  // This byte stands between the events and the details.
+
+// The details stand behind the events, where older builds stop reading.
+void put_details(std::string& out, const ReplicaReport& report) {
+  put_u8(out, kReportDetails);
+  for (const ReplicaReport::Event& e : report.events) {
+    for (const uint64_t n : {e.index, e.range, e.at, e.message}) put_varint(out, n);
+  }
+  put_varint(out, report.terms.size());
+  for (const uint64_t term : report.terms) put_varint(out, term);
+  for (const uint64_t n : {report.clock, report.dropped, uint64_t{report.under_way}}) put_varint(out, n);
+}
+
+void get_details(Decoder& in, ReplicaReport& report) {
+  for (ReplicaReport::Event& e : report.events) {
+    for (uint64_t* n : {&e.index, &e.range, &e.at, &e.message}) *n = in.varint();
+  }
+  report.terms.resize(count(in));
+  for (uint64_t& term : report.terms) term = in.varint();
+  for (uint64_t* n : {&report.clock, &report.dropped}) *n = in.varint();
+  report.under_way = in.varint() != 0;
+}
+
+bool has_details(const ReplicaReport& report) {
+  const auto has_index = [](const ReplicaReport::Event& event) { return event.index != 0; };
+  return report.clock != 0 || !report.terms.empty() || std::ranges::any_of(report.events, has_index);
+}
 }  // namespace
 
 std::string ReportRequestFrame::encode() const {
   std::string out = begin(FrameKind::kReportRequest);
   put_varint(out, request);
   put_varint(out, range.value);
-  if (of_denials) put_u8(out, 1);
+  if (of_denials) put_u8(out, static_cast<uint8_t>(ReportSubject::kDenials));
+  if (trace == 0) return out;
+  put_u8(out, static_cast<uint8_t>(ReportSubject::kTrace));
+  put_u32(out, trace);
   return out;
 }
 
@@ -38,9 +72,11 @@ std::optional<ReportRequestFrame> ReportRequestFrame::decode(std::string_view fr
   Decoder in(frame);
   if (!expect(in, FrameKind::kReportRequest)) return std::nullopt;
   ReportRequestFrame read{in.varint(), RangeId{in.varint()}};
-  read.of_denials = in.ok() && !in.at_end();
-  if (read.of_denials && in.u8() != 1) return std::nullopt;
-  return finish(in, read);
+  if (!in.ok() || in.at_end()) return finish(in, read);
+  const auto subject = static_cast<ReportSubject>(in.u8());
+  read.of_denials = subject == ReportSubject::kDenials;
+  if (subject == ReportSubject::kTrace) read.trace = in.u32();
+  return read.of_denials || read.trace != 0 ? finish(in, read) : std::nullopt;
 }
 
 std::string ReportFrame::encode() const {
@@ -57,10 +93,11 @@ std::string ReportFrame::encode() const {
     put_bytes(out, e.kind);
     put_bytes(out, e.text);
   }
+  if (has_details(r)) put_details(out, r);
   return out;
 }
 
-// Bytes behind the events are those of a later version.
+// Bytes behind the details, or in their place, are those of a later version.
 std::optional<ReportFrame> ReportFrame::decode(std::string_view frame) {
   Decoder in(frame);
   if (!expect(in, FrameKind::kReport)) return std::nullopt;
@@ -82,7 +119,22 @@ std::optional<ReportFrame> ReportFrame::decode(std::string_view frame) {
     e.kind = in.bytes();
     e.text = in.bytes();
   }
+  if (in.ok() && !in.at_end() && in.u8() == kReportDetails) get_details(in, r);
   return in.ok() ? std::optional(std::move(read)) : std::nullopt;
+}
+
+std::string TracedEntryFrame::encode() const {
+  std::string out = begin(FrameKind::kTracedEntry);
+  put_u32(out, trace);
+  for (const uint64_t n : {range.value, term.value, index.value}) put_varint(out, n);
+  return out;
+}
+
+std::optional<TracedEntryFrame> TracedEntryFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kTracedEntry)) return std::nullopt;
+  const TracedEntryFrame read{in.u32(), in.number<RangeIdTag>(), in.number<TermTag>(), in.number<LogIndexTag>()};
+  return read.trace != 0 && read.index.value != 0 ? finish(in, read) : std::nullopt;
 }
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// What a node tells an operator about one replica or about its denials, and the frames that ask for it
+// What a node tells about one replica, about its part in a trace or about its denials, and the frames that ask for it
 // (docs/internals/formats/peer.md).
 #pragma once
 
@@ -8,18 +8,23 @@
 #include <string_view>
 #include <vector>
 
+#include "base/trace_id.h"
 #include "base/types.h"
 
 namespace cairn::server {
 
 // The state of one replica. Its role and the kinds of its events are strings, so a node can pass on those that only a
-// later version knows.
+// later version knows. The part of a node in a trace is such a report too. It has the role "trace", and the steps of
+// the command as its events.
 struct ReplicaReport {
   struct Event {
     uint64_t seq = 0, time_ms = 0, last_ms = 0, count = 0;
     uint64_t term = 0;
     uint64_t to = 0, from = 0;  // The node at the other end of a message. 0: none.
     std::string kind, text;
+    uint64_t index = 0;  // The index in the log that the event is about, or 0.
+    // Only the step of a trace has the following fields. `at` is by the monotonic clock of its node.
+    uint64_t range = 0, at = 0, message = 0;
     friend bool operator==(const Event&, const Event&) = default;
   };
   NodeId node;
@@ -27,6 +32,12 @@ struct ReplicaReport {
   uint64_t term = 0, leader = 0;
   uint64_t first = 0, last = 0, commit = 0, applied = 0;  // These are indexes in the replica's log.
   std::vector<Event> events;
+  std::vector<uint64_t> terms = {};  // The terms of the newest entries in the log, which end with that of `last`.
+  // Only the part of a trace has the following fields.
+  Instant clock = 0;       // The monotonic clock of the node, when it made the report.
+  uint64_t dropped = 0;    // The steps that were beyond the limit.
+  bool under_way = false;  // The node expects further steps.
+  Instant heard_at = 0;    // When the report has arrived, by the clock of the node that has asked. It is not sent.
   friend bool operator==(const ReplicaReport&, const ReplicaReport&) = default;
 };
 
@@ -46,6 +57,7 @@ struct ReportRequestFrame {
   uint64_t request = 0;
   RangeId range;
   bool of_denials = false;  // The request asks for the node's ACL LOG, and `range` is unused.
+  TraceId trace = 0;        // The request asks for the node's part in this trace, and `range` is unused.
   std::string encode() const;
   static std::optional<ReportRequestFrame> decode(std::string_view frame);
 };
@@ -56,6 +68,16 @@ struct ReportFrame {
   std::vector<ReportedDenial> denials = {};  // A frame has denials only if it has no report.
   std::string encode() const;
   static std::optional<ReportFrame> decode(std::string_view frame);
+};
+
+// A leader sends this ahead of an append with an entry that holds writes of a traced command.
+struct TracedEntryFrame {
+  TraceId trace = 0;
+  RangeId range;
+  Term term;
+  LogIndex index;
+  std::string encode() const;
+  static std::optional<TracedEntryFrame> decode(std::string_view frame);
 };
 
 }  // namespace cairn::server

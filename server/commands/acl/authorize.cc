@@ -7,6 +7,7 @@
 
 #include "server/commands/acl/required_permissions.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/trace.h"
 #include "server/resp/number.h"
 
 namespace cairn::server::acl {
@@ -150,7 +151,7 @@ std::string sort_denial(std::string_view option) {
 }  // namespace
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
-  for (Invocation next = command; next.known() && next.has_arity(); next = look_up(next.argv.subspan(2))) {
+  for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {
     if (std::optional<Denial> denial = judge_alone(selectors, next, context)) return denial;
     if (next.spec->session != SessionCommand::kWith) break;
   }

@@ -50,7 +50,7 @@ class AccessContext {
   uint32_t selected_;
 };
 
-// Returns why the command is denied, or nothing if one selector allows it. CAIRN.WITH and CAIRN.ONCE are judged with
+// Returns why the command is denied, or nothing if one selector allows it. Prefixes such as CAIRN.WITH are judged with
 // the command behind them. A command that is unknown, or has the wrong number of arguments, is never denied here.
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context);
 

@@ -25,13 +25,14 @@ bool is_secret(Argv argv, size_t at) {
   if (at == 0) return false;
   if (is(0, "AUTH") || is(0, "MIGRATE")) return true;
   if (is(0, "HELLO")) return at >= 2;
-  // Another command stands behind their second word.
-  constexpr auto kQuoting = std::to_array<std::string_view>({"CAIRN.WITH", "CAIRN.ONCE", "COMMAND"});
+  // Another command stands behind their second word, or behind the first one of CAIRN.TRACE.
+  constexpr auto kQuoting = std::to_array<std::string_view>({"CAIRN.WITH", "CAIRN.ONCE", "CAIRN.TRACE", "COMMAND"});
   constexpr auto kWithSecrets = std::to_array<std::string_view>({"AUTH", "MIGRATE", "HELLO", "CONFIG", "ACL"});
   const auto is_one = [&](size_t place, const auto& names) {
     return std::ranges::any_of(names, [&](std::string_view name) { return is(place, name); });
   };
-  if (is_one(0, kQuoting)) return at >= 3 && (is_one(2, kWithSecrets) || is_one(2, kQuoting));
+  const size_t quoted = is(0, "CAIRN.TRACE") ? 1 : 2;
+  if (is_one(0, kQuoting)) return at > quoted && (is_one(quoted, kWithSecrets) || is_one(quoted, kQuoting));
   if (is(0, "CONFIG")) return at >= 3 && at % 2 == 1;
   return is(0, "ACL") && at >= 3 && (is(1, "SETUSER") || (is(1, "DRYRUN") && at > 3));
 }

@@ -26,6 +26,7 @@
 #include "server/commands/sorted_set/sorted_set_commands.h"
 #include "server/commands/stream/stream_commands.h"
 #include "server/commands/string/string_commands.h"
+#include "server/commands/trace.h"
 
 namespace cairn::server {
 namespace {
@@ -55,6 +56,7 @@ constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
     {"connection", kOnceCommands, kCrossRangeLevel},
+    {"connection", kTraceCommands, kEvictionLevel},
     {"generic", kSettleCommands, kSafetyLevel},
     {"server", kImportCommands, kTransferLevel},
     {"string", kSiblingCommands, kProtocolsLevel},

@@ -18,6 +18,16 @@ bool content(const consensus::Output& out) {
 storage::LogEntry stored(const consensus::Entry& entry) {
   return {entry.index, entry.term, static_cast<uint8_t>(entry.type), entry.time_ms, entry.payload};
 }
+
+[[gnu::noinline]] void trace_writes(const ReplicaState& replica, const consensus::Output& out) {
+  for (const consensus::LogOp& op : out.writes) {
+    const auto* append = std::get_if<consensus::AppendOp>(&op);
+    const auto* slot = std::get_if<consensus::PutSlotOp>(&op);
+    if (append != nullptr || slot != nullptr)
+      replica.traces.entries().written(replica.range, append != nullptr ? append->entry : slot->entry,
+                                       out.writes_up_to);
+  }
+}
 }  // namespace
 
 LogDriver::LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::unique_ptr<consensus::ReplicatedLog> core)
@@ -62,6 +72,8 @@ void LogDriver::write(const consensus::Output& out) {
     }
   }
   if (out.writes.empty()) return;
+  if (replica_.traces.entries().any()) [[unlikely]]
+    trace_writes(replica_, out);
   handed_out_.push_back({log.end(), out.writes_up_to});
   if (handed_out_.size() == 1) replica_.host.await_log(replica_.self);
 }
@@ -93,7 +105,9 @@ void LogDriver::record(const consensus::ProtocolEvent& event, uint64_t count) {
 // A convergent replica is the only voter of its log: its elections tell nothing.
 void LogDriver::record_events() {
   for (const consensus::ProtocolEvent& event : out_->protocol_events) {
-    if (!replica_.convergent()) record(event);
+    if (replica_.convergent()) continue;
+    record(event);
+    replica_.traces.add_range_event(replica_.range, event);
   }
   out_->protocol_events.clear();
 }
@@ -116,6 +130,8 @@ void LogDriver::carry_out() {
         gated_.push_back(std::move(gated));
       }
     }
+    if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
+      traced.committed(replica_.range, out.committed);
     owner_.committed(out.committed);
     for (const consensus::ReadReady& ready : out.reads) owner_.read_ready(ready);
     for (const consensus::NeedSnapshot& need : out.need_snapshot) replica_.host.need_snapshot(replica_.self, need);
@@ -147,6 +163,8 @@ void LogDriver::durable(LogPosition position) {
   if (!handed_out_.empty()) replica_.host.await_log(replica_.self);
   if (reached == durable_seq_) return;
   durable_seq_ = reached;
+  if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
+    traced.durable(replica_.range, reached);
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
     send_durable(std::move(gated_.front().envelope));
     gated_.pop_front();

@@ -20,6 +20,18 @@ uint64_t writer_of(const CommandCall& call) {
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
+[[gnu::noinline]] void follow_entry(const ReplicaState& replica, TraceId trace) {
+  replica.traces.entries().await(trace, replica.range, replica.leaderships, replica.convergent());
+}
+
+// Notes what the reply of a command without effects depends on. A convergent replica has no leadership to tell of.
+[[gnu::noinline]] void trace_read(const ReplicaState& replica, const ReplyTarget& target, bool leased, bool waits) {
+  if (waits) replica.trace_wait(target, "an earlier write to commit");
+  if (replica.convergent()) return;
+  if (!leased) replica.trace_wait(target, "a quorum to confirm that it still leads");
+  if (leased && !waits) replica.trace(target, {TraceStepKind::kLeaseValid});
+}
+
 }  // namespace
 namespace {
 // A convergent range removes only rows that are dead already.
@@ -60,6 +72,8 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add(call.target.node, call.target.id, text);
   gate_.add_write(call, text, order);
+  if (call.target.trace != 0) [[unlikely]]
+    follow_entry(replica_, call.target.trace);
   reply.rollback(reply_start);
   if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
 }
@@ -89,6 +103,8 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
   const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
   if (waits && connection.second != 0)
     (earlier != parked_reads_.end() ? earlier->second : parked_reads_[connection]) = seen_batch;
+  if (call.target.trace != 0) [[unlikely]]
+    trace_read(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {
     replica_.metrics.reads_by_lease.add_owned();
     return true;
@@ -195,6 +211,7 @@ void ProposalBatcher::propose_time() {
 void ProposalBatcher::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
   CAIRN_ASSERT(!in_log && !has_open());
   if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
+  if (call.target.trace != 0) follow_entry(replica_, call.target.trace);
   in_log = append(std::move(payload));
   in_log ? gate_.add_long(call, std::move(reply)) : refused_();
   replica_.log.carry_out();
@@ -215,6 +232,8 @@ bool ProposalBatcher::append(std::string payload) {
   const auto index =
       replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
   if (!index) return false;
+  if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
+    traced.proposed(replica_.range, replica_.leaderships, term, *index);
   replica_.write_receipts.proposed(*index, std::move(receipts));
   closed_round_ = replica_.last_round;
   pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/lifetime.h"
+#include "server/call/trace/trace_recorder.h"
 #include "server/replica/commit/load_sample.h"
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
@@ -27,6 +28,15 @@ struct ReplicaState {
   const consensus::ReplicatedLog& core() const { return log.core(); }
   bool convergent() const { return consensus::is_convergent(shape.keyspace_id); }
   void touch() const { host.touch(self); }
+  // These functions note a step of the call, if it is traced.
+  void trace(const ReplyTarget& target, const consensus::ProtocolEvent& event) const {
+    if (target.trace != 0) [[unlikely]]
+      traces.add(target.trace, range, event);
+  }
+  void trace_wait(const ReplyTarget& target, const char* for_what) const {
+    if (target.trace != 0) [[unlikely]]
+      traces.add_wait(target.trace, range, for_what);
+  }
 
   ReplicaHost& host;
   Replica& self;
@@ -40,6 +50,7 @@ struct ReplicaState {
   BlockingReceipts receipts;
   WriteReceipts write_receipts;
   const Loop& loop = host.loop();
+  TraceRecorder& traces = loop.traces();
   ReplicaMetrics& metrics = host.metrics();
   const std::shared_ptr<const SubscriberCounts> audience = host.audience();
   const Lifetime life = {};

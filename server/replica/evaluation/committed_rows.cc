@@ -59,6 +59,10 @@ bool FetchedRows::brought_together(const std::vector<storage::RowPage>& pages) c
   });
 }
 
+storage::Lookup CommittedRows::get_traced(std::string_view row_key, uint64_t hash) {
+  return traced_.get(tablet_, row_key, hash, fetched_ != nullptr && fetched_->row(row_key) != nullptr);
+}
+
 RowResult CommittedRows::get_fetched(std::string_view row_key) {
   if (const auto* row = fetched_ == nullptr ? nullptr : fetched_->row(row_key)) {
     if (!*row) return {RowState::kAbsent, {}};
@@ -77,6 +81,7 @@ RowState CommittedRows::miss(const storage::RowPage& page) {
 }
 
 bool CommittedRows::scan_memory(const storage::RowPage& page, const RowVisit& visit) {
+  if (traced_.explains()) traced_.scan(tablet_);
   const bool bounded = page.rows_max != ~0ull || page.bytes_max != ~0ull;
   return bounded ? tablet_.scan(page, visit) : tablet_.scan(page.prefix, page.start_after, visit);
 }

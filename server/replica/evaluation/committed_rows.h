@@ -13,6 +13,7 @@
 #include "base/checksum.h"
 #include "server/commands/rows/row_view.h"
 #include "server/replica/evaluation/retention.h"
+#include "server/replica/evaluation/traced_reads.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -60,10 +61,12 @@ class CommittedRows {
   void end() {
     fetched_ = nullptr;
     pins_.clear();
+    traced_.end();
   }
+  TracedReads& traced() { return traced_; }
   RowResult get(std::string_view row_key) { return get(row_key, hash64(row_key)); }
   [[gnu::always_inline]] RowResult get(std::string_view row_key, uint64_t hash) {
-    storage::Lookup found = tablet_.get_hashed(row_key, hash);
+    storage::Lookup found = traced_.explains() ? get_traced(row_key, hash) : tablet_.get_hashed(row_key, hash);
     if (found.state == storage::Lookup::State::kNeedsDisk) return get_fetched(row_key);
     if (found.pin) pins_.push_back(std::move(found.pin));
     return found.state == storage::Lookup::State::kFound ? RowResult{RowState::kFound, found.value} : RowResult();
@@ -84,6 +87,7 @@ class CommittedRows {
   }
 
  private:
+  [[gnu::cold]] storage::Lookup get_traced(std::string_view row_key, uint64_t hash);
   RowResult get_fetched(std::string_view row_key);
   RowState miss(const storage::RowPage& page);
   bool scan_memory(const storage::RowPage& page, const RowVisit& visit);
@@ -91,6 +95,7 @@ class CommittedRows {
   storage::Tablet& tablet_;
   const FetchedRows* fetched_ = nullptr;
   storage::FetchRequest missing_;
+  TracedReads traced_;
   bool only_memory_ = false;
   size_t large_missing_ = 0;  // of its pages, those that may be large
   std::vector<std::shared_ptr<const void>> pins_;

@@ -97,6 +97,7 @@ class Evaluator final : private ReplicaView {
   Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
     return run(call, reply, now_ms, nullptr, false);
   }
+  TracedReads& traced_reads() { return committed_.traced(); }  // Begin it just before an evaluation.
   // After an evaluation without a reply, the take function for its outcome prepares `state` for the next evaluation.
   storage::FetchRequest take_missing(EvaluationState& state);
   uint64_t take_chunks(EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.

@@ -30,6 +30,7 @@ class FollowerView final : public ReadOnlyView {
   bool leader_wanted() const {
     return needs_leader_ || work.exceeded() || (rows_.fetched() != nullptr && rows_.fetched()->too_large());
   }
+  TracedReads& traced_reads() { return rows_.traced(); }
   storage::FetchRequest take_missing() { return rows_.take_missing(); }
 
   RowResult get(std::string_view row_key) override {

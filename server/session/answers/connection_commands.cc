@@ -11,6 +11,7 @@
 #include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/traced_command.h"
 #include "server/session/users/access_guard.h"
 
 namespace cairn::server {
@@ -195,6 +196,11 @@ void refuse_once(const ConnectionCall& call) {
   call.reply.error("ERR CAIRN.ONCE stands once before a command, and behind CAIRN.WITH");
 }
 
+void refuse_trace(const ConnectionCall& call) {
+  const std::string_view error = trace_objection({&call.spec, nullptr, call.argv}, call.client, call.sink);
+  call.reply.error(error.empty() ? kMisplacedTrace : error);
+}
+
 constexpr ConnectionCommand kConnectionAnswers[] = {
     {"ASKING", asking},
     {"AUTH", auth},
@@ -210,6 +216,7 @@ constexpr ConnectionCommand kConnectionAnswers[] = {
     {"UNWATCH", unwatch},
     {"CAIRN.CONSISTENCY", answer_consistency},
     {"CAIRN.ONCE", refuse_once},
+    {"CAIRN.TRACE", refuse_trace},
     {"CAIRN.WITH", refuse_with},
 };
 

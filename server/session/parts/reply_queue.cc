@@ -53,7 +53,7 @@ uint64_t ReplyQueue::open(size_t request_bytes) {
 
 std::string& ReplyQueue::immediate() {
   if (muted_) return unheard_;
-  if (count_ == 0) return output_;
+  if (count_ == 0) return *output_;
   const uint64_t last = head_ + count_ - 1;
   // Behind a reply that is waiting and complete there is room for more.
   if (!at(last).done || at(last).parent != kNoParent) {
@@ -135,13 +135,13 @@ void ReplyQueue::take_part(Gathering& scatter, std::string& bytes, uint64_t pare
 [[gnu::always_inline]] inline void ReplyQueue::drain() {
   while (count_ > 0 && at(head_).done) {
     Slot& slot = at(head_);
-    if (output_.empty() && slot.bytes.size() > kSlotBytesKept) {
-      output_.swap(slot.bytes);
+    if (output_->empty() && slot.bytes.size() > kSlotBytesKept) {
+      output_->swap(slot.bytes);
     } else if (!slot.bytes.empty()) {
-      put_raw(output_, slot.bytes);
+      put_raw(*output_, slot.bytes);
     }
     if (!pushes_.empty() && pushes_.begin()->first == head_) [[unlikely]] {
-      output_.append(pushes_.begin()->second);
+      output_->append(pushes_.begin()->second);
       reply_bytes_ -= pushes_.begin()->second.size();
       pushes_.erase(pushes_.begin());
     }

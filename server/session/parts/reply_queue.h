@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/types.h"
@@ -53,10 +54,12 @@ class ReplyObserver {
 class ReplyQueue {
  public:
   // `observer` outlives this.
-  ReplyQueue(std::string& output, ReplyObserver& observer) : output_(output), observer_(observer) {}
+  ReplyQueue(std::string& output, ReplyObserver& observer) : output_(&output), observer_(observer) {}
 
   // Replies of commands opened from now on are not sent (CLIENT REPLY).
   void set_muted(bool muted) { muted_ = muted; }
+  // Replies leave into `output` from now on. Returns where they have gone so far. Requires: empty().
+  std::string* exchange_output(std::string* output) { return std::exchange(output_, output); }
   // The trace of an open reply, to be filled in. It keeps its memory. Requires: is_open().
   CommandTrace& trace(uint64_t sequence) { return at(sequence).trace; }
 
@@ -82,7 +85,7 @@ class ReplyQueue {
   // just opened.
   std::string& target(uint64_t sequence) {
     Slot& slot = at(sequence);
-    return sequence == head_ && slot.parent == kNoParent && !slot.muted ? output_ : slot.bytes;
+    return sequence == head_ && slot.parent == kNoParent && !slot.muted ? *output_ : slot.bytes;
   }
   // The reply of `sequence` is complete in its target.
   void finish(uint64_t sequence);
@@ -129,7 +132,7 @@ class ReplyQueue {
   void merge(uint64_t parent, Instant when);
   void tell(Slot& slot, std::string_view reply, Instant when);
 
-  std::string& output_;
+  std::string* output_;
   ReplyObserver& observer_;
   bool muted_ = false;
   std::string unheard_;  // where a muted reply is written

@@ -6,6 +6,7 @@
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/search/definition.h"
+#include "server/commands/trace.h"
 
 namespace cairn::server {
 namespace {
@@ -121,9 +122,7 @@ std::optional<acl::Denial> AccessGuard::authorize(const Invocation& command) con
   const Transaction& transaction = client_.transaction;
   std::optional<acl::Denial> denial = authorize(user, command, transaction.selected().value_or(client_.selected));
   if (denial || !transaction.open()) return denial;
-  Invocation inner = command;
-  while (inner.spec != nullptr && inner.spec->session == SessionCommand::kWith && inner.argv.size() > 2)
-    inner = look_up(inner.argv.subspan(2));
+  const Invocation inner = without_prefixes(command);
   if (inner.spec == nullptr || inner.spec->session != SessionCommand::kExec) return std::nullopt;
   std::vector<std::string_view> words;
   for (const QueuedCommand& queued : transaction.commands()) {

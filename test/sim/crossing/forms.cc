@@ -4,6 +4,7 @@
 #include <array>
 
 #include "test/sim/crossing/command_draw.h"
+#include "test/sim/crossing/trace_reply.h"
 
 namespace cairn::sim::crossing {
 namespace {
@@ -18,6 +19,17 @@ std::vector<Words> with_level(const Commands& commands, const Manner& manner) {
   std::vector<Words> all = as_they_are(commands, manner);
   if (manner.level.empty()) return all;
   for (Words& words : all) words.insert(words.begin(), {"CAIRN.WITH", std::string(manner.level)});
+  return all;
+}
+
+bool can_be_traced(const Command& command) { return command.spec().place != server::CommandPlace::kConnection; }
+
+// Some later commands are left as they are, so that traced commands and others follow each other.
+std::vector<Words> with_traces(const Commands& commands, const Manner& manner) {
+  std::vector<Words> all = as_they_are(commands, manner);
+  for (size_t i = 0; i < all.size(); ++i) {
+    if ((i < 2 || i % 2 == 1) && can_be_traced(commands[i])) all[i].insert(all[i].begin(), "CAIRN.TRACE");
+  }
   return all;
 }
 
@@ -72,6 +84,7 @@ constexpr auto kForms = std::to_array<Form>({
     {.name = "CAIRN.ONCE", .unit = Form::Unit::kCommand, .wrap = &with_token<as_they_are>, .once = true},
     {.name = "CAIRN.ONCE EXEC", .unit = Form::Unit::kAtomic, .wrap = &with_token<in_multi>, .once = true},
     {.name = "half-close", .unit = Form::Unit::kPipeline, .wrap = &as_they_are, .closes = true},
+    {"CAIRN.TRACE", Form::Unit::kPipeline, &with_traces},
 });
 }  // namespace
 
@@ -85,6 +98,9 @@ Outcome perform(Connection& connection, const Form& form, const Commands& comman
   if (form.closes) connection.close_sending_side();
   Outcome outcome;
   while (outcome.sent.size() < sent.size()) outcome.sent.push_back(connection.receive());
+  for (size_t i = 0; form.wrap == &with_traces && i < sent.size(); ++i) {
+    if (sent[i] != commands[i].words()) outcome.sent[i] = TraceReply::of(outcome.sent[i]).reply;
+  }
   if (form.unit != Form::Unit::kAtomic) return {outcome.sent, outcome.sent};
   if (form.selects && !outcome.sent.back().items.empty())
     outcome.sent.push_back(Reply(outcome.sent.back().items.back()));

@@ -4,6 +4,9 @@
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
+namespace {
+constexpr uint8_t kTracedNoteBit = 0x80;  // With this bit in its kind, a note has the id of a trace next.
+}  // namespace
 
 void NotesFrame::begin(std::string& out, Incarnation to_life, uint64_t clock) {
   put_u8(out, static_cast<uint8_t>(FrameKind::kConvergent));
@@ -12,7 +15,8 @@ void NotesFrame::begin(std::string& out, Incarnation to_life, uint64_t clock) {
 }
 
 void NotesFrame::add(std::string& out, const Note& note) {
-  put_u8(out, static_cast<uint8_t>(note.kind));
+  put_u8(out, static_cast<uint8_t>(note.kind) | (note.trace != 0 ? kTracedNoteBit : 0));
+  if (note.trace != 0) put_u32(out, note.trace);
   for (const uint64_t number : {note.id, note.range.value, note.epoch, note.sequence, note.number})
     put_varint(out, number);
   put_bytes(out, note.key);
@@ -24,7 +28,10 @@ std::optional<NotesFrame> NotesFrame::decode(std::string_view frame) {
   if (!expect(in, FrameKind::kConvergent)) return std::nullopt;
   NotesFrame decoded{in.number<IncarnationTag>(), in.u64(), {}};
   while (!in.at_end()) {
-    Note& note = decoded.notes.emplace_back(Note{static_cast<Note::Kind>(in.u8())});
+    const uint8_t kind = in.u8();
+    Note& note = decoded.notes.emplace_back(Note{static_cast<Note::Kind>(kind & ~kTracedNoteBit)});
+    if ((kind & kTracedNoteBit) != 0) note.trace = in.u32();
+    if ((kind & kTracedNoteBit) != 0 && note.trace == 0) in.fail();
     for (uint64_t* number : {&note.id, &note.range.value, &note.epoch, &note.sequence, &note.number})
       *number = in.varint();
     note.key = in.bytes();

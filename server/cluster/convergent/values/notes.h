@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/trace_id.h"
 #include "base/types.h"
 
 namespace cairn::server {
@@ -36,7 +37,8 @@ struct Note {
   uint64_t number = 0;
   std::string_view key = {};
   std::string_view body = {};
-  uint64_t id = 0;  // The number of the request, which its answer repeats.
+  uint64_t id = 0;    // The number of the request, which its answer repeats.
+  TraceId trace = 0;  // It is sent only if it is not 0, which needs kEvictionLevel.
 
   bool is_answer() const { return kind <= Kind::kRefused; }
   bool refused() const { return kind == Kind::kRefused; }

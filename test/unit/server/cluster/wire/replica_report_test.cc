@@ -20,3 +20,15 @@ TEST_CASE("a replica's report comes back from its frame, also with more behind i
   CHECK(!ReportRequestFrame::decode(frame));
   CHECK(ReportRequestFrame::decode(ReportRequestFrame{5, {9}}.encode()).value().range == RangeId{9});
 }
+
+TEST_CASE("the steps of a trace come back from their frame, and the frames of a trace refuse the id 0") {
+  ReplicaReport part{.node = {2}, .role = "trace", .events = {{.kind = "arrived", .text = "gets the entry"}}};
+  part.events[0].index = part.events[0].range = part.events[0].at = part.events[0].message = 7;
+  part.terms = {1, 2};
+  part.clock = part.dropped = 9;
+  part.under_way = true;
+  CHECK(ReportFrame::decode(ReportFrame{5, part}.encode() + "later").value().report == part);
+  CHECK(ReportRequestFrame::decode(ReportRequestFrame{5, {}, false, 77}.encode()).value().trace == 77);
+  CHECK(TracedEntryFrame::decode(TracedEntryFrame{77, {3}, {4}, {5}}.encode()).value().index == LogIndex{5});
+  CHECK(!TracedEntryFrame::decode(TracedEntryFrame{0, {3}, {4}, {5}}.encode()));
+}

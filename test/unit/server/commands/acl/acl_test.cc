@@ -56,6 +56,7 @@ TEST_CASE("a key needs the rights that its command uses") {
   CHECK(denied("+@all ~a", "MEMORY USAGE b") == "key b");
   CHECK(denied("(+get ~a) (+set ~b)", "GET b") == "key b");
   CHECK(denied("+@all ~a", "CAIRN.WITH ALL CAIRN.ONCE t SET b 1") == "key b");
+  CHECK(denied("+@all ~a", "CAIRN.TRACE CAIRN.WITH ALL GET b") == "key b");
   CHECK(denied("+get ~a", "CAIRN.WITH ALL GET a") == "command cairn.with");
 }
 

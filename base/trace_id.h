@@ -1,0 +1,10 @@
+// The name under which all nodes note the steps of one traced command.
+#pragma once
+
+#include <cstdint>
+
+namespace cairn {
+
+using TraceId = uint32_t;  // The client's node draws it at random. 0 means that nobody traces.
+
+}  // namespace cairn

@@ -1,0 +1,77 @@
+#include "server/call/trace/trace_recorder.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+
+namespace cairn::server {
+
+TraceRecorder::Trace& TraceRecorder::open(TraceId trace) {
+  CAIRN_ASSERT(trace != 0);
+  if (traces_.size() >= kTracesMax && !traces_.contains(trace)) {
+    const auto idle_since = [](const auto& entry) { return entry.second.own ? kNever : entry.second.steps.back().at; };
+    traces_.erase(std::ranges::min_element(traces_, {}, idle_since));
+  }
+  return traces_[trace];
+}
+
+void TraceRecorder::begin(TraceId trace) {
+  add(trace, {}, {TraceStepKind::kReceived});
+  traces_.at(trace).own = true;
+}
+
+void TraceRecorder::add(TraceId trace, RangeId range, const consensus::ProtocolEvent& event, MessageId message) {
+  Trace& known = open(trace);
+  if (known.steps.size() >= kStepsMax && event.kind != TraceStepKind::kAnswered) {
+    ++known.dropped;
+    return;
+  }
+  known.steps.push_back({now(), range, event, message});
+}
+
+// A command that waits is tried every few milliseconds, and that is one wait.
+void TraceRecorder::add_wait(TraceId trace, RangeId range, const char* for_what) {
+  if (const Trace* known = find(trace)) {
+    for (const Step& step : known->steps | std::views::reverse) {
+      if (step.event.kind != TraceStepKind::kWaits) break;
+      if (step.range == range && std::string_view(step.event.why) == for_what) return;
+    }
+  }
+  add(trace, range, {.kind = TraceStepKind::kWaits, .why = for_what});
+}
+
+void TraceRecorder::add_arrival(TraceId trace, RangeId range, NodeId from, const char* what, MessageId message) {
+  add(trace, range, {.kind = TraceStepKind::kArrived, .node = from, .why = what}, message);
+}
+
+void TraceRecorder::add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request) {
+  const std::vector<Step>& steps = open(trace).steps;
+  const auto arrival = std::ranges::find_if(steps, [&](const Step& step) {
+    return step.event.kind == TraceStepKind::kArrived && step.event.node == to &&
+           step.message == message_id(TracedMessage::kCommand, request);
+  });
+  add(trace, arrival != steps.end() ? arrival->range : RangeId(), {kind, to},
+      message_id(TracedMessage::kReply, request));
+}
+
+void TraceRecorder::add_range_event(RangeId range, const consensus::ProtocolEvent& event) {
+  if (range.value == 0) return;
+  for (const auto& [id, trace] : traces_) {
+    if (std::ranges::find(trace.steps, range, &Step::range) != trace.steps.end()) add(id, range, event);
+  }
+}
+
+const TraceRecorder::Trace* TraceRecorder::find(TraceId trace) const {
+  const auto found = traces_.find(trace);
+  return found == traces_.end() ? nullptr : &found->second;
+}
+
+void TraceRecorder::tick() {
+  entries_.forget_finished();
+  std::erase_if(traces_, [this](const auto& entry) {
+    return !entry.second.own && now() >= entry.second.steps.back().at + kKeptFor;
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// The command of a connection that runs behind CAIRN.TRACE. Its reply is held back until its steps are collected.
+#pragma once
+
+#include <string>
+
+#include "base/trace_id.h"
+#include "server/call/command_sink.h"
+#include "server/session/parts/client_state.h"
+#include "server/session/parts/reply_queue.h"
+
+namespace cairn::server {
+
+inline constexpr std::string_view kMisplacedTrace =
+    "ERR CAIRN.TRACE stands once, before all other prefixes; in a transaction only before EXEC";
+
+// Returns the error for a CAIRN.TRACE that cannot trace its command, or nothing. Requires: is_prefix(trace).
+std::string_view trace_objection(const Invocation& trace, const ClientState& client, CommandSink& sink);
+
+// Invariant: a traced command runs alone. So all that the ReplyQueue gives out meanwhile is its reply, and pushes that
+// follow this reply.
+// Thread safety: none; part of its session.
+class TracedCommand {
+ public:
+  TracedCommand(const ClientState& client, SessionHub& hub, ReplyQueue& replies)
+      : client_(client), hub_(hub), replies_(replies) {}
+
+  TraceId id() const { return id_; }  // Returns 0 unless a traced command waits for its reply.
+  // Returns an error if the node traces too much already. Requires: the ReplyQueue is empty.
+  std::string_view begin();
+  void dispatched();       // The session has sent the command on its way, or has answered it.
+  void end_if_answered();  // Call this whenever a reply may have become complete.
+
+ private:
+  const ClientState& client_;
+  SessionHub& hub_;
+  ReplyQueue& replies_;
+  TraceId id_ = 0;
+  bool dispatching_ = false;
+  std::string held_;
+  std::string* output_ = nullptr;  // The output of the ReplyQueue, while `held_` stands in for it.
+};
+
+}  // namespace cairn::server
