@@ -129,6 +129,17 @@ def switches(workspace):
     expect("no lab answers" in lab("kill", 1, code=1), "a plain demo has switches")
 
 
+def added_node(workspace):
+    lab = Lab(workspace.sub("demo"), "--sharding", "whole", port=free_base(5, lab=True))
+    with socket.create_server(("127.0.0.1", lab.port + 3)):
+        expect(str(lab.port + 3) in lab("add", code=1), "a taken port")
+    expect(lab("add").startswith("added node 4 "), "the effect of `add`")
+    wait_for(lambda: lab.run(4, "SET", "k", "by the new node") == b"OK", "a write through node 4")
+    expect(lab("cut", 4) == "cut 3 links between node 4 and the others\n", "the links of node 4")
+    pid = lab.pid(4)
+    expect(lab.stop() == 0 and gone(pid), "the added node outlives the demo")
+
+
 def slips(lab):
     for words, said in ((("kill", 7), "the nodes are 1, 2, 3"), (("kill", "one"), "whole number"), (("kill",), "node"),
                         (("kil", 1), "cairnd lab kill"), (("cut", "esat"), "the sites are east, west"),
@@ -150,6 +161,10 @@ def guards(workspace):
     for method, path, status in (("GET", "nodes/1/kill", 405), ("POST", "delay", 400), ("POST", "delay?ms=1001", 400),
                                  ("POST", "cut?a=%ff", 400), ("POST", "cut?a=1&c=2", 400), ("POST", "nodes/0/kill", 404)):
         expect(ask(lab.page, method, "/v1/lab/" + path, None, known).status == status, path)
+    for node, call, headers, status in ((1, {"path": "/v1/version"}, {}, 401), (7, {"path": "/v1/version"}, known, 404), (1, {"path": "/metrics"}, known, 400),
+                                        (1, {"path": "/v1/version HTTP/1.1"}, known, 400), (1, {"path": "/v1/version"}, known, 200)):
+        passed = ask(lab.page, "POST", "/v1/lab/nodes/%d/call" % node, json.dumps({"method": "GET", **call}), {**headers, "Content-Type": "application/json"})
+        expect(passed.status == status and (status != 200 or passed.json()["status"] == 200), "the call %s: %s" % (call, passed.body))
     expect("CAIRN_ADMIN__TOKEN" in lab("status", code=2), "a command without the token")
     for path in ("/v1/lab/nodes/1/kill", "/v1/lab/cut?a=1", "/v1/lab"):
         expect(ask(lab.admin(), "POST", path, None, known).status == 404, "a node has " + path)
@@ -252,7 +267,7 @@ def page(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (switches, guards, refused_labs, page):
+    for check in (switches, added_node, guards, refused_labs, page):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
 

@@ -73,7 +73,7 @@ bool wait_for_writes(LabCluster& rig) {
   return false;
 }
 
-int watch_demo(const DemoClusterDirectory& files, LabCluster& rig) {
+int watch_demo(DemoClusterDirectory& files, LabCluster& rig) {
   if (const auto started = rig.start(introduce_node); !started) return refuse_demo(started.error());
   if (rig.first_dead() == nullptr && !LabCluster::interrupted()) suggest_first_steps(files, rig);
   if (LabCluster::interrupted() || !wait_for_writes(rig)) {

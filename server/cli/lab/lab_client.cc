@@ -145,6 +145,8 @@ void add_lab_switch_commands(CliTable& table) {
        lab_node_command("lab pause", "freeze a node; its connections stay open"),
        lab_node_command("lab resume", "let a paused node go on"),
        lab_node_command("lab start", "start a dead node again"),
+       lab_command("lab add", "start one more node, which joins the cluster", {},
+                   [](const OperatorCall& call) { return throw_lab_switch(call, "/v1/lab/nodes"); }),
        lab_link_command("lab cut", "cut the links between two nodes or sites",
                         {{"a", "SIDE", "a node or a site", true}, other}),
        lab_link_command("lab delay", "delay links, in each direction",

@@ -6,6 +6,8 @@
 
 #include "server/admin/openapi.h"
 #include "server/cli/lab/lab_views.h"
+#include "server/cli/lab/node_calls.h"
+#include "server/http/embedded.h"
 #include "server/http/file_route.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_server.h"
@@ -30,13 +32,33 @@ Route lab_route(std::string_view method, std::string_view path, std::string_view
           .run = std::move(run)};
 }
 
+constexpr std::string_view kLabScript = "text/javascript; charset=utf-8";
+
+Route lab_module_route() {
+  return {.method = "GET",
+          .path = "/lab/{module}",
+          .id = "getLabModule",
+          .summary = "A script of the lab's page",
+          .access = Access::kOpen,
+          .runs_on = RunsOn::kAdminThread,
+          .parameters = {{.name = "module", .help = "name of a script", .example = "drawing.js"}},
+          .body = {},
+          .answers = {{200, kLabScript, "", "The file"}, {404, kProblemJson, "Problem", "No such script"}},
+          .run = [](const CallPointer& call, const AdminDone& done) {
+            const std::string& name = *call->text("module");
+            const auto content = name.ends_with(".js") ? embedded_file("cli/lab/page/" + name) : "";
+            if (!content.empty()) return done(file_reply(*call, kLabScript, content));
+            done(Problem{.status = 404, .detail = "no such script", .field = "module"}.reply());
+          }};
+}
+
 void add_lab_files(RouteTable& table) {
-  constexpr std::string_view kScript = "text/javascript; charset=utf-8", kStyle = "text/css; charset=utf-8";
+  constexpr std::string_view kScript = kLabScript, kStyle = "text/css; charset=utf-8";
   table.push_back(file_route("/", "getLab", "text/html; charset=utf-8", "cli/lab/page/lab.html"));
   table.push_back(file_route("/lab.css", "getLabStyle", kStyle, "cli/lab/page/lab.css"));
   table.push_back(file_route("/lab.js", "getLabScript", kScript, "cli/lab/page/lab.js"));
   table.push_back(file_route("/console.css", "getConsoleStyle", kStyle, "admin/console/console.css"));
-  table.push_back(file_route("/drawing.js", "getLabDrawing", kScript, "cli/lab/page/drawing.js"));
+  table.push_back(lab_module_route());
   table.push_back(file_route("/console/api.js", "getConsoleApi", kScript, "admin/console/api.js"));
   table.push_back(file_route("/console/page.js", "getConsoleParts", kScript, "admin/console/page.js"));
   table.push_back(file_route("/console/text.js", "getConsoleText", kScript, "admin/console/text.js"));
@@ -93,11 +115,16 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
   add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Ends cuts and delays; without sides, all");
 }
 
-RouteTable lab_routes(LabCluster& rig, LabStatusCache& views, const LabServer::Say& say) {
+RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCache& views, const LabServer::Say& say) {
   RouteTable table;
   add_lab_files(table);
   add_node_switches(table, rig, say);
   add_link_switches(table, rig, say);
+  add_node_call_route(table, rig);
+  table.push_back(lab_route("POST", "/v1/lab/nodes", "addNode", "Starts one more node", {},
+                            [&rig, &files, say](const CallPointer&, const AdminDone& done) {
+                              done(switch_reply(rig.add_node(files), say));
+                            }));
   table.push_back(
       lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
                 [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(lab_switches(rig))); }));
@@ -127,10 +154,10 @@ GuardOptions lab_guard(const DemoClusterDirectory& files) {
 }  // namespace
 
 struct LabServer::Parts {
-  Parts(LabCluster& rig, const DemoClusterDirectory& files, const Say& say)
+  Parts(LabCluster& rig, DemoClusterDirectory& files, const Say& say)
       : views(rig),
         guard(lab_guard(files)),
-        router(lab_routes(rig, views, say), rig.executor()),
+        router(lab_routes(rig, files, views, say), rig.executor()),
         server(rig.loop(),
                [this](AdminRequest request, AdminDone done) { handle(std::move(request), std::move(done)); }) {}
 
@@ -147,7 +174,7 @@ struct LabServer::Parts {
   bool closed = false;
 };
 
-LabServer::LabServer(LabCluster& rig, const DemoClusterDirectory& files, const Say& say)
+LabServer::LabServer(LabCluster& rig, DemoClusterDirectory& files, const Say& say)
     : parts_(std::make_unique<Parts>(rig, files, say)) {}
 LabServer::~LabServer() = default;
 

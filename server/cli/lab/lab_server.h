@@ -14,7 +14,7 @@ namespace cairn::server {
 class LabServer {
  public:
   using Say = std::function<void(const std::string&)>;  // Gets a line that describes each injected fault or repair.
-  LabServer(LabCluster& rig, const DemoClusterDirectory& files, const Say& say);
+  LabServer(LabCluster& rig, DemoClusterDirectory& files, const Say& say);
   ~LabServer();
   LabServer(const LabServer&) = delete;
   LabServer& operator=(const LabServer&) = delete;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 #include <yaml-cpp/yaml.h>
 
+#include <algorithm>
 #include <cstring>
 #include <ctime>
 #include <fstream>
@@ -183,6 +184,41 @@ Result<void> DemoClusterDirectory::write_file(unsigned i) const {
     return wrong_demo(checked.error().message);
   }
   return {};
+}
+
+Result<DemoNode> DemoClusterDirectory::add_node() {
+  if (count_ >= kLabNodesMax)
+    return Error{ErrorCode::kUnavailable, fmt::format("a lab has at most {} nodes", kLabNodesMax)};
+  const unsigned port = port_ + count_, number = count_ + 1;
+  for (const unsigned needed : {port, port + kDemoPeerPorts, port + kDemoAdminPorts, port + kDemoLabPorts + 1}) {
+    if (needed > UINT16_MAX || !is_free(needed))
+      return Error{ErrorCode::kInUse, fmt::format("a further node needs {}, which is not free", on_loopback(needed))};
+  }
+  const auto nodes_in_site = [this](const DemoNode& node) {
+    return std::ranges::count(nodes_, node.site, &DemoNode::site);
+  };
+  const std::string site = std::ranges::min_element(nodes_, {}, nodes_in_site)->site;
+  std::error_code error;
+  fs::create_directories(file(number).parent_path(), error);
+  Result<void> made = wrong_demo(file(number).string() + ": cannot be written");
+  try {
+    const YAML::Node root = YAML::LoadFile(file(1).string());
+    set_yaml(root, "data_dir", "data");
+    set_yaml(root, "log.file", "log");
+    set_yaml(root, nodes_.front().tls ? "client.tls_listen" : "client.listen", on_loopback(port));
+    set_yaml(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
+    set_yaml(root, "admin.listen", on_loopback(port + kDemoAdminPorts));
+    if (!site.empty()) set_yaml(root, "cluster.zone", site);
+    if (std::ofstream(file(number)) << root << "\n" << std::flush) made = read_node(number);
+  } catch (const YAML::Exception& e) {
+    made = wrong_demo(file(1).string() + ": " + e.what());
+  }
+  if (!made) {
+    fs::remove(file(number), error);
+    return made.error();
+  }
+  count_ = number;
+  return nodes_.back();
 }
 
 // The nodes inherit the environment: what it says holds for all of them.

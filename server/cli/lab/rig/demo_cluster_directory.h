@@ -52,6 +52,8 @@ class DemoClusterDirectory {
   DemoClusterDirectory& operator=(const DemoClusterDirectory&) = delete;
 
   Result<void> prepare();  // Fails with kInUse if a port is taken, and with kInvalidArgument for wrong options.
+  // Makes the configuration of one more node of a lab, in the site that has the fewest nodes.
+  Result<DemoNode> add_node();
 
   const DemoOptions& options() const { return options_; }
   const std::filesystem::path& dir() const { return dir_; }

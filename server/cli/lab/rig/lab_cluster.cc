@@ -48,19 +48,21 @@ struct LabCluster::Runtime {
 LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
     : files_(files),
       ended_(std::move(ended)),
-      runtime_(std::make_unique<Runtime>(files.options().lab ? 2 * files.nodes().size() + 1 : 2)) {
+      runtime_(std::make_unique<Runtime>(files.options().lab ? kLabNodesMax + kLabCallsMax : 2)) {
   struct sigaction action {};
   action.sa_handler = on_interrupt;
   ::sigaction(SIGINT, &action, nullptr);
   ::sigaction(SIGTERM, &action, nullptr);
-  for (const DemoNode& place : files.nodes()) {
-    const size_t i = nodes_.size();
-    nodes_.push_back({.place = place, .number = i + 1});
-    if (!files.options().lab) continue;
-    nodes_[i].relay = std::make_unique<FaultInjectingProxy>(
-        context(), runtime_->clock, [this, i](uint64_t dialler) { return links_.between(dialler, nodes_[i].number); });
-  }
+  for (const DemoNode& place : files.nodes()) enlist(place, nodes_.size() + 1);
   watch();
+}
+
+void LabCluster::enlist(const DemoNode& place, uint64_t number) {
+  const size_t i = nodes_.size();
+  nodes_.push_back({.place = place, .number = number});
+  if (!files_.options().lab) return;
+  nodes_[i].relay = std::make_unique<FaultInjectingProxy>(
+      context(), runtime_->clock, [this, i](uint64_t dialler) { return links_.between(dialler, nodes_[i].number); });
 }
 
 LabCluster::~LabCluster() {
@@ -188,6 +190,18 @@ Result<std::string> LabCluster::switch_node(NodeSwitch what, uint64_t number) {
                     : state == State::kPaused ? "is paused: resume it first"
                                               : "is dead: start it first";
   return Error{ErrorCode::kUnavailable, fmt::format("node {} {}", number, why)};
+}
+
+// The cluster numbers its nodes in the order in which they join. So only one may be on its way in.
+Result<std::string> LabCluster::add_node(DemoClusterDirectory& files) {
+  if (joined_as(nodes_.back().place) == 0)
+    return Error{ErrorCode::kUnavailable, fmt::format("node {} has not joined yet", nodes_.back().number)};
+  CAIRN_TRY(const DemoNode place, files.add_node());
+  const uint64_t number = std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1;
+  enlist(place, number);
+  links_.add_node(number, place.site);
+  CAIRN_TRY_VOID(spawn(nodes_.back()));
+  return fmt::format("added node {} (pid {})", number, nodes_.back().process.pid());
 }
 
 Result<std::string> LabCluster::change_links(const LinkChange& change) {

@@ -23,6 +23,8 @@ struct RigNode {
   std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the cluster can inject link faults.
 };
 
+inline constexpr size_t kLabCallsMax = 16;  // The page of a lab has at most so many calls to nodes under way.
+
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
 
 int rig_exit_code(const Error& error);
@@ -52,6 +54,8 @@ class LabCluster {
   // if its present state does not allow the change.
   Result<std::string> switch_node(NodeSwitch what, uint64_t number);
   Result<std::string> change_links(const LinkChange& change);
+  // Starts one more node of a lab, which joins the cluster. `files` are those of the constructor.
+  Result<std::string> add_node(DemoClusterDirectory& files);
 
   // Calls the admin API of a node on another thread, because the answer may depend on the proxies that this thread
   // runs.
@@ -68,6 +72,7 @@ class LabCluster {
 
  private:
   struct Runtime;
+  void enlist(const DemoNode& place, uint64_t number);
   Result<void> spawn(RigNode& node);
   void disconnect(RigNode& node);
   void watch();

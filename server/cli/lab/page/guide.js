@@ -1,0 +1,159 @@
+// Offers the experiments, runs one, and shows what to expect, each scene as it is recorded, and the finding.
+import { $, holding, make } from "/console/page.js";
+import { sentence } from "/console/text.js";
+import {
+  call,
+  callAny,
+  isFailure,
+  makeKeyspace,
+  NodeError,
+  replyText,
+  runningNodes,
+  snapshot,
+  until,
+} from "./cluster.js";
+import { compaction } from "./experiment_compaction.js";
+import { conflicts, staleRead } from "./experiment_convergent.js";
+import { growth } from "./experiment_growth.js";
+import { indexes } from "./experiment_indexes.js";
+import { lostTail, minority } from "./experiment_leaders.js";
+import { goLive, replay, setStill } from "./player.js";
+import { stillOf } from "./recording.js";
+import { isDisturbed, known, reasonOf, switchLinks, switchNode } from "./switches.js";
+import { chooseKeyspace, exclusively } from "./workbench.js";
+
+// An experiment has an `id`, a `topic`, a `title`, the text `expect`, and run(guide). That returns {held, text}:
+// whether the expectation has come true, and what was seen. It computes both from the replies of the cluster.
+const EXPERIMENTS = [minority, lostTail, staleRead, conflicts, growth, compaction, indexes];
+
+// The list of steps fills the column that has room.
+function showCards(guide, figure) {
+  $("guide").hidden = !guide;
+  $("figure-card").hidden = !figure;
+  const column = $(guide && !figure ? "stage" : "guide").parentElement;
+  if ($("steps-card").parentElement !== column) column.append($("steps-card"));
+}
+
+// What an experiment may do to the page. The scenes are replayed one after the other, far slower than they happened.
+class Guide {
+  #scenes = [];
+  #playing = -1;
+  #waits = true; // The replay has reached the end of the scenes so far.
+  #keyspace = null;
+
+  doing(text) {
+    $("doing").textContent = text;
+  }
+
+  // Makes a keyspace anew. Returns the subject for its recordings, with the ranges as `placed`.
+  async keyspace(suffix, choices, peek = ["GET", "k"]) {
+    const keyspace = "lab-" + suffix,
+      protocol = choices.consensus ?? "raft";
+    this.doing(`Making the keyspace ${keyspace}`);
+    if ((await callAny("GET", "/v1/keyspaces")).some(({ name }) => name === keyspace))
+      await callAny("DELETE", "/v1/keyspaces/" + keyspace);
+    const placed = await makeKeyspace(keyspace, choices);
+    const subject = { keyspace, protocol, ranges: placed.map((range) => range.id), peek, placed };
+    if (!this.#keyspace) await chooseKeyspace((this.#keyspace = keyspace));
+    await this.still(subject);
+    return subject;
+  }
+
+  async still(subject) {
+    setStill(stillOf(subject, await snapshot(subject)));
+  }
+
+  // A switch that the lab refuses ends the experiment.
+  async must(switching) {
+    const refusal = await switching;
+    if (refusal) throw new NodeError(refusal);
+  }
+
+  scene(text, recording) {
+    const { reply, command } = recording,
+      number = this.#scenes.length;
+    const button = holding("button", "", make("span", "", text));
+    if (reply) {
+      const got = isFailure(reply) ? replyText(reply).split(" ")[0] : replyText(reply);
+      button.append(holding("code", "", command + " → ", make("b", isFailure(reply) ? "failed" : "", got)));
+    }
+    button.addEventListener("click", () => this.#play(number));
+    $("scenes").append(holding("li", "", button));
+    this.#scenes.push(recording);
+    if (this.#waits) this.#play(number);
+    return recording;
+  }
+
+  figure(title, ...parts) {
+    showCards(true, true);
+    $("figure-title").textContent = title;
+    $("figure").replaceChildren(...parts);
+  }
+
+  #play(number) {
+    this.#playing = number;
+    this.#waits = number === this.#scenes.length;
+    if (this.#waits) return;
+    [...$("scenes").children].forEach((item, i) => (item.ariaCurrent = i === number ? "step" : null));
+    replay(this.#scenes[number], () => this.#play(this.#playing + 1));
+  }
+}
+
+async function mendAll(guide) {
+  guide.doing("Healing all links, and waking all nodes");
+  if (known.lab.nodes.length < 3) throw new NodeError("the experiments need three nodes: add some below");
+  if (known.lab.links.some(isDisturbed)) await guide.must(switchLinks("heal"));
+  for (const { id, state } of known.lab.nodes) {
+    if (state !== "running") await guide.must(switchNode(state === "dead" ? "start" : "resume", id));
+  }
+  for (const node of runningNodes()) {
+    await until(`a healthy node ${node}`, async () =>
+      (await call(node, "GET", "/v1/nodes")).every(({ state }) => state === "reachable"),
+    );
+    await until(`a write through node ${node}`, () => call(node, "POST", "/v1/probe"));
+  }
+}
+
+function showFinding(state, head, text) {
+  $("finding").className = "finding " + state;
+  $("finding").hidden = false;
+  $("finding-head").textContent = head;
+  $("finding-text").textContent = text;
+}
+
+async function runExperiment(experiment) {
+  for (const button of $("experiments").querySelectorAll("button"))
+    button.ariaPressed = button.id === "try-" + experiment.id;
+  $("guide-title").textContent = experiment.title;
+  $("expect").textContent = experiment.expect;
+  $("scenes").replaceChildren();
+  $("doing").hidden = false;
+  $("finding").hidden = true;
+  showCards(true, false);
+  goLive();
+  const guide = new Guide();
+  try {
+    await mendAll(guide);
+    const { held, text } = await experiment.run(guide);
+    showFinding(held ? "held" : "differs", held ? "What happened" : "This time it went otherwise", text);
+  } catch (error) {
+    showFinding("broken", "The experiment broke off", sentence(reasonOf(error)) + ".");
+  }
+  if (known.lab.links.some(isDisturbed)) await switchLinks("heal");
+  $("doing").hidden = true;
+}
+
+export function offerExperiments() {
+  const offers = EXPERIMENTS.map((experiment) => {
+    const button = holding("button", "", make("small", "", experiment.topic), make("span", "", experiment.title));
+    button.id = "try-" + experiment.id;
+    button.addEventListener("click", () => exclusively(() => runExperiment(experiment)));
+    return holding("li", "", button);
+  });
+  $("experiments").replaceChildren(...offers);
+  $("guide-close").addEventListener("click", () => {
+    showCards(false, false);
+    for (const button of $("experiments").querySelectorAll("button")) button.ariaPressed = false;
+    goLive();
+  });
+}

@@ -1,0 +1,189 @@
+// Replays a recording step by step, with a sentence for each step. Without a recording it shows the cluster as it is.
+import { $, colour, holding, make } from "/console/page.js";
+import { count } from "/console/text.js";
+import { isFailure, replyText } from "./cluster.js";
+import { drawFrame } from "./drawing.js";
+import { frameAt } from "./recording.js";
+
+// Why a kind of step matters. The sentence of the step itself comes from the node that took it.
+const REASONS = {
+  received: "A client may talk to any node.",
+  forwarded: "Another node serves this range, so the request goes there.",
+  evaluated: "The result is computed once. Only the changed rows are replicated, and not the command.",
+  appended: "It is only in memory so far, and a power failure would take it.",
+  "entry-sent": "The leader does not wait for its own disk first: all disks work at the same time.",
+  "on-disk": "Now this copy survives a power failure.",
+  "ack-sent": "A follower acknowledges only what is on its disk.",
+  committed: "Every later leader will have this entry.",
+  "commit-sent": "The client does not wait for this message.",
+  applied: "From now on reads of this replica find the write.",
+  answered: "All that follows happens behind the client's back.",
+  "lease-valid": "The others have promised to elect nobody for a while, so no newer value can exist.",
+  "in-doubt": "Its entry may still commit under the next leader, or may be overwritten.",
+  memtable: "The newest writes are in memory.",
+  filter: "A filter knows for certain which keys a table lacks, so the table is not read.",
+  table: "Tables are searched from the newest to the oldest. The first version found is the answer.",
+  transaction: "The keys lie in several ranges, so no single log can decide.",
+  locked: "Locks live in the leader's memory, and cost no entry.",
+  "prepare-round": "Every range but one must first promise, durably, that it can commit.",
+  prepared: "An intent survives a crash, but nobody can read it yet.",
+  "commit-round": "All others have promised. One entry in the anchor's log now decides for all.",
+  resolved: "The intent becomes an ordinary write.",
+  coordinates: "There is no log to agree on: any replica can run a command.",
+  "replica-asked": "Only a hash travels, unless the versions differ.",
+  quorum: "It does not wait for the other replicas.",
+  "read-repair": "The merged row goes to all replicas before the client gets its reply.",
+  "hint-noted": "It will send the row when that replica answers again.",
+  "pre-vote": "It asks first without raising its term, so that a node that is cut off disturbs nobody.",
+  candidate: "Each node has one vote in a term.",
+  "vote-granted": "It votes only for a log that is at least as new as its own.",
+  prepare: "Acceptors that promise will refuse every lower ballot.",
+  discovery: "The new leader looks for the longest history in a quorum.",
+  leader: "Two majorities always share a node, so a term has at most one leader.",
+  "stepped-down": "Without a majority it must not answer clients any more.",
+  "first-commit": "A new leader commits an empty entry, and with it all earlier ones.",
+  truncated: "These entries were never committed. The new leader's entries take their places.",
+};
+
+// `taken` counts the steps that the picture shows. `ended` runs when a replay has played to its end.
+const shown = { recording: null, still: null, taken: 0, timer: null, ended: null, drawn: "" };
+
+export const isReplaying = () => shown.recording !== null;
+
+const sentenceOf = (step) => (step.node ? `Node ${step.node} ${step.text}.` : step.text + ".");
+const timeOf = (step) => (step.us / 1000).toFixed(step.us % 1000 === 0 && step.us > 0 ? 0 : 2) + " ms";
+
+function caption(text, reason, place) {
+  $("caption").textContent = text;
+  $("reason").textContent = reason;
+  $("place").textContent = place;
+}
+
+function showStill(jumps) {
+  if (!shown.still) return;
+  const frame = frameAt(shown.still, 0);
+  const drawn = JSON.stringify(frame, (_, value) => (value instanceof Map ? [...value] : value));
+  if (jumps || drawn !== shown.drawn) drawFrame(frame, true);
+  shown.drawn = drawn;
+  caption(
+    "This is the cluster as it stands now.",
+    "Press Write or Read, or choose an experiment. A click on a link cuts it.",
+    "live",
+  );
+}
+
+function show(jumps) {
+  const { recording, taken } = shown;
+  for (const id of ["back", "play", "next", "seek", "to-live"]) $(id).disabled = !recording;
+  $("play").textContent = shown.timer ? "Pause" : recording && taken === recording.steps.length ? "Replay" : "Play";
+  $("seek").valueAsNumber = taken;
+  if (!recording) return showStill(jumps);
+  drawFrame(frameAt(recording, taken), jumps);
+  const step = recording.steps[taken - 1];
+  if (!step)
+    caption(
+      recording.steps.length ? "This is how the replicas stand before." : "The command was refused at once.",
+      recording.title,
+      "start",
+    );
+  else
+    caption(
+      sentenceOf(step),
+      REASONS[step.kind] ?? "",
+      `step ${taken} of ${recording.steps.length} · ${timeOf(step)}` + (step.range ? ` · range ${step.range}` : ""),
+    );
+  const list = $("steps");
+  [...list.children].forEach((item, i) => {
+    item.classList.toggle("ahead", i >= taken);
+    item.ariaCurrent = i === taken - 1 ? "step" : null;
+  });
+  const item = list.children[Math.max(taken - 1, 0)];
+  if (item) list.scrollTop = item.offsetTop - list.clientHeight / 2 + item.clientHeight / 2;
+}
+
+function pause() {
+  clearTimeout(shown.timer);
+  shown.timer = null;
+}
+
+function seek(taken) {
+  pause();
+  const jumps = taken !== shown.taken + 1;
+  shown.taken = Math.max(0, Math.min(taken, shown.recording.steps.length));
+  show(jumps);
+}
+
+function playOn() {
+  const pace = Number($("pace").value);
+  $("drawing").style.setProperty("--pace", 0.8 * pace + "ms");
+  shown.timer = setTimeout(() => {
+    if (shown.taken < shown.recording.steps.length) {
+      shown.taken += 1;
+      playOn();
+      return show(false);
+    }
+    pause();
+    show(false);
+    shown.ended?.();
+  }, pace);
+}
+
+function stepItem(step, i) {
+  const button = holding(
+    "button",
+    "",
+    make("time", "", timeOf(step)),
+    make("i", "who-acts " + (step.node ? colour(step.node) : ""), step.node ?? ""),
+    make("span", "", step.text),
+  );
+  button.addEventListener("click", () => seek(i + 1));
+  const item = holding("li", "", button);
+  item.dataset.kind = step.kind;
+  return item;
+}
+
+function showSteps(recording) {
+  $("steps").replaceChildren(...(recording?.steps ?? []).map(stepItem));
+  $("steps-title").textContent = recording?.title ?? "";
+  $("steps-empty").hidden = recording !== null;
+  $("reply").hidden = !recording?.reply;
+  $("reply").classList.toggle("failed", Boolean(recording?.reply && isFailure(recording.reply)));
+  $("reply-text").textContent = recording?.reply ? replyText(recording.reply) : "";
+  const silent = recording?.silent ?? [];
+  $("silent").textContent = silent.length
+    ? `${count(silent.length, "node")} could not be asked for steps: ${silent.join(", ")}.`
+    : "";
+  $("seek").max = recording?.steps.length ?? 0;
+}
+
+export function replay(recording, ended = null) {
+  pause();
+  Object.assign(shown, { recording, taken: 0, ended });
+  showSteps(recording);
+  playOn();
+  show(true);
+}
+
+export function goLive() {
+  pause();
+  Object.assign(shown, { recording: null, taken: 0, ended: null });
+  showSteps(null);
+  show(true);
+}
+
+export function setStill(still) {
+  shown.still = still;
+  if (!shown.recording) show(false);
+}
+
+$("play").addEventListener("click", () => {
+  if (shown.timer) return seek(shown.taken);
+  if (shown.taken === shown.recording.steps.length) shown.taken = 0;
+  playOn();
+  show(true);
+});
+$("back").addEventListener("click", () => seek(shown.taken - 1));
+$("next").addEventListener("click", () => seek(shown.taken + 1));
+$("seek").addEventListener("input", () => seek($("seek").valueAsNumber));
+$("to-live").addEventListener("click", goLive);
+addEventListener("resize", () => show(true));
