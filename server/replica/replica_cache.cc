@@ -16,6 +16,8 @@ void ReplicaCache::set_full(bool full) { replica_.retention.cache.full = full; }
 
 KeyUse ReplicaCache::use_of(std::string_view key) const { return replica_.uses.of(key); }
 
+void ReplicaCache::prefetch_use(std::string_view key) const { replica_.uses.prefetch(key); }
+
 bool ReplicaCache::is_free(std::string_view key) const {
   if (leadership_ == nullptr) return false;
   CommandRunner& runner = leadership_->runner();

@@ -21,7 +21,9 @@ class ReplicaCache {
   // `uses` is the node's table, which is not empty if the policy needs it.
   void follow(CacheState state, KeyUseTable& uses);
   void set_full(bool full);
-  KeyUse use_of(std::string_view key) const;  // Requires: the policy tracks uses.
+  // These two functions require that the policy tracks uses.
+  KeyUse use_of(std::string_view key) const;
+  void prefetch_use(std::string_view key) const;
 
   // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.
   bool is_free(std::string_view key) const;

@@ -213,9 +213,11 @@ Result<void> OutputJob::check_slice() {
   for (uint64_t bytes = 0; check_block_ < table.blocks() && bytes < kOutputSliceBytes; ++check_block_) {
     CAIRN_TRY(const auto block, table.read_block(check_block_, false, check_ahead_));
     bytes += block->bytes();
-    if (kept_bytes_ + block->bytes() <= plan_.keep_bytes) {
+    if (kept_bytes_ + block->bytes() <= plan_.keep_bytes &&
+        *plan_.all_kept_bytes + block->bytes() <= plan_.all_kept_bytes_max) {
       kept_bytes_ += block->bytes();
-      kept_.push_back({check_table_, check_block_, block});
+      kept_.emplace_back(check_table_, check_block_, block, TempBytes(plan_.all_kept_bytes))
+          .counted.set(block->bytes());
     }
     for (uint32_t i = 0; i < block->rows(); ++i, ++checked_rows_) {
       block->key(i, key);

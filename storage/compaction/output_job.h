@@ -81,6 +81,9 @@ struct OutputPlan {
   SequenceRange sequences;  // of the files that rows without a sequence come from
   uint64_t keep_bytes = 0;  // of the blocks that take_kept() may have
   TempBytes temp;           // follows what is written
+  // The kept blocks of all jobs of the store, and their bound. Many finished jobs may wait for the manifest at once.
+  std::shared_ptr<std::atomic<uint64_t>> all_kept_bytes = std::make_shared<std::atomic<uint64_t>>(0);
+  uint64_t all_kept_bytes_max = UINT64_MAX;
 };
 
 // A block of what a job has written.
@@ -88,6 +91,7 @@ struct KeptBlock {
   size_t table = 0;  // which of take()
   uint32_t ordinal = 0;
   std::shared_ptr<const Block> block;
+  TempBytes counted;  // Its part of OutputPlan::all_kept_bytes.
 };
 
 // Thread safety: one thread at a time. Files of a job that failed or was not taken are removed.

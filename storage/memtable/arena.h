@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <memory>
 #include <vector>
@@ -55,7 +56,9 @@ class Arena {
 
   void add_chunk(size_t bytes) {
     // A large value has a chunk of its own; only its start can be referred to.
-    const size_t size = std::max(bytes, std::min(kChunkMax, kChunkMin << std::min<size_t>(chunks_.size(), 12)));
+    // Nobody counts the free rest of the last chunk, and a node may have thousands of small memtables.
+    const size_t usual = used_ < kChunkMax ? std::max<size_t>(kChunkMin, std::bit_floor(used_ / 4)) : kChunkMax;
+    const size_t size = std::max(bytes, usual);
     CAIRN_ASSERT(chunks_.size() < (size_t{1} << (32 - kOffsetBits)));
     const bool of_pool = pool_ != nullptr && size == kChunkMax;
     chunks_.push_back({nullptr, false});

@@ -212,7 +212,9 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.prefixes = prefixes.list();
   output.version = version_;
   output.sequences = sequences;
-  output.keep_bytes = std::min(store_.cache().room() / 4, kKeptMax);  // Up to four compactions run at once.
+  output.keep_bytes = std::min(store_.cache().room() / 4, kKeptMax);
+  output.all_kept_bytes = shared->kept_bytes;
+  output.all_kept_bytes_max = 4 * output.keep_bytes;  // Up to four compactions run at once.
   output.temp = TempBytes(shared->temp_bytes);
   return output;
 }

@@ -43,6 +43,7 @@ struct StoreShared {
   std::shared_ptr<TableCache> tables = std::make_shared<TableCache>();
   std::atomic<uint64_t> last_number{0};  // of SSTable files; the shard is in the top 16 bits
   std::shared_ptr<std::atomic<uint64_t>> temp_bytes = std::make_shared<std::atomic<uint64_t>>(0);  // see TempBytes
+  std::shared_ptr<std::atomic<uint64_t>> kept_bytes = std::make_shared<std::atomic<uint64_t>>(0);  // See KeptBlock.
   uint64_t new_number() { return last_number.fetch_add(1, std::memory_order_relaxed) + 1; }
 };
 

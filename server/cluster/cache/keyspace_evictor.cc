@@ -26,6 +26,7 @@ constexpr Duration kHeldForSizeMax = 250 * kMillisecond;
 constexpr Duration kExhaustedTrusted = kSecond;  // Later, any write makes the walk go through the range again.
 constexpr uint64_t kSampleRowsMin = 512, kSampleRowsMax = 16'384;
 constexpr uint64_t kWalkPageRowsMax = 4096, kWalkPageBytesMax = 1U << 20U;
+constexpr size_t kUsesPrefetchedAhead = 8;  // Each key of a sample has its use in another line of the cache.
 // One command evicts at most so many keys, which takes about two milliseconds.
 constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
 
@@ -324,7 +325,11 @@ void KeyspaceEvictor::take_page(RangeId range, Led& own, std::vector<std::pair<s
   const bool tracked = tracks_uses(limit_.policy);
   SeededRandom random(loop_.random());
   std::string key;
-  for (auto& [row_key, value] : rows) {
+  for (size_t at = 0; at < rows.size(); ++at) {
+    const size_t ahead = at + kUsesPrefetchedAhead;
+    if (tracked && ahead < rows.size() && sharding::user_key_of_meta_row(rows[ahead].first, key))
+      cache.prefetch_use(key);
+    auto& [row_key, value] = rows[at];
     if (!sharding::user_key_of_meta_row(row_key, key)) continue;
     ++walk_.rows;
     const uint64_t expire_ms = expiry_in_meta_row(value);

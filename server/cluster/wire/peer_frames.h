@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/trace_id.h"
 #include "base/types.h"
 #include "server/commands/consistency.h"
 #include "server/commands/rows/level.h"
@@ -45,6 +46,7 @@ enum class FrameKind : uint8_t {
   kRangeSizes = 43,  // range_sizes.h
   kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
+  kTracedEntry = 47,  // replica_report.h
   kJoin = 48,
   kJoinReply = 49,
   kLife = 50,
@@ -107,6 +109,7 @@ struct ForwardFrame {
   std::optional<Terms> terms;
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
   bool no_touch = false;        // It is the next bit of the slot, from kEvictionLevel on. See ReplyTarget.
+  TraceId trace = 0;            // It is sent only if it is not 0, which needs kTraceLevel.
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame,
                                             std::vector<std::string_view> memory = {});  // for argv

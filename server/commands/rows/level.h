@@ -22,6 +22,7 @@ inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/ope
 inline constexpr uint32_t kSoleRangeLevel = 15;
 // A keyspace may have a size limit and evict keys, and a query may ask for the ranks of its hits first.
 inline constexpr uint32_t kEvictionLevel = 16;
-inline constexpr uint32_t kBuildLevel = kEvictionLevel;
+inline constexpr uint32_t kTraceLevel = 17;  // Frames between nodes may name the trace of a command.
+inline constexpr uint32_t kBuildLevel = kTraceLevel;
 
 }  // namespace cairn::server

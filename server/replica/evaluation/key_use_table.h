@@ -39,6 +39,7 @@ class KeyUseTable {
   void touch(uint64_t hash);
   void put(uint64_t hash, KeyUse use);
   std::optional<KeyUse> find(uint64_t hash) const;
+  void prefetch(uint64_t hash) const { __builtin_prefetch(&buckets_[hash & (buckets_.size() - 1)]); }
   // Returns the use of a key that was written at `stamp`, and has not been used since.
   KeyUse unused_since(Stamp stamp) const { return use_in({kFirstFrequency, stamp}); }
 

@@ -28,6 +28,8 @@ KeyUse KeyUses::of(std::string_view key) const {
   return known ? *known : table_->unused_since(since_);
 }
 
+void KeyUses::prefetch(std::string_view key) const { table_->prefetch(hash_of(key)); }
+
 void KeyUses::note(const CommandCall& call, bool wrote, const KeyNames& used) const {
   const CommandSpec& spec = *call.spec;
   const Manner manner{call.target.no_touch, wrote};

@@ -22,6 +22,7 @@ class KeyUses {
   // Notes a command that has run. `wrote`: it had effects. `used`: the keys that its scripts have used.
   void note(const CommandCall& call, bool wrote, const KeyNames& used = {}) const;
   KeyUse of(std::string_view key) const;
+  void prefetch(std::string_view key) const;
 
  private:
   struct Manner {

@@ -14,6 +14,7 @@
 
 #include "base/checksum.h"
 #include "server/call/command_call.h"
+#include "server/replica/waiting/key_hash.h"
 
 namespace cairn::server {
 
@@ -75,11 +76,6 @@ class KeyQueues {
     std::vector<uint64_t> successors;  // Later commands that wait for this one, but not in the queue of a key.
     std::optional<Connection> leads;   // The connection whose later commands all wait for this one.
     size_t before = 0;                 // In how many queues and lists of successors the command still waits.
-  };
-
-  struct KeyHash {
-    using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
-    size_t operator()(std::string_view key) const { return hash64(key); }
   };
 
   size_t keys_max_;

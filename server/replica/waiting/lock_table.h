@@ -19,6 +19,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/replica/waiting/key_hash.h"
+
 #include "server/call/transaction_steps.h"
 
 namespace cairn::server {
@@ -64,12 +66,8 @@ class LockTable {
   void remove(const Holder& holder);  // Releases all locks of the holder, and destroys it.
 
  private:
-  struct Hash {
-    using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
-    size_t operator()(std::string_view key) const { return std::hash<std::string_view>()(key); }
-  };
   Holders holders_;
-  std::unordered_map<std::string, std::vector<const Holder*>, Hash, std::equal_to<>> by_key_;
+  std::unordered_map<std::string, std::vector<const Holder*>, KeyHash, std::equal_to<>> by_key_;
   const Holder* whole_ = nullptr;
   size_t shared_ = 0;  // The number of holders whose mode is kShared.
 };
