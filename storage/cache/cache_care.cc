@@ -10,6 +10,8 @@ bool CacheCare::add(Work work) {
 }
 
 bool CacheCare::insert(std::shared_ptr<TableBlocks> table, uint32_t ordinal, std::shared_ptr<const Block> block) {
+  if (waiting_bytes_ + block->bytes() > cache_.room()) return false;
+  waiting_bytes_ += block->bytes();
   return add({std::move(table), ordinal, std::move(block)});
 }
 
@@ -18,6 +20,7 @@ bool CacheCare::forget(std::shared_ptr<TableBlocks> table) { return add({std::mo
 bool CacheCare::step() {
   for (int inserts = 0; inserts < kInserts && !work_.empty() && work_.front().block; ++inserts) {
     Work& next = work_.front();
+    waiting_bytes_ -= next.block->bytes();
     cache_.insert(next.table, next.ordinal, std::move(next.block), BlockUse::kScan);
     work_.pop_front();
     if (inserts + 1 == kInserts) return !work_.empty();

@@ -16,11 +16,13 @@ class CacheCare {
  public:
   explicit CacheCare(BlockCache& cache) : cache_(cache) {}
 
-  // Return true if nothing waited before: somebody has to call step() then.
+  // Return true if nothing waited before: somebody has to call step() then. A block is dropped unless the cache has
+  // room for it and for all that wait.
   bool insert(std::shared_ptr<TableBlocks> table, uint32_t ordinal, std::shared_ptr<const Block> block);
   bool forget(std::shared_ptr<TableBlocks> table);  // nobody asks for its blocks any more
   // Does a little of it. False: nothing is left.
   bool step();
+  uint64_t waiting_bytes() const { return waiting_bytes_; }
 
  private:
   static constexpr int kInserts = 8;          // in one step
@@ -35,6 +37,7 @@ class CacheCare {
 
   BlockCache& cache_;
   std::deque<Work> work_;
+  uint64_t waiting_bytes_ = 0;  // The blocks in `work_`.
 };
 
 }  // namespace cairn::storage

@@ -406,7 +406,7 @@ StoreResources StoreImpl::resources() const {
           .cache_capacity = cache_.capacity(),
           .hot_row_bytes = hot_rows_.bytes(),
           .index_bytes = tables.index_bytes(),
-          .job_bytes = jobs_.buffer_bytes() + *shared_->kept_bytes,
+          .job_bytes = jobs_.buffer_bytes() + *shared_->kept_bytes + cache_care_.waiting_bytes(),
           .open_tables = tables.open_files(),
           .closed_tables = tables.closings()};
 }

@@ -268,6 +268,18 @@ TEST_CASE("the worth of an unpacked block follows what a read costs") {
   CHECK(uses / 1000 < 36);
 }
 
+TEST_CASE("the blocks that wait for the cache never exceed its room") {
+  BlockCache cache(1 << 20);
+  CacheCare care(cache);
+  const auto table = std::make_shared<TableBlocks>(5000);
+  for (uint32_t i = 0; i < 5000; ++i) (void)care.insert(table, i, block_of(1000));
+  CHECK(care.waiting_bytes() <= cache.room());
+  CHECK(care.waiting_bytes() > cache.room() / 2);
+  while (care.step()) {
+  }
+  CHECK(care.waiting_bytes() == 0);
+}
+
 TEST_CASE("what tables bring and leave is taken in and let go of in order, a little at a time") {
   BlockCache cache(64 << 20);
   CacheCare care(cache);
