@@ -5,6 +5,7 @@ Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import json
 import os
+import re
 import signal
 import socket
 import time
@@ -133,9 +134,12 @@ def added_node(workspace):
     lab = Lab(workspace.sub("demo"), "--sharding", "whole", port=free_base(5, lab=True))
     with socket.create_server(("127.0.0.1", lab.port + 3)):
         expect(str(lab.port + 3) in lab("add", code=1), "a taken port")
-    expect(lab("add").startswith("added node 4 "), "the effect of `add`")
-    wait_for(lambda: lab.run(4, "SET", "k", "by the new node") == b"OK", "a write through node 4")
-    expect(lab("cut", 4) == "cut 3 links between node 4 and the others\n", "the links of node 4")
+    by_hand = Node(workspace.sub("by-hand"), free_base(), 4, None, ["--join", "127.0.0.1:%d" % (lab.port + 1000)])
+    by_hand.start().wait_ready()
+    expect(re.match("added node 5 |started a node ", lab("add")), "the effect of `add`")
+    wait_for(lambda: lab.run(4, "SET", "k", "by the new node") == b"OK", "a write through the added node")
+    wait_for(lambda: ask(lab.page, "GET", "/v1/lab").json()["nodes"][3]["id"] == 5, "the number that the cluster has given it")
+    expect(lab("cut", 5) == "cut 3 links between node 5 and the others\n", "the links of node 5")
     pid = lab.pid(4)
     expect(lab.stop() == 0 and gone(pid), "the added node outlives the demo")
 

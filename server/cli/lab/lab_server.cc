@@ -123,7 +123,9 @@ RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCac
   add_node_call_route(table, rig);
   table.push_back(lab_route("POST", "/v1/lab/nodes", "addNode", "Starts one more node", {},
                             [&rig, &files, say](const CallPointer&, const AdminDone& done) {
-                              done(switch_reply(rig.add_node(files), say));
+                              rig.add_node(files, [say, done](const Result<std::string>& effect) {
+                                done(switch_reply(effect, say));
+                              });
                             }));
   table.push_back(
       lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},

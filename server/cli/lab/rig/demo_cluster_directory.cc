@@ -93,7 +93,7 @@ Result<void> DemoClusterDirectory::resume() {
   sharding_ = first->node.whole ? "whole" : "hash";
   const auto same = [&](const char* what, const auto& asked, const auto& is) -> Result<void> {
     if (!asked || *asked == is) return {};
-    return wrong_demo(fmt::format("{} holds a demo made with --{} {}, not {}", dir_.string(), what, is, *asked));
+    return wrong_demo(fmt::format("{} holds a demo with --{} {}, not {}", dir_.string(), what, is, *asked));
   };
   CAIRN_TRY_VOID(same("nodes", options_.nodes, count_));
   CAIRN_TRY_VOID(same("port", options_.port, port_));

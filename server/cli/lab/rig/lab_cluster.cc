@@ -193,16 +193,31 @@ Result<std::string> LabCluster::switch_node(NodeSwitch what, uint64_t number) {
   return Error{ErrorCode::kUnavailable, fmt::format("node {} {}", number, why)};
 }
 
-// The cluster numbers its nodes in the order in which they join. So only one may be on its way in.
-Result<std::string> LabCluster::add_node(DemoClusterDirectory& files) {
-  if (joined_as(nodes_.back().place) == 0)
-    return Error{ErrorCode::kUnavailable, fmt::format("node {} has not joined yet", nodes_.back().number)};
-  CAIRN_TRY(const DemoNode place, files.add_node());
-  const uint64_t number = std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1;
-  enlist(place, number);
-  links_.add_node(number, place.site);
-  CAIRN_TRY_VOID(spawn(nodes_.back()));
-  return fmt::format("added node {} (pid {})", number, nodes_.back().process.pid());
+void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
+  constexpr Duration kJoinAwaited = 5 * kSecond;
+  if (joining_) return done(Error{ErrorCode::kUnavailable, "the node that was added last has not joined yet"});
+  const Result<DemoNode> place = files.add_node();
+  if (!place) return done(place.error());
+  enlist(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
+  const Result<void> spawned = spawn(nodes_.back());
+  joining_ = true;
+  if (!spawned) std::exchange(done, {})(spawned.error());
+  await_join(now() + kJoinAwaited, std::move(done));
+}
+
+// The number of the last node is a guess until the cluster has given it one, for somebody may have added one by hand.
+void LabCluster::await_join(Instant answer_by, Added done) {
+  RigNode& node = nodes_.back();
+  if (const uint64_t number = joined_as(node.place); number != 0) {
+    node.number = number;
+    links_.add_node(number, node.place.site);
+    joining_ = false;
+    if (done) done(fmt::format("added node {} (pid {})", number, node.process.pid()));
+    return;
+  }
+  if (done && now() >= answer_by)
+    std::exchange(done, {})(fmt::format("started a node (pid {}), which has not joined yet", node.process.pid()));
+  executor().run_after(kWatchEvery, [this, answer_by, done = std::move(done)] { await_join(answer_by, done); });
 }
 
 Result<std::string> LabCluster::change_links(const LinkChange& change) {

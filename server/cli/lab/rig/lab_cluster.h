@@ -54,8 +54,10 @@ class LabCluster {
   // if its present state does not allow the change.
   Result<std::string> switch_node(NodeSwitch what, uint64_t number);
   Result<std::string> change_links(const LinkChange& change);
-  // Starts one more node of a lab, which joins the cluster. `files` are those of the constructor.
-  Result<std::string> add_node(DemoClusterDirectory& files);
+  // Starts one more node of a lab. `files` are those of the constructor. `done` runs once: when the node has joined the
+  // cluster, or after some seconds.
+  using Added = std::function<void(Result<std::string>)>;
+  void add_node(DemoClusterDirectory& files, Added done);
 
   // Calls the admin API of a node on another thread, because the answer may depend on the proxies that this thread
   // runs.
@@ -73,6 +75,7 @@ class LabCluster {
  private:
   struct Runtime;
   void enlist(const DemoNode& place, uint64_t number);
+  void await_join(Instant answer_by, Added done);
   Result<void> spawn(RigNode& node);
   void disconnect(RigNode& node);
   void watch();
@@ -83,6 +86,7 @@ class LabCluster {
   std::unique_ptr<Runtime> runtime_;
   LinkFaultRules links_;
   std::vector<RigNode> nodes_;
+  bool joining_ = false;  // The last node was added, and has no number of the cluster yet.
 };
 
 }  // namespace cairn::server
