@@ -43,7 +43,7 @@ std::string next_failure(const json& cluster) {
   const auto leaderless = copies.at("leaderless").get<uint64_t>();
   const auto refusing = copies.at("refusing_writes").get<uint64_t>();
   if (leaderless + refusing > 0) {
-    return fmt::format("{} without a leader, {} without writes", count_text(leaderless, "range"), refusing);
+    return fmt::format("{} without a leader or quorum, {} without writes", count_text(leaderless, "range"), refusing);
   }
   if (copies.at("ranges") == 0) return "no range is known here yet";
   if (cluster.at("can_lose_one_more_node").get<bool>()) return "any one node may fail";

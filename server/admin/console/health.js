@@ -25,7 +25,7 @@ export function showHealth(cluster) {
   const text = { ok: "All is well", degraded: "Needs a look", failing: "Outage: some keys take no writes" };
   $("verdict").textContent =
     cluster.status === "failing" && copies.leaderless
-      ? `Outage: ${copies.leaderless} of ${count(copies.ranges, "range")} without a leader`
+      ? `Outage: ${copies.leaderless} of ${count(copies.ranges, "range")} without a leader or quorum`
       : text[cluster.status];
   const spare =
     cluster.status === "failing"

@@ -189,6 +189,7 @@ class Summary {
       needed = needed_of(range.replication, heard);
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
+      lacks_quorum_ = lacks_quorum_ || needed.to_elect == 0;
       system_leaderless_ = system_leaderless_ || range.id.value == 0;
     } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
@@ -272,7 +273,8 @@ class Summary {
       tell("no_leader",
            only_system           ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
            : view_.nodes.empty() ? "this node does not know the ranges yet: commands fail"
-                                 : fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
+                                 : fmt::format("{} no leader{}: commands on their keys fail",
+                                               of_ranges(out_.leaderless), lacks_quorum_ ? " or no quorum" : ""),
            hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
     }
     if (out_.refusing > 0) {
@@ -405,6 +407,7 @@ class Summary {
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
   size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
   bool system_leaderless_ = false;
+  bool lacks_quorum_ = false;        // A convergent range, which never has a leader, is among the leaderless ones.
   std::map<NodeId, size_t> halted_;  // the number of halted copies on each node that has any
   size_t most_copies_ = 0;           // that a range of the users has and keeps
   HealthSummary out_;

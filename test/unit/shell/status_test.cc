@@ -65,7 +65,7 @@ TEST_CASE("the status page says what is wrong, what to do, and who must not fail
   CHECK(page.ends_with("\nwarning: node 2 does not answer\\x1b[2J\n  Start it again.\n"));
 
   answers.cluster["copies"]["leaderless"] = 1;
-  CHECK(status_page(answers).starts_with("degraded: 1 range without a leader, 0 without writes\n"));
+  CHECK(status_page(answers).starts_with("degraded: 1 range without a leader or quorum, 0 without writes\n"));
   answers.cluster.erase("copies");
   CHECK_THROWS_AS(status_page(answers), json::exception);
 }
