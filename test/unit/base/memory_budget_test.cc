@@ -25,6 +25,14 @@ TEST_CASE("the block cache gets what others leave, and never counts against them
   CHECK(budget->left() == 100 * kBudgetMiB);
 }
 
+TEST_CASE("a block cache of a fixed size counts against the others") {
+  const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB, false);
+  budget->set_measured(kBlockCache, 100 * kBudgetMiB);
+  MemoryReservation query;
+  CHECK(budget->try_reserve(query, kQueries, 50 * kBudgetMiB));
+  CHECK(!budget->try_reserve(query, kQueries, 61 * kBudgetMiB));
+}
+
 TEST_CASE("an exhausted budget leaves each consumer an eighth, and refuses nothing small") {
   const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB);
   budget->set_measured(kTableIndexes, 200 * kBudgetMiB);

@@ -80,6 +80,17 @@ TEST_CASE_METHOD(SmallBudget, "a script or a transaction that outgrows the memor
   CHECK(ask(session, {"HGET", "d0", "at"}) == "$1\r\n0\r\n");
 }
 
+TEST_CASE_METHOD(SmallBudget, "the samples of many series take from the memory budget") {
+  for (int series = 0; series < 40; ++series) {
+    const std::string key = "s" + std::to_string(series);
+    REQUIRE(ask(session, {"TS.CREATE", key, "LABELS", "kind", "load"}) == "+OK\r\n");
+    Words add{"TS.MADD"};
+    for (int sample = 1; sample <= 3000; ++sample) add.insert(add.end(), {key, std::to_string(sample), "0.123456789"});
+    last_reply(session, {add});
+  }
+  check_refused({"TS.MRANGE", "-", "+", "FILTER", "kind=load"}, MemoryConsumer::kQueries);
+}
+
 TEST_CASE_METHOD(SmallBudget, "the commands behind MULTI take from the memory budget") {
   std::vector<Words> commands(1, Words{"MULTI"});
   commands.resize(30, Words{"SET", "k", std::string(200'000, 'x')});
