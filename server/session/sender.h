@@ -69,6 +69,7 @@ class CommandSender {
   const CommandPrefixes& prefixes() const { return prefixes_; }
   void set_prefixes(CommandPrefixes prefixes) { prefixes_ = prefixes; }
   TracedCommand& traced() { return traced_; }
+  const TracedCommand& traced() const { return traced_; }
   // Takes a late reply. Returns false if that has completed no reply.
   bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 

@@ -91,7 +91,7 @@ class Session {
   // An invalidation leaves right behind that reply, or behind the next one if that has left. Requires:
   // outstanding_commands().
   void push_behind(uint64_t sequence, std::string_view bytes);
-  bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest(); }
+  bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest() || sender_.traced().holds(sequence); }
 
   // True: read nothing more from the client for now.
   bool paused() const { return loaded() || awaits_replies() || yields_; }

@@ -311,6 +311,8 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
     if (!error.empty()) return reject(error);
     if (stats != nullptr) stats->of(*sent.spec, nullptr).calls.add_owned();
   }
+  if (sender_.prefixes().traces && stats != nullptr) [[unlikely]]
+    stats->of(*look_up(parser_.argv()).spec, nullptr).calls.add_owned();
   last_command_ = spec;
   last_subcommand_ = subcommand;
   if (client_.transaction.open() && !TransactionCommands::takes(*spec) && own != SessionCommand::kQuit &&

@@ -7,16 +7,19 @@
 #include "server/commands/trace.h"
 #include "server/resp/reply_parser.h"
 #include "server/session/hub.h"
+#include "server/session/sender.h"
 
 namespace cairn::server {
 
 std::string_view trace_objection(const Invocation& trace, const ClientState& client, CommandSink& sink) {
   if (sink.hub().tracer == nullptr || sink.level() < kTraceLevel) return "ERR this node cannot trace commands yet";
   const CommandSpec* next = behind_prefix(trace).spec;
-  const CommandSpec* inner = without_prefixes(trace).spec;
+  const Invocation command = without_prefixes(trace);
+  const CommandSpec* inner = command.spec;
   const bool is_exec = inner != nullptr && inner->session == SessionCommand::kExec;
   if ((next != nullptr && is_trace(*next)) || (client.transaction.open() && !is_exec)) return kMisplacedTrace;
-  if (inner != nullptr && inner->place == CommandPlace::kConnection && !is_exec)
+  const bool on_key = command.subcommand != nullptr && runs_in_range(command, sink);
+  if (inner != nullptr && inner->place == CommandPlace::kConnection && !is_exec && !on_key)
     return "ERR CAIRN.TRACE takes a command on keys, a script, a message or EXEC";
   return {};
 }
@@ -27,6 +30,7 @@ std::string_view TracedCommand::begin() {
   if (id_ == 0) return "BUSY this node traces 32 commands already; the command was not applied";
   static_assert(Tracer::kOpenTracesMax == 32);
   dispatching_ = true;
+  first_held_ = replies_.oldest();
   output_ = replies_.exchange_output(&held_);
   return {};
 }
@@ -47,6 +51,7 @@ void TracedCommand::end_if_answered() {
     return replies_.append_behind(reply);
   }
   const uint64_t sequence = replies_.open(reply.size());
+  end_of_held_ = sequence + 1;
   if (length < reply.size()) replies_.append_behind(sequence, std::string_view(reply).substr(length));
   reply.resize(length);
   hub_.tracer->finish(

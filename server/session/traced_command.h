@@ -29,6 +29,8 @@ class TracedCommand {
   std::string_view begin();
   void dispatched();       // The session has sent the command on its way, or has answered it.
   void end_if_answered();  // Call this whenever a reply may have become complete.
+  // Whether the reply of `sequence` has left the ReplyQueue, but still waits inside the reply of CAIRN.TRACE.
+  bool holds(uint64_t sequence) const { return sequence >= first_held_ && replies_.oldest() < end_of_held_; }
 
  private:
   const ClientState& client_;
@@ -37,7 +39,8 @@ class TracedCommand {
   TraceId id_ = 0;
   bool dispatching_ = false;
   std::string held_;
-  std::string* output_ = nullptr;  // The output of the ReplyQueue, while `held_` stands in for it.
+  uint64_t first_held_ = 0, end_of_held_ = 0;  // The sequences of the command and of the reply of CAIRN.TRACE.
+  std::string* output_ = nullptr;              // The output of the ReplyQueue, while `held_` stands in for it.
 };
 
 }  // namespace cairn::server

@@ -42,6 +42,8 @@ def forms_of_commands(client):
     has(traced(client, "EXEC"), [1, b"PONG", 1], "locked", "locked", "prepare-round", "prepared", "commit-round", "decided", "answered", "resolved")
     has(traced(client, "EVAL", "return redis.call('INCR', KEYS[1])", 1, "a"), 2, "appended")
     has(traced(client, "DBSIZE"), 4, "answered")
+    has(traced(client, "MEMORY", "USAGE", "none"), None, "evaluated")
+    expect(b"cmdstat_cairn.trace:calls=" in client("INFO", "commandstats"), "traces are not counted")
     has(traced(client, "BLPOP", "empty", "0.01"), None, "evaluated")
     replies = client.pipeline([["INCR", "a"], ["CAIRN.TRACE", "INCR", "a"], ["INCR", "a"], ["CAIRN.TRACE", "GET", "a"]])
     expect([replies[0], replies[1][1], replies[2], replies[3][1]] == [3, 4, 5, b"5"], "the order in a pipeline: %s" % replies)

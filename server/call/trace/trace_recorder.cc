@@ -28,6 +28,11 @@ void TraceRecorder::add(TraceId trace, RangeId range, const consensus::ProtocolE
     return;
   }
   known.steps.push_back({now(), range, event, message});
+  known.ranges.insert(range);
+}
+
+void TraceRecorder::drop_step(TraceId trace) {
+  if (const auto known = traces_.find(trace); known != traces_.end()) ++known->second.dropped;
 }
 
 // A command that waits is tried every few milliseconds, and that is one wait.
@@ -58,7 +63,7 @@ void TraceRecorder::add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint
 void TraceRecorder::add_range_event(RangeId range, const consensus::ProtocolEvent& event) {
   if (range.value == 0) return;
   for (const auto& [id, trace] : traces_) {
-    if (std::ranges::find(trace.steps, range, &Step::range) != trace.steps.end()) add(id, range, event);
+    if (trace.ranges.contains(range)) add(id, range, event);
   }
 }
 

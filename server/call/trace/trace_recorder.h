@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "base/clock.h"
@@ -38,6 +39,7 @@ class TraceRecorder {
   };
   struct Trace {
     std::vector<Step> steps;
+    std::set<RangeId> ranges;  // The ranges of the steps.
     uint64_t dropped = 0;
     bool own = false;  // The client is on this node. Such a trace stays until end().
   };
@@ -54,6 +56,7 @@ class TraceRecorder {
   void add_arrival(TraceId trace, RangeId range, NodeId from, const char* what, MessageId message);
   // Notes the answer to the forwarded command `request` of `to`, under the range at which that command has arrived.
   void add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request);
+  void drop_step(TraceId trace);  // Counts a step that cannot be noted, if the trace is known here.
   // Adds an event of a range, such as an election, to each trace that has a step in this range.
   void add_range_event(RangeId range, const consensus::ProtocolEvent& event);
 

@@ -38,21 +38,30 @@ bool TracedEntries::is_under_way(TraceId trace) const {
 
 void TracedEntries::forget_finished() {
   std::erase_if(followed_, [this](const Followed& entry) {
-    return entry.finished() || recorder_.now() >= entry.since + TraceRecorder::kKeptFor;
+    const Duration kept_for = entry.applied ? kAppliedKeptFor : TraceRecorder::kKeptFor;
+    return entry.finished() || recorder_.now() >= entry.since + kept_for;
   });
+}
+
+void TracedEntries::follow(Followed entry) {
+  if (followed_.size() >= kEntriesMax) {
+    const auto spare =
+        std::ranges::find_if(followed_, [](const Followed& one) { return one.applied || one.finished(); });
+    if (spare == followed_.end()) return recorder_.drop_step(entry.trace);
+    followed_.erase(spare);
+  }
+  followed_.push_back(std::move(entry));
 }
 
 void TracedEntries::await(TraceId trace, RangeId range, uint64_t leadership, bool private_log) {
   const TracedEntry awaited{trace, range, {}, {}};
   const auto is_same = [&](const Followed& entry) { return awaited == entry && entry.leadership == leadership; };
-  if (followed_.size() < kEntriesMax && std::ranges::none_of(followed_, is_same))
-    followed_.push_back({awaited, recorder_.now(), leadership, private_log});
+  if (std::ranges::none_of(followed_, is_same)) follow({awaited, recorder_.now(), leadership, private_log});
 }
 
 void TracedEntries::announced(const TracedEntry& entry) {
   const auto is_same = [&](const TracedEntry& known) { return known == entry; };
-  if (followed_.size() < kEntriesMax && std::ranges::none_of(followed_, is_same))
-    followed_.push_back({entry, recorder_.now()});
+  if (std::ranges::none_of(followed_, is_same)) follow({entry, recorder_.now()});
 }
 
 void TracedEntries::note(const Followed& entry, TraceStepKind kind) {
@@ -102,8 +111,10 @@ void TracedEntries::committed(RangeId range, std::span<const consensus::Entry> e
 
 void TracedEntries::applied(RangeId range, LogIndex index) {
   for (Followed& entry : followed_) {
-    if (entry.range == range && entry.index == index && entry.committed && !std::exchange(entry.applied, true))
-      note(entry, TraceStepKind::kApplied);
+    if (entry.range != range || entry.index != index || !entry.committed || std::exchange(entry.applied, true))
+      continue;
+    entry.since = recorder_.now();
+    note(entry, TraceStepKind::kApplied);
   }
 }
 

@@ -27,7 +27,9 @@ struct TracedEntry {
 // Thread safety: on the range loop.
 class TracedEntries {
  public:
-  static constexpr size_t kEntriesMax = 1024;  // Further entries are not followed.
+  // A further entry pushes out one that is applied. If there is none, it counts as a dropped step of its trace.
+  static constexpr size_t kEntriesMax = 1024;
+  static constexpr Duration kAppliedKeptFor = 5 * kSecond;  // So long an applied entry waits for a silent follower.
 
   explicit TracedEntries(TraceRecorder& recorder) : recorder_(recorder) {}
 
@@ -54,7 +56,7 @@ class TracedEntries {
   // What passes between a leader and a follower about an entry.
   enum class Exchange : uint8_t { kEntry, kAck, kAckInMemory, kCommit };
   struct Followed : TracedEntry {
-    Instant since = 0;
+    Instant since = 0;  // When it was first followed, or else when it was applied.
     uint64_t leadership = 0;
     bool private_log = false;
     WriteSeq write = {};  // The entry is on disk when this write is. 0: it has not been written.
@@ -67,6 +69,7 @@ class TracedEntries {
   static std::vector<Exchange> exchanges_in(const consensus::Message& message, const TracedEntry& entry);
   static bool take_first(Followed& entry, NodeId peer, Exchange exchange);
   static uint64_t id_of(const TracedEntry& entry, Exchange exchange);
+  void follow(Followed entry);
   void note(const Followed& entry, consensus::ProtocolEvent::Kind kind);
 
   TraceRecorder& recorder_;

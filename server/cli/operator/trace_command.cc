@@ -108,7 +108,9 @@ Result<void> run_traced(const OperatorCall& call) {
     return Error{ErrorCode::kOutcomeUnknown, "the command has had no reply in time, and may still take effect"};
   const json& parts = reply.at("items");
   if (reply.contains("cut") || parts.back().contains("cut"))
-    return Error{ErrorCode::kUnsupported, "the command has run, but its reply and steps exceed 256 KiB: use redis-cli"};
+    return Error{
+        ErrorCode::kUnsupported,
+        "the command has run, but its reply is too large or too deeply nested for the admin API: use redis-cli"};
   call.show(named_trace(parts), waterfall_view);
   return {};
 }

@@ -53,9 +53,20 @@ void compare_with_witness(const TraceReply& trace, const Facts& seen, Instant be
   if (!trace.silent_nodes.empty() || trace.dropped_steps != 0) throw Violation("a healthy cluster tells not all steps");
 }
 
+void require_kinds(const TraceReply& trace, const Words& kinds) {
+  auto next = trace.steps.begin();
+  for (const std::string& kind : kinds) {
+    next = std::ranges::find(next, trace.steps.end(), kind, &TraceReply::Step::kind);
+    if (next++ != trace.steps.end()) continue;
+    std::string all;
+    for (const TraceReply::Step& step : trace.steps) all += fmt::format("\n    node {} {}", step.node, step.text);
+    throw Violation(fmt::format("this trace lacks {} in its place:{}", kind, all));
+  }
+}
+
 class TraceLife {
  public:
-  TraceLife(Cluster& cluster, Protocol protocol) : cluster_(cluster), convergent_(protocol >= Protocol::kQuorum) {
+  TraceLife(Cluster& cluster, Protocol protocol) : cluster_(cluster), protocol_(protocol) {
     cluster_.settle();
     const auto has_zone = [](const auto& node) { return !node.second.zone.empty(); };
     cluster_.poll_until([&] { return std::ranges::all_of(cluster_.directory().nodes(), has_zone); },
@@ -71,7 +82,8 @@ class TraceLife {
 
   void play() {
     for (const auto& machine : cluster_.machines()) write_and_read(*machine);
-    if (convergent_) return repair_by_a_read();
+    if (protocol_ == Protocol::kQuorum) repair_by_a_read();
+    if (convergent_) return;
     for (const auto& machine : cluster_.machines()) write_across_ranges(*machine);
     read_from_tables();
   }
@@ -107,12 +119,7 @@ class TraceLife {
     const TraceReply trace = TraceReply::of(client->receive());
     if (trace.reply.text != reply) throw Violation(crossing::to_text(command) + " gets " + to_text(trace.reply));
     compare_with_witness(trace, witness.facts(), began);
-    auto next = trace.steps.begin();
-    for (const std::string& kind : kinds) {
-      next = std::ranges::find(next, trace.steps.end(), kind, &TraceReply::Step::kind);
-      if (next++ == trace.steps.end())
-        throw Violation(fmt::format("{} lacks {} in its place", crossing::to_text(command), kind));
-    }
+    require_kinds(trace, kinds);
     return trace;
   }
 
@@ -130,9 +137,11 @@ class TraceLife {
 
   void write_across_ranges(SimMachine& machine) {
     const std::string mark = next_mark();
-    check(machine, mark, {"MSET", "{a}" + mark, "1", "{b}" + mark, "2"}, "OK",
-          {"transaction", "locked", "locked", "prepare-round", "prepared", "committed", "commit-round", "decided",
-           "committed", "answered", "resolved", "committed"});
+    const TraceReply trace = check(machine, mark, {"MSET", "{a}" + mark, "1", "{b}" + mark, "2"}, "OK",
+                                   {"transaction", "locked", "locked", "prepare-round", "prepared", "committed",
+                                    "commit-round", "decided", "committed", "answered"});
+    // The client's node resolves an intent of its own before it answers.
+    require_kinds(trace, {"decided", "committed", "resolved", "committed"});
   }
 
   // The row of a write is slow on its way to one replica, and a read of all replicas overtakes it there.
@@ -175,7 +184,8 @@ class TraceLife {
   }
 
   Cluster& cluster_;
-  const bool convergent_;
+  const Protocol protocol_;
+  const bool convergent_ = protocol_ >= Protocol::kQuorum;
   uint64_t marks_ = 0;
 };
 
