@@ -82,7 +82,8 @@ class TraceLife {
 
   void play() {
     for (const auto& machine : cluster_.machines()) write_and_read(*machine);
-    if (protocol_ == Protocol::kQuorum) repair_by_a_read();
+    if (protocol_ == Protocol::kQuorum && !repair_by_a_read() && !repair_by_a_read())
+      throw Violation("no read has repaired a replica");
     if (convergent_) return;
     for (const auto& machine : cluster_.machines()) write_across_ranges(*machine);
     read_from_tables();
@@ -144,8 +145,9 @@ class TraceLife {
     require_kinds(trace, {"decided", "committed", "resolved", "committed"});
   }
 
-  // The row of a write is slow on its way to one replica, and a read of all replicas overtakes it there.
-  void repair_by_a_read() {
+  // The row of a write is slow on its way to one replica, and a read of all replicas overtakes it there. Returns
+  // false if anti-entropy was faster than the read.
+  bool repair_by_a_read() {
     const std::string key = next_mark();
     const KeyspaceId keyspace = *cluster_.directory().keyspace_named("traced");
     const RangeId range = cluster_.directory().range_map().find({keyspace, sharding::key_slot(key)}, key);
@@ -156,13 +158,16 @@ class TraceLife {
     cluster_.network().slow(holders[0]->address(), holders[2]->address(), 400 * kMillisecond, true);
     connect(*holders[0])->require({"CAIRN.WITH", "ONE", "SET", key, "new"});
     cluster_.run_for(20 * kMillisecond);
-    const TraceReply read =
-        check(*holders[1], key, {"CAIRN.WITH", "ALL", "GET", key}, "new",
-              {"replica-asked", "replica-answered", "quorum", "read-repair", "row-sent", "on-disk"});
+    const TraceReply read = check(*holders[1], key, {"CAIRN.WITH", "ALL", "GET", key}, "new",
+                                  {"replica-asked", "replica-answered", "quorum"});
+    cluster_.network().heal_all();
+    cluster_.run_for(500 * kMillisecond);
+    if (std::ranges::count(read.steps, "on-disk", &TraceReply::Step::kind) == 0) return false;
+    require_kinds(read, {"quorum", "read-repair", "row-sent", "on-disk"});
     const auto repair = std::ranges::find(read.steps, "read-repair", &TraceReply::Step::kind);
     if (!repair->text.contains(fmt::format("node {} differs", holders[2]->node()->identity().node.value)))
       throw Violation("the repair names another replica: " + repair->text);
-    cluster_.network().heal_all();
+    return true;
   }
 
   // The newer table spans the key and lacks it. The older one has it, in a block that must come from disk.

@@ -41,6 +41,7 @@ export const staleRead = {
     const repaired = all.steps.some((step) => step.kind === "read-repair");
     const [first, last] = [stale, again].map(({ reply }) => replyText(reply));
     return {
+      late: !repaired,
       held: replyText(write.reply) === "OK" && first === "old" && repaired && last === "new",
       text:
         `The write of "new" got ${replyText(write.reply)}, and then node ${behind} answered "${first}". ` +

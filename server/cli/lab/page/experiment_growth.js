@@ -8,6 +8,7 @@ import { addNode, known } from "./switches.js";
 const LOWER_LIMITS = { "cluster.split_load": 100, "cluster.split_load_time": "1s" };
 const KEYS = 500;
 const RANGES_WANTED = 3;
+const SETTLED_AFTER_MS = 2000; // The planner orders one move after the other.
 
 // Sends commands until stop(): one in five increments a key, and the others read.
 function startLoad(node, keyspace) {
@@ -97,7 +98,12 @@ export const growth = {
       await guide.must(addNode());
       joined = known.lab.nodes.at(-1).id;
       await watch("the first move", (all) => all.some(isOn));
-      await until("the last move", async () => (await callAny("GET", "/v1/jobs")).length === 0, 60);
+      let movedAt = Date.now();
+      const isSettled = async () => {
+        if ((await callAny("GET", "/v1/jobs")).length > 0) movedAt = Date.now();
+        return Date.now() > movedAt + SETTLED_AFTER_MS;
+      };
+      await until("the last move", isSettled, 60);
     } finally {
       await load.stop();
     }

@@ -81,6 +81,7 @@ export const minority = {
     const read = guide.scene(`A client of node ${old} reads.`, await readAt(subject, old));
     const got = replyText(write.reply).split(" ")[0];
     return {
+      late: dropped === undefined,
       held:
         isFailure(write.reply) &&
         !isFailure(other.reply) &&
@@ -118,6 +119,7 @@ export const lostTail = {
     const held = got === "OK" && value === "replicated";
     return {
       held,
+      late: got !== "OK",
       text:
         `The write of "tail" got ${got}. After the election of node ${next} the key reads "${value}"` +
         (dropped ? `, and node ${old} has dropped its log from entry ${dropped} on. ` : ". ") +

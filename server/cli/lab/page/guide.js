@@ -24,7 +24,9 @@ import { chooseKeyspace, exclusively } from "./workbench.js";
 
 // An experiment has an `id`, a `topic`, a `title`, the text `expect`, and run(guide). That returns {held, text}:
 // whether the expectation has come true, and what was seen. It computes both from the replies of the cluster.
+// With `late` the cluster has mended itself before the experiment's command came, and the experiment runs again.
 const EXPERIMENTS = [minority, lostTail, staleRead, conflicts, growth, compaction, indexes];
+const ATTEMPTS = 3;
 
 // The list of steps fills the column that has room.
 function showCards(guide, figure) {
@@ -121,20 +123,27 @@ function showFinding(state, head, text) {
   $("finding-text").textContent = text;
 }
 
+async function runInTime(experiment) {
+  for (let attempt = 1; ; ++attempt) {
+    $("scenes").replaceChildren();
+    goLive();
+    const guide = new Guide();
+    await mendAll(guide);
+    const finding = await experiment.run(guide);
+    if (!finding.late || attempt === ATTEMPTS) return finding;
+  }
+}
+
 async function runExperiment(experiment) {
   for (const button of $("experiments").querySelectorAll("button"))
     button.ariaPressed = button.id === "try-" + experiment.id;
   $("guide-title").textContent = experiment.title;
   $("expect").textContent = experiment.expect;
-  $("scenes").replaceChildren();
   $("doing").hidden = false;
   $("finding").hidden = true;
   showCards(true, false);
-  goLive();
-  const guide = new Guide();
   try {
-    await mendAll(guide);
-    const { held, text } = await experiment.run(guide);
+    const { held, text } = await runInTime(experiment);
     showFinding(held ? "held" : "differs", held ? "What happened" : "This time it went otherwise", text);
   } catch (error) {
     showFinding("broken", "The experiment broke off", sentence(reasonOf(error)) + ".");

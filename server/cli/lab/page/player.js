@@ -1,6 +1,6 @@
 // Replays a recording step by step, with a sentence for each step. Without a recording it shows the cluster as it is.
 import { $, colour, holding, make } from "/console/page.js";
-import { count } from "/console/text.js";
+import { count, sentence } from "/console/text.js";
 import { isFailure, replyText } from "./cluster.js";
 import { drawFrame } from "./drawing.js";
 import { frameAt } from "./recording.js";
@@ -50,7 +50,13 @@ const shown = { recording: null, still: null, taken: 0, timer: null, ended: null
 
 export const isReplaying = () => shown.recording !== null;
 
-const sentenceOf = (step) => (step.node ? `Node ${step.node} ${step.text}.` : step.text + ".");
+// The name of a phase stands before the subject of the sentence.
+const PHASE = /^(?:phase \w+|round \d|discovery|synchronization|broadcast|read repair|anti-entropy): /;
+function sentenceOf({ node, text }) {
+  const [phase] = text.match(PHASE) ?? [""];
+  return sentence(node ? `${phase}node ${node} ${text.slice(phase.length)}` : text) + ".";
+}
+
 const timeOf = (step) => (step.us / 1000).toFixed(step.us % 1000 === 0 && step.us > 0 ? 0 : 2) + " ms";
 
 function caption(text, reason, place) {
