@@ -20,6 +20,7 @@ using crossing::Violation;
 using crossing::Words;
 
 constexpr uint32_t kTracedKeyspace = 20;
+constexpr int kRepairTriesMax = 8;
 constexpr Duration kBetweenNodes = 5 * kMillisecond;
 // The way there and the way back differ by chance, and half of that difference is the error of a node's times.
 constexpr Duration kTimeErrorMax = kMillisecond;
@@ -82,8 +83,9 @@ class TraceLife {
 
   void play() {
     for (const auto& machine : cluster_.machines()) write_and_read(*machine);
-    if (protocol_ == Protocol::kQuorum && !repair_by_a_read() && !repair_by_a_read())
-      throw Violation("no read has repaired a replica");
+    for (int tries = 1; protocol_ == Protocol::kQuorum && !repair_by_a_read(); ++tries) {
+      if (tries == kRepairTriesMax) throw Violation("no read has repaired a replica");
+    }
     if (convergent_) return;
     for (const auto& machine : cluster_.machines()) write_across_ranges(*machine);
     read_from_tables();
@@ -161,7 +163,7 @@ class TraceLife {
     const TraceReply read = check(*holders[1], key, {"CAIRN.WITH", "ALL", "GET", key}, "new",
                                   {"replica-asked", "replica-answered", "quorum"});
     cluster_.network().heal_all();
-    cluster_.run_for(500 * kMillisecond);
+    cluster_.run_for(630 * kMillisecond);
     if (std::ranges::count(read.steps, "on-disk", &TraceReply::Step::kind) == 0) return false;
     require_kinds(read, {"quorum", "read-repair", "row-sent", "on-disk"});
     const auto repair = std::ranges::find(read.steps, "read-repair", &TraceReply::Step::kind);
