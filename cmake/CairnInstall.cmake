@@ -18,7 +18,7 @@ install(FILES ${pages}/cairnd.8 deploy/man/cairn-make-secrets.8 DESTINATION shar
 install(FILES ${pages}/cairnd DESTINATION share/bash-completion/completions)
 install(FILES ${pages}/_cairnd DESTINATION share/zsh/vendor-completions)
 install(FILES deploy/prometheus.yaml deploy/prometheus-alerts.yaml deploy/grafana-dashboard.json deploy/sysctl.conf
-  DESTINATION share/cairn)
+  deploy/systemd/cairn-instance.yaml DESTINATION share/cairn)
 install(DIRECTORY docs/ DESTINATION share/doc/cairn)
 install(FILES deploy/package/copyright DESTINATION share/doc/cairn)
 install(CODE "set(CAIRN_SERVICE_FILES \"${CMAKE_SOURCE_DIR}/deploy/systemd\")")

@@ -150,6 +150,8 @@ constexpr KeySpec kKeys[] = {
     {"cluster.follower_staleness", KeyKind::kDuration, "[1ms, 1h]",
      "with bounded: how long a follower answers by what its leader has said", NUMBER(cluster_follower_staleness),
      kMillisecond, 3600 * kSecond},
+    {"cluster.machine", KeyKind::kText, "a name of at most 255 bytes",
+     "machine that this node shares with others; the copies of a range go to different ones", TEXT(node.machine)},
     {"cluster.ranges", KeyKind::kCount, "[1, 16384]",
      "first ranges of the default keyspace, and its fewest if this key is set; used once, when the cluster is created",
      NUMBER(node.ranges), 1, 16384},

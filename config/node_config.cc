@@ -210,6 +210,9 @@ Result<void> validate(const NodeConfig& config) {
   }
   if (const auto stores = parse_stores(config.backup.stores); !stores)
     return invalid(origin("backup.stores"), "`backup.stores`: " + stores.error().message);
+  constexpr size_t kMachineNameMax = 255;
+  if (config.node.machine.size() > kMachineNameMax)
+    return invalid(origin("cluster.machine"), "`cluster.machine` is too long; allowed: a name of at most 255 bytes");
   CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
   return check_bindings(config, origin);

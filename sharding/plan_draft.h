@@ -5,6 +5,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "sharding/crowding.h"
 #include "sharding/planner.h"
 
 namespace cairn::sharding {
@@ -33,8 +34,8 @@ struct PlanDraft {
 
   Node& node(NodeId id) { return nodes[places.at(id.value)]; }
   bool may_move(const Node& node) const { return node.moves < options.moves_per_node; }
-  // How many replicas of the range, but for the one on `without`, are in the zone of `node`.
-  size_t zone_mates(const Range& range, const Node& node, const Node* without);
+  // How many replicas of the range, but for the one on `without`, share the zone and the machine of `node`.
+  Crowding crowding(const Range& range, const Node& node, const Node* without);
   // Either node may be null: a copy is added, or dropped.
   void move(Range& range, Node* from, Node* to, std::string reason);
 
@@ -51,6 +52,7 @@ struct PlanDraft {
 // The duties, in their order.
 void plan_repairs(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);
+void plan_machines(PlanDraft& draft);
 void plan_shapes(PlanDraft& draft);
 void plan_weights(PlanDraft& draft);
 void plan_ring(PlanDraft& draft);

@@ -2,6 +2,7 @@
 #include "sharding/planner.h"
 
 #include <algorithm>
+#include <set>
 #include <tuple>
 
 #include "sharding/plan_draft.h"
@@ -13,13 +14,13 @@ using Role = NodeCondition::Role;
 // A range counts for this share of a full one at least, so that empty ones spread too.
 constexpr uint64_t kLightestShare = 64;
 
-// The emptiest one among those with the fewest other replicas in their zone. Null: none can take it.
+// The emptiest node among those where a copy would be least crowded. Null: none can take it.
 PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
   PlanDraft::Node* best = nullptr;
-  std::pair<size_t, uint64_t> best_rank;
+  std::pair<Crowding, uint64_t> best_rank;
   for (PlanDraft::Node& node : draft.nodes) {
     if (!node.takes() || range.on(node.is->id)) continue;
-    const std::pair rank(draft.zone_mates(range, node, from), node.weight);
+    const std::pair rank(draft.crowding(range, node, from), node.weight);
     if (best != nullptr && rank >= best_rank) continue;
     best = &node;
     best_rank = rank;
@@ -69,9 +70,44 @@ void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
   } else if (range.is->healthy) {
     const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
-      return std::pair(draft.zone_mates(range, node, &node), node.weight);
+      return std::pair(draft.crowding(range, node, &node), node.weight);
     });
     draft.move(range, &draft.node(from), nullptr, reason);
+  }
+}
+
+// The number of machines that can take a copy now. A node that names none is a machine of its own.
+size_t count_machines(const PlanDraft& draft) {
+  std::set<std::string_view> named;
+  size_t unnamed = 0;
+  for (const PlanDraft::Node& node : draft.nodes) {
+    if (!node.takes()) continue;
+    if (node.is->machine.empty()) {
+      ++unnamed;
+    } else {
+      named.insert(node.is->machine);
+    }
+  }
+  return named.size() + unnamed;
+}
+
+// Moves one copy that has more than `unavoidable` others on its machine, if a less crowded place is free. Every such
+// move lowers the number of pairs of copies that share a zone, or else a machine. So the moves come to an end.
+void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unavoidable) {
+  std::vector<PlanDraft::Node*> sharing;
+  for (const NodeId id : range.replicas) {
+    PlanDraft::Node& node = draft.node(id);
+    if (draft.crowding(range, node, &node).machine_mates > unavoidable && draft.may_move(node))
+      sharing.push_back(&node);
+  }
+  std::ranges::stable_sort(sharing, std::ranges::greater(), &PlanDraft::Node::weight);
+  for (PlanDraft::Node* from : sharing) {
+    const Crowding before = draft.crowding(range, *from, from);
+    PlanDraft::Node* to = best_destination(draft, range, from);
+    if (to == nullptr || !draft.may_move(*to) || draft.crowding(range, *to, from) >= before) continue;
+    draft.move(range, from, to,
+               "machine " + from->is->machine + " has " + std::to_string(before.machine_mates + 1) + " of its copies");
+    return;
   }
 }
 }  // namespace
@@ -104,12 +140,13 @@ PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
   }
 }
 
-size_t PlanDraft::zone_mates(const Range& range, const Node& node, const Node* without) {
-  if (node.is->zone.empty()) return 0;
-  return static_cast<size_t>(std::ranges::count_if(range.replicas, [&](NodeId id) {
-    const Node& holder = this->node(id);
-    return &holder != without && holder.is->zone == node.is->zone;
-  }));
+Crowding PlanDraft::crowding(const Range& range, const Node& node, const Node* without) {
+  Crowding found;
+  if (node.is->zone.empty() && node.is->machine.empty()) return found;
+  for (const NodeId id : range.replicas) {
+    if (const Node& holder = this->node(id); &holder != without) found.add(*node.is, *holder.is);
+  }
+  return found;
 }
 
 void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
@@ -154,15 +191,24 @@ void plan_zones(PlanDraft& draft) {
     if (!range.free()) continue;
     const auto crowd = [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
-      return std::pair(draft.zone_mates(range, node, &node), node.weight);
+      return std::pair(draft.crowding(range, node, &node), node.weight);
     };
     PlanDraft::Node& from = draft.node(std::ranges::max(range.replicas, {}, crowd));
-    const size_t mates = crowd(from.is->id).first;
+    const size_t mates = crowd(from.is->id).first.zone_mates;
     const size_t unavoidable = (range.replicas.size() - 1) / zones.size();
     if (mates <= unavoidable || !draft.may_move(from)) continue;
     PlanDraft::Node* to = best_destination(draft, range, &from);
-    if (to == nullptr || !draft.may_move(*to) || draft.zone_mates(range, *to, &from) >= mates) continue;
+    if (to == nullptr || !draft.may_move(*to) || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its copies");
+  }
+}
+
+void plan_machines(PlanDraft& draft) {
+  const auto is_named = [](const PlanDraft::Node& node) { return !node.is->machine.empty(); };
+  const size_t machines = count_machines(draft);
+  if (machines < 2 || std::ranges::none_of(draft.nodes, is_named)) return;
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (range.free()) leave_shared_machine(draft, range, (range.replicas.size() - 1) / machines);
   }
 }
 
@@ -171,6 +217,7 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
   plan_repairs(draft);
   if (options.balance) {
     plan_zones(draft);
+    plan_machines(draft);
     plan_shapes(draft);
     if (options.policy == Rebalancing::kProportional) plan_ring(draft);
     if (!draft.merges_down) plan_weights(draft);

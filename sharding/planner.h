@@ -25,6 +25,7 @@ struct NodeCondition {
   Role role = Role::kUp;
   bool takes_replicas = true;  // now: it answers, and has room
   bool given_up = false;       // it has not for a while, so moves to it are taken back
+  std::string machine = {};    // Empty: the node shares its machine with no other.
   friend bool operator==(const NodeCondition&, const NodeCondition&) = default;
 };
 

@@ -25,7 +25,7 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
     Range& range = *from.ranges[from.looked_at++ % from.ranges.size()];
     compared += best != nullptr ? 1 : 0;
     if (!range.free() || range.on(to.is->id) || 3 * range.weight > 2 * (from.weight - to.weight)) continue;
-    if (draft.zone_mates(range, to, &from) > draft.zone_mates(range, from, &from)) continue;
+    if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
     if (best == nullptr || distance(range.weight, wanted) < distance(best->weight, wanted)) best = &range;
   }
   return best;
@@ -63,7 +63,7 @@ void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& ow
       Node& from = draft.node(holder);
       if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;
       if (static_cast<double>(from.weight) <= share) continue;
-      if (draft.zone_mates(range, to, &from) > draft.zone_mates(range, from, &from)) continue;
+      if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
       return draft.move(range, &from, &to, node_text(id) + " is next on the ring");
     }
   }

@@ -74,8 +74,9 @@ std::string node_lines(const ClusterAnswers& answers) {
                     value_cell(node.at("client_addr")), value_cell(node.at("admin_addr"))});
   }
   // Only where some node has one.
-  for (const auto& [head, pointer] : {std::pair("TLS-CLIENTS", "/tls_addr"), std::pair("PEER-TLS", "/peer_tls"),
-                                      std::pair("ZONE", "/zone"), std::pair("VERSION", "/facts/version")}) {
+  for (const auto& [head, pointer] :
+       {std::pair("TLS-CLIENTS", "/tls_addr"), std::pair("PEER-TLS", "/peer_tls"), std::pair("ZONE", "/zone"),
+        std::pair("MACHINE", "/machine"), std::pair("VERSION", "/facts/version")}) {
     std::vector<std::string> cells{head};
     const bool is_step = cells.front() == "PEER-TLS";
     for (const json& node : answers.nodes) cells.push_back(value_cell(node.value(json::json_pointer(pointer), json())));

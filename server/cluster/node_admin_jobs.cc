@@ -95,10 +95,11 @@ void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::str
 
 Advice NodeAdmin::advice() const {
   AdviceFacts facts;
-  bool zones = false;
+  bool located = false;  // Some node names its zone or machine.
   for (const auto& [id, record] : directory().nodes()) {
     facts.nodes.push_back({id, record.zone, !record.leaves()});
-    zones = zones || !record.zone.empty();
+    facts.nodes.back().machine = record.machine;
+    located = located || !record.zone.empty() || !record.machine.empty();
     if (const NodeFacts* told = health_.facts(id); told != nullptr || id == identity().node) {
       facts.nodes.back().version = told != nullptr ? told->version : kVersion;
       facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
@@ -106,7 +107,7 @@ Advice NodeAdmin::advice() const {
           told != nullptr ? told->users.stale && state_.reaches(id) : shards_.of(kSystemRange).user_row().facts().stale;
     }
   }
-  if (const Replica* system = shards_.system_replica(); zones && system != nullptr) {
+  if (const Replica* system = shards_.system_replica(); located && system != nullptr) {
     facts.ranges.push_back({kSystemRange, {}});
     for (const auto& voter : system->core().configuration().voters) facts.ranges.back().voters.push_back(voter.node);
     for (const auto& [id, row] : directory().ranges()) {

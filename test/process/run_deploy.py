@@ -3,6 +3,7 @@
 run as they stand, as processes, with the addresses of the containers mapped to loopback. run_containers.py has real ones.
 """
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -55,6 +56,53 @@ def unit(workspace):
     need_root("a mount namespace")
     seen = run(["unshare", "--mount", "--pid", "--fork", "sh", "-c", "mount -t proc -o %s proc /proc && cat /proc/sys/vm/overcommit_memory" % options])
     expect(seen.returncode == 0 and seen.stdout.strip() in "012", "/proc/sys with %s: %s" % (options, seen.stderr))
+
+
+def instance_unit(workspace):
+    """cairn@.service is cairn.service with other files, so the same limits and protections hold."""
+    def settings(text):
+        return {line for line in text.splitlines() if line and not line.startswith(("#", "Description="))}
+    text = read("systemd", "cairn@.service")
+    alone = read("systemd", "cairn.service").replace("cairn.yaml", "cairn-%i.yaml").replace("StateDirectory=cairn", "StateDirectory=cairn-instances/%i")
+    differences = settings(text) ^ settings(alone)
+    expect(differences == {"Environment=CAIRN_CLUSTER__MACHINE=%H", "EnvironmentFile=/etc/cairn/cairn-%i.env"}, "the units differ in %s" % differences)
+    expect("data_dir: /var/lib/cairn-instances/INSTANCE\n" in read("systemd", "cairn-instance.yaml"), "an instance may write to its data_dir")
+    with open(os.path.join(workspace.path, "cairn@.service"), "w") as out:
+        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
+    verified = run(["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", os.path.join(workspace.path, "cairn@1.service")])
+    expect(verified.returncode == 0 and "cairn" not in verified.stderr, "systemd-analyze verify: %d %s" % (verified.returncode, verified.stderr))
+
+
+def instances(workspace):
+    """Three instances on one machine, set up by the documented commands. The unit's command runs as a process, with its
+    environment. Addresses, ports and directories are moved to those of the test."""
+    base, secrets = free_base(3), make_secrets(workspace)
+
+    def moved(text):
+        text = text.replace("/usr/share/cairn", os.path.join(DEPLOY, "systemd")).replace("/etc/cairn", workspace.path).replace("/usr/local/bin/cairnd", BINARY)
+        text = re.sub(r"(10\.0\.0\.1|0\.0\.0\.0):([6-9])40(\d)", lambda m: "127.0.0.1:%d" % (base + 1000 * (int(m[2]) - 6) + int(m[3]) - 1), text)
+        return text.replace("/var/lib/cairn-instances/", "data")
+    with open(os.path.join(ROOT, "docs", "operating", "installing.md")) as f:
+        blocks = f.read().split("## Several nodes on one machine")[1].split("\n## ")[0].split("```")[1::2]
+    done = run(["sh", "-ec", moved(blocks[0] + blocks[1])])
+    expect(done.returncode == 0, "the documented commands: %s" % done.stderr)
+    processes = []
+    try:
+        for instance in "123":
+            path = pathlib.Path(workspace.path, "cairn-%s.yaml" % instance)
+            path.write_text(moved(path.read_text()))
+            text = moved(read("systemd", "cairn@.service")).replace("%i", instance).replace("%H", "db1")
+            lines = re.findall(r"^Environment=(.*)$", text, re.M) + path.with_suffix(".env").read_text().splitlines()
+            variables = {**secrets, **dict(line.split("=", 1) for line in lines)}
+            command = re.search(r"^ExecStart=(.*)$", text, re.M)[1].replace("$CAIRN_FLAGS", variables["CAIRN_FLAGS"])
+            processes.append(subprocess.Popen(shlex.split(command), env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        status = [BINARY, *shlex.split(moved(blocks[2].strip().splitlines()[-1]))[1:]]
+        wanted = ("3 of 3 nodes reachable", "MACHINE", "if machine db1 is lost, range 0 and 16 more have no majority")
+        wait_for(lambda: all(map(run(status, env={}).stdout.__contains__, wanted)), "cairnd status says %s" % (wanted,), pause=0.1)
+    finally:
+        for process in processes:
+            process.kill()
+            process.wait()
 
 
 def configured(workspace, text, base):
@@ -420,7 +468,7 @@ def compose(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (unit, service, notify, health_command, manual, image, compose, compose_with_tls):
+    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls):
         runner.check("deploy_" + check.__name__, check)
     runner.finish()
 

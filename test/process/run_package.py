@@ -50,7 +50,8 @@ def contents(package):
     for name in ("/usr/bin/cairnd", "/usr/sbin/cairn-make-secrets", "/lib/systemd/system/cairn.service", FILE,
                  "/usr/lib/sysusers.d/cairn.conf", "/usr/share/man/man8/cairnd.8.gz", "/usr/share/bash-completion/completions/cairnd",
                  "/usr/share/zsh/vendor-completions/_cairnd", "/usr/share/doc/cairn/copyright", "/usr/share/doc/cairn/operations.md",
-                 "/usr/share/doc/cairn/operating/installing.md", "/usr/share/cairn/prometheus-alerts.yaml"):
+                 "/usr/share/doc/cairn/operating/installing.md", "/usr/share/cairn/prometheus-alerts.yaml",
+                 "/lib/systemd/system/cairn@.service", "/usr/share/cairn/cairn-instance.yaml"):
         expect(name in files, "the package lacks %s" % name)
     expect(must(["dpkg-deb", "--info", package, "conffiles"]).split() == [FILE], "conffiles")
     print("  %s: %.1f MB, %d files" % (os.path.basename(package), os.path.getsize(package) / 1e6, len(files)), flush=True)
@@ -190,6 +191,8 @@ def cmake_install(workspace):
         line = re.search(r"^ExecStart=(.*)$", f.read(), re.M).group(1)
     expect(shlex.split(line)[:4] == [prefix + "/bin/cairnd", "start", "--config", prefix + "/etc/cairn/cairn.yaml"], "ExecStart=%s" % line)
     must(shlex.split(line)[:1] + ["version"])
+    with open(prefix + "/lib/systemd/system/cairn@.service") as f:
+        expect("ExecStart=%s\n" % line.replace("cairn.yaml", "cairn-%i.yaml") in f.read(), "ExecStart of cairn@.service")
     with open(prefix + "/etc/cairn/cairn.yaml", "w") as out:
         out.write("data_dir: mine\n")
     must(install)

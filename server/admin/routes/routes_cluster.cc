@@ -204,6 +204,7 @@ json node_json(const NodeAdmin& node, const MemberStatusHistory& watch, const Pe
           {"ranges_owned", owned},
           {"membership", to_string(peer.record.membership)},
           {"zone", peer.record.zone},
+          {"machine", peer.record.machine},
           {"bytes_held", bytes},
           {"ranges_held", held}};
 }

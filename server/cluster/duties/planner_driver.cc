@@ -148,7 +148,10 @@ PlannerFacts PlannerDriver::facts() const {
     node.has_room = state_.has_room(id, facts.now);
     node.level = health_.level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
-    if (const auto zone = reports_.zones().find(id); zone != reports_.zones().end()) node.zone = zone->second;
+    if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {
+      node.zone = told->second.zone;
+      if (state_.directory.level() >= kMachinesLevel) node.machine = told->second.machine;
+    }
   }
   facts.leader_of = [this](RangeId range) { return shards_.last_leader(range); };
   facts.ranges = &reports_.facts();

@@ -45,6 +45,11 @@ std::string middle_by_bytes(Replica& replica) {
 void RangeStatsReporter::tick(Instant now) {
   if (!state_.directory_loaded || state_.identity.node.value == 0) return;
   RangeFactsFrame frame{state_.options.zone, {}};
+  if (state_.level() >= kMachinesLevel) frame.machine = state_.options.machine;
+  if (told_machine_ != frame.machine) {
+    told_machine_ = frame.machine;
+    tell_all_at_ = 0;
+  }
   if (now >= tally_at_) {
     tally_at_ = now + kTallyEvery;
     frame.transactions = take_tallies();
@@ -186,7 +191,7 @@ void RangeStatsReporter::on_frame(NodeId from, std::string_view frame) {
 void RangeStatsReporter::take(NodeId from, RangeFactsFrame frame) {
   count_transactions(frame.transactions);
   ++version_;
-  zones_[from] = std::move(frame.zone);
+  locations_[from] = {std::move(frame.zone), std::move(frame.machine)};
   for (auto& [range, facts] : frame.ranges) {
     facts.leader = from;
     RangeFacts& known = facts_[range];

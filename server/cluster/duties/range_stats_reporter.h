@@ -16,6 +16,11 @@ class NodeHealthMonitor;
 
 class RangeStatsReporter : NodePart {
  public:
+  // Where a node has said that it runs.
+  struct Location {
+    std::string zone, machine;
+  };
+
   RangeStatsReporter(const NodePart& part, const NodeHealthMonitor& health) : NodePart(part), health_(health) {}
 
   void tick(Instant now);
@@ -23,9 +28,9 @@ class RangeStatsReporter : NodePart {
   void met() { tell_all_at_ = 0; }  // A peer is reachable again or has restarted, so all facts are sent again.
 
   const FactsByRange& facts() const { return facts_; }
-  const std::map<NodeId, std::string>& zones() const { return zones_; }
+  const std::map<NodeId, Location>& locations() const { return locations_; }
   const WorkloadHistory& traffic() const { return traffic_; }
-  uint64_t version() const { return version_; }  // Rises whenever facts(), zones() or traffic() may have changed.
+  uint64_t version() const { return version_; }  // Rises whenever facts(), locations() or traffic() may have changed.
 
  private:
   struct Measured {
@@ -50,7 +55,8 @@ class RangeStatsReporter : NodePart {
   Instant tell_all_at_ = 0, tally_at_ = 0, sample_at_ = 0;
   WorkloadHistory traffic_;
   FactsByRange facts_;
-  std::map<NodeId, std::string> zones_;
+  std::map<NodeId, Location> locations_;
+  std::string told_machine_;
   uint64_t version_ = 0;
 };
 

@@ -15,20 +15,65 @@ constexpr size_t kBlockedJobsTold = 3;
 // So many copies may be lost, and the rest is a majority.
 size_t spare_copies(size_t copies) { return (copies - 1) / 2; }
 
-class Adviser {
+// The zones of a cluster, or its machines: groups of nodes that fail together. A node that names none is a domain of
+// its own.
+class FailureDomains {
  public:
-  explicit Adviser(const AdviceFacts& facts) : facts_(facts) {
-    for (const AdviceFacts::Node& node : facts.nodes) {
-      if (!node.zone.empty()) zone_of_[node.id] = node.zone;
-      if (node.stays) ++nodes_in_[node.zone];
+  using RangesByDomain = std::map<std::string_view, std::vector<RangeId>>;
+  // The ranges that have no majority without a domain.
+  struct Dependents {
+    RangesByDomain needless;  // The nodes allow a better place for their copies.
+    RangesByDomain forced;
+  };
+
+  FailureDomains(const std::vector<AdviceFacts::Node>& nodes, std::string AdviceFacts::Node::*name) {
+    for (const AdviceFacts::Node& node : nodes) {
+      if (!(node.*name).empty()) domain_of_[node.id] = node.*name;
+      if (node.stays) ++nodes_in_[node.*name];
     }
   }
+
+  bool has_several() const { return nodes_in_.size() > 1; }
+
+  Dependents dependents(const std::vector<AdviceFacts::Range>& ranges) const {
+    Dependents found;
+    if (domain_of_.empty()) return found;
+    for (const AdviceFacts::Range& range : ranges) {
+      std::map<std::string_view, size_t> copies;
+      for (const NodeId node : range.voters) {
+        if (const auto domain = domain_of_.find(node); domain != domain_of_.end()) ++copies[domain->second];
+      }
+      for (const auto& [domain, count] : copies) {
+        if (count < 2 || count <= spare_copies(range.voters.size())) continue;
+        // The planner has spread the voters of group 0 as far as it can.
+        const bool is_needless = range.id.value != 0 && can_spread(range.voters.size());
+        (is_needless ? found.needless : found.forced)[domain].push_back(range.id);
+      }
+    }
+    return found;
+  }
+
+ private:
+  bool can_spread(size_t copies) const {
+    size_t places = 0;
+    for (const auto& [name, nodes] : nodes_in_) places += name.empty() ? nodes : std::min(nodes, spare_copies(copies));
+    return places >= copies;
+  }
+
+  std::map<NodeId, std::string_view> domain_of_;  // Nodes that name no domain are left out.
+  std::map<std::string_view, size_t> nodes_in_;   // The number of nodes that stay, by domain.
+};
+
+class Adviser {
+ public:
+  explicit Adviser(const AdviceFacts& facts) : facts_(facts) {}
 
   Advice take() {
     tell_silent_peers();
     tell_jobs();
     tell_addresses();
     tell_zones();
+    tell_machines();
     tell_stale_users();
     tell_versions();
     for (const AdviceFacts::Keyspace& keyspace : facts_.keyspaces) {
@@ -105,43 +150,49 @@ class Adviser {
     }
   }
 
-  // A node without a zone is a zone of its own.
-  bool can_spread(size_t copies) const {
-    size_t places = 0;
-    for (const auto& [zone, nodes] : nodes_in_) places += zone.empty() ? nodes : std::min(nodes, spare_copies(copies));
-    return places >= copies;
-  }
-
   void tell_zones() {
-    if (zone_of_.empty() || nodes_in_.size() < 2) return;
-    std::map<std::string_view, std::vector<RangeId>> needless, forced;
-    for (const AdviceFacts::Range& range : facts_.ranges) {
-      std::map<std::string_view, size_t> copies;
-      for (const NodeId node : range.voters) {
-        if (const auto zone = zone_of_.find(node); zone != zone_of_.end()) ++copies[zone->second];
-      }
-      for (const auto& [zone, count] : copies) {
-        if (count < 2 || count <= spare_copies(range.voters.size())) continue;
-        // The planner has spread the voters of group 0 as far as it can.
-        (range.id.value != 0 && can_spread(range.voters.size()) ? needless : forced)[zone].push_back(range.id);
-      }
-    }
-    for (const auto& [zone, ranges] : needless) {
-      warn("zone_majority", loss_text(zone, ranges),
-           "`cairnd range move` takes a copy to another zone. The planner does so by itself, but leaves a range for "
-           "cluster.settle_time where an operator has put it.");
-    }
+    const FailureDomains zones(facts_.nodes, &AdviceFacts::Node::zone);
+    if (!zones.has_several()) return;
+    const auto [needless, forced] = zones.dependents(facts_.ranges);
+    for (const auto& [zone, ranges] : needless)
+      warn("zone_majority", loss_text("zone", zone, ranges), move_hint("zone"));
     for (const auto& [zone, ranges] : forced) {
-      const bool only_system = ranges.size() == 1 && ranges.front().value == 0;
-      note("zone_majority", loss_text(zone, ranges),
-           only_system ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
-                         "from as many zones as there are: add nodes in other zones."
-                       : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
+      note("zone_majority", loss_text("zone", zone, ranges),
+           is_only_system(ranges)
+               ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
+                 "from as many zones as there are: add nodes in other zones."
+               : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
     }
   }
 
-  static std::string loss_text(std::string_view zone, const std::vector<RangeId>& ranges) {
-    return fmt::format("if zone {} is lost, range {} {} no majority", zone, ranges.front().value,
+  // Many clusters live in one zone on purpose, but several nodes on a single machine only look safe. So that is told.
+  void tell_machines() {
+    const FailureDomains machines(facts_.nodes, &AdviceFacts::Node::machine);
+    const auto [needless, forced] = machines.dependents(facts_.ranges);
+    for (const auto& [machine, ranges] : needless)
+      warn("machine_majority", loss_text("machine", machine, ranges), move_hint("machine"));
+    for (const auto& [machine, ranges] : forced) {
+      note("machine_majority", loss_text("machine", machine, ranges),
+           is_only_system(ranges)
+               ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
+                 "from as many machines as there are: add nodes on other machines."
+               : "Add nodes on other machines, or look for two machines with the same cluster.machine.");
+    }
+  }
+
+  static bool is_only_system(const std::vector<RangeId>& ranges) {
+    return ranges.size() == 1 && ranges.front().value == 0;
+  }
+
+  static std::string move_hint(std::string_view kind) {
+    return fmt::format(
+        "`cairnd range move` takes a copy to another {}. The planner does so by itself, but leaves a range for "
+        "cluster.settle_time where an operator has put it.",
+        kind);
+  }
+
+  static std::string loss_text(std::string_view kind, std::string_view name, const std::vector<RangeId>& ranges) {
+    return fmt::format("if {} {} is lost, range {} {} no majority", kind, name, ranges.front().value,
                        ranges.size() == 1 ? "has" : fmt::format("and {} more have", ranges.size() - 1));
   }
 
@@ -222,8 +273,6 @@ class Adviser {
   }
 
   const AdviceFacts& facts_;
-  std::map<NodeId, std::string_view> zone_of_;   // without the nodes that have none
-  std::map<std::string_view, size_t> nodes_in_;  // that stay, by zone
   Advice out_;
 };
 

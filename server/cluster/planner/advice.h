@@ -1,5 +1,5 @@
 // What an operator should know beyond the health of the copies, and the next step: jobs that are blocked, a recovery
-// that is half done, zones, versions, addresses at which nobody answers, and splits that would hurt. Pure.
+// that is half done, zones and machines, versions, addresses at which nobody answers, and splits that would hurt. Pure.
 #pragma once
 
 #include <map>
@@ -21,6 +21,7 @@ struct AdviceFacts {
     std::string version = {};  // Empty: the node's version is not known.
     uint32_t level = 0;        // The highest format version (cluster level) that the node's build can read.
     bool stale_users = false;
+    std::string machine = {};
   };
   struct Range {
     RangeId id;

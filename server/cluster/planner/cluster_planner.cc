@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/range_orders.h"
 
@@ -35,49 +36,56 @@ void shift(consensus::Member member, std::vector<consensus::Member>& from, std::
   to.insert(std::ranges::upper_bound(to, member), member);
 }
 
-// The other voters that are fit and lie in the zone of `node`. A node without a zone is a zone of its own.
-size_t zone_mates(const PlannerFacts& facts, NodeId node, const std::vector<consensus::Member>& voters) {
+// The other fit voters that share the zone and the machine of `node`, once the voter `going` has gone.
+sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId going = {}) {
   const auto& nodes = facts.directory->nodes();
-  if (!nodes.contains(node) || nodes.at(node).zone.empty()) return 0;
-  return static_cast<size_t>(std::ranges::count_if(voters, [&](const consensus::Member& voter) {
-    return voter.node != node && !unfit(facts, voter.node) && nodes.at(voter.node).zone == nodes.at(node).zone;
-  }));
+  sharding::Crowding found;
+  if (!nodes.contains(node)) return found;
+  for (const consensus::Member& voter : facts.group0->configuration.voters) {
+    if (voter.node != node && voter.node != going && !unfit(facts, voter.node))
+      found.add(nodes.at(node), nodes.at(voter.node));
+  }
+  return found;
 }
 
-// Of the learners that have caught up and that `may_vote`, the one whose zone has the fewest voters.
+// Of the learners that have caught up and that `may_vote`, the one that would be least crowded in place of `going`.
 template <class Predicate>
-std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predicate may_vote) {
-  const auto mates = [&](NodeId node) { return zone_mates(facts, node, facts.group0->configuration.voters); };
+std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predicate may_vote, NodeId going = {}) {
   std::optional<consensus::Member> best;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
     if (peer.voter || unfit(facts, node) || !keeps_up(facts, peer) || !may_vote(node)) continue;
-    if (!best || mates(node) < mates(best->node)) best = peer.member;
+    if (!best || voter_crowding(facts, node, going) < voter_crowding(facts, best->node, going)) best = peer.member;
   }
   return best;
 }
 
-// A voter of the fullest zone changes places with a learner of an emptier one. Only while all voters are well.
-std::optional<consensus::ChangeConfig> zones_change(const PlannerFacts& facts) {
+// A voter changes places with a learner that would be less crowded, the most crowded voter first. This happens only
+// while all voters are well.
+std::optional<consensus::ChangeConfig> spreading_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
-  const auto mates = [&](const consensus::Member& member) {
-    return zone_mates(facts, member.node, configuration.voters);
-  };
-  const auto coming = best_learner(facts, [&](NodeId node) {
+  const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
+  if (std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
+  const auto may_vote = [&](NodeId node) {
     const NodeRecord& record = facts.directory->nodes().at(node);
     const PlannedNode& seen = facts.node(node);
-    return record.membership == Membership::kUp && seen.has_room && !seen.leaving && seen.zone == record.zone;
+    return record.membership == Membership::kUp && seen.has_room && !seen.leaving && seen.is_located_by(record);
+  };
+  const auto crowding = [&](const consensus::Member& voter) { return voter_crowding(facts, voter.node); };
+  std::vector<consensus::Member> crowded = configuration.voters;
+  std::erase_if(crowded, [&](const consensus::Member& voter) {
+    return voter.node == facts.self || crowding(voter) == sharding::Crowding();
   });
-  const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
-  if (!coming || std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
-  const consensus::Member going = std::ranges::max(configuration.voters, {}, [&](const consensus::Member& voter) {
-    return voter.node == facts.self ? 0 : mates(voter);
-  });
-  if (going.node == facts.self || mates(*coming) >= mates(going)) return std::nullopt;
-  consensus::ChangeConfig change{configuration.voters, configuration.learners};
-  shift(*coming, change.learners, change.voters);
-  shift(going, change.voters, change.learners);
-  return change;
+  std::ranges::stable_sort(crowded, std::ranges::greater(), crowding);
+  for (const consensus::Member& going : crowded) {
+    const auto coming = best_learner(facts, may_vote, going.node);
+    if (!coming || voter_crowding(facts, coming->node, going.node) >= crowding(going)) continue;
+    consensus::ChangeConfig change{configuration.voters, configuration.learners};
+    shift(*coming, change.learners, change.voters);
+    shift(going, change.voters, change.learners);
+    return change;
+  }
+  return std::nullopt;
 }
 
 // A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
@@ -100,7 +108,7 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
   });
   if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
     shift(*going, change.voters, change.learners);
-  return change.voters == configuration.voters ? zones_change(facts) : std::optional(change);
+  return change.voters == configuration.voters ? spreading_change(facts) : std::optional(change);
 }
 
 // Every member is at least a learner of group 0. One change at a time. None: the membership is as it should be.

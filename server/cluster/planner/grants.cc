@@ -155,20 +155,22 @@ class Grant {
       return refusal("node {} has a copy of range {} already", request_.node.value, row.id.value);
     nodes.push_back(request_.node);
     edits_.move(row, nodes, {});
-    warn_of_zone(nodes);
+    warn_of_majority(nodes, "zone", &NodeRecord::zone);
+    warn_of_majority(nodes, "machine", &NodeRecord::machine);
     return {};
   }
 
-  void warn_of_zone(const std::vector<NodeId>& nodes) {
-    const std::string& zone = directory_.nodes().at(request_.node).zone;
-    const auto in_zone = [&](const auto& node) { return node.second.zone == zone; };
+  // Warns if the zone or machine that gets a copy then has so many that the range depends on it.
+  void warn_of_majority(const std::vector<NodeId>& nodes, std::string_view kind, std::string NodeRecord::*domain) {
+    const std::string& name = directory_.nodes().at(request_.node).*domain;
+    const auto is_there = [&](const auto& node) { return node.second.*domain == name; };
     const auto copies = static_cast<size_t>(std::ranges::count_if(
-        directory_.nodes(), [&](const auto& node) { return in_zone(node) && std::ranges::count(nodes, node.first); }));
-    if (zone.empty() || copies < 2 || 2 * copies < nodes.size() || std::ranges::all_of(directory_.nodes(), in_zone))
+        directory_.nodes(), [&](const auto& node) { return is_there(node) && std::ranges::count(nodes, node.first); }));
+    if (name.empty() || copies < 2 || 2 * copies < nodes.size() || std::ranges::all_of(directory_.nodes(), is_there))
       return;
     edits_.change.events.front() +=
-        fmt::format("; zone {} then has {} of its {} copies, and the range has no majority without that zone", zone,
-                    copies, nodes.size());
+        fmt::format("; {0} {1} then has {2} of its {3} copies, and the range has no majority without that {0}", kind,
+                    name, copies, nodes.size());
   }
 
   // By a move to the present members, as the RangeDirector takes orders back. That is safe however far the range has
@@ -259,11 +261,13 @@ class Grant {
     CAIRN_TRY(NodeRecord node, member(request_.node));
     size_t staying = 0, held = 0;
     uint64_t bytes = 0;
-    std::set<std::string> zones;
+    std::set<std::string> zones, machines;
+    size_t machines_left = 0;  // A node that names no machine is one of its own.
     for (const auto& [id, other] : directory_.nodes()) {
       if (id == node.id || other.leaves() || facts_.is_dead(id)) continue;
       ++staying;
       zones.insert(other.zone);
+      machines_left += other.machine.empty() || machines.insert(other.machine).second ? 1 : 0;
     }
     for (const auto& [id, row] : directory_.ranges()) {
       const bool holds = row.replica_on(node.id).value != 0;
@@ -295,6 +299,11 @@ class Grant {
         return refusal(
             "node {} is the last one of zone {}, and only {} zones would be left for {} copies; add a node first",
             node.id.value, node.zone, zones.size(), copies);
+      }
+      if (!node.machine.empty() && !machines.contains(node.machine) && machines_left + 1 == copies) {
+        return refusal(
+            "node {} is the last one of machine {}, and only {} machines would be left for {} copies; add a node first",
+            node.id.value, node.machine, machines_left, copies);
       }
     }
     if (staying == 0) return refusal("node {} is the last one", node.id.value);

@@ -10,6 +10,7 @@
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/databases.h"
+#include "sharding/crowding.h"
 #include "sharding/placement.h"
 
 namespace cairn::server {
@@ -40,7 +41,8 @@ class NewPlaces {
   explicit NewPlaces(const PlannerFacts& facts) {
     for (const auto& [id, record] : facts.directory->nodes()) {
       if (record.leaves()) continue;
-      nodes_[id] = {record.zone, !facts.reaches(id), record.membership != Membership::kUp || !facts.node(id).has_room};
+      nodes_[id] = {record.zone, record.machine, !facts.reaches(id),
+                    record.membership != Membership::kUp || !facts.node(id).has_room};
     }
     for (const auto& [id, row] : facts.directory->ranges()) {
       for (auto& [node, share] : nodes_) {
@@ -57,9 +59,10 @@ class NewPlaces {
   void place(sharding::RangeDescriptor& range, size_t copies) {
     std::vector<NodeId> chosen;
     const auto rank = [&](const auto& node) {
-      const auto in_zone = [&](NodeId id) { return !node.second.zone.empty() && nodes_[id].zone == node.second.zone; };
-      return std::tuple(std::ranges::count(chosen, node.first), node.second.silent, node.second.spared,
-                        std::ranges::count_if(chosen, in_zone), node.second.own, node.second.all);
+      sharding::Crowding crowding;
+      for (const NodeId id : chosen) crowding.add(node.second, nodes_.at(id));
+      return std::tuple(std::ranges::count(chosen, node.first), node.second.silent, node.second.spared, crowding,
+                        node.second.own, node.second.all);
     };
     while (chosen.size() < copies) chosen.push_back(std::ranges::min_element(nodes_, {}, rank)->first);
     std::ranges::sort(chosen);
@@ -75,7 +78,7 @@ class NewPlaces {
 
  private:
   struct Share {
-    std::string zone;
+    std::string zone, machine;
     bool silent = false, spared = false;  // it gets a copy only if there are too few others
     size_t own = 0, all = 0, own_led = 0, all_led = 0;
   };

@@ -26,6 +26,10 @@ struct PlannedNode {
   uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
   Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
   std::optional<std::string> zone = {};  // The zone that the node has reported.
+  std::string machine = {};              // The machine that the node has reported together with its zone.
+
+  // Whether the node has reported its zone and machine, and its record has them.
+  bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }
 };
 
 struct PlannerFacts {

@@ -34,9 +34,10 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
     NodeRole role = record.membership == Membership::kDrained ? NodeRole::kDrained : NodeRole::kUp;
     if (record.leaves()) role = NodeRole::kLeaving;
     if (facts.is_dead(id) || record.membership == Membership::kLost) role = NodeRole::kDead;
-    // It gets nothing before its zone is known.
-    const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.zone == record.zone;
-    nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room});
+    // It gets nothing before its zone and machine are known.
+    const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.is_located_by(record);
+    nodes.push_back(
+        {id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room, record.machine});
   }
   return nodes;
 }
@@ -153,12 +154,13 @@ bool holds_replicas(const Directory& directory, NodeId node) {
 
 void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
   for (auto [id, record] : facts.directory->nodes()) {
-    const std::optional<std::string>& zone = facts.node(id).zone;
+    const PlannedNode& node = facts.node(id);
     if (record.leaves() && !facts.group0->configuration.is_voter(id) && !holds_replicas(*facts.directory, id)) {
       record.membership = Membership::kGone;
       change.events.push_back(fmt::format("node {} has left the cluster", id.value));
-    } else if (zone && *zone != record.zone) {
-      record.zone = *zone;
+    } else if (node.zone && !node.is_located_by(record)) {
+      record.zone = *node.zone;
+      record.machine = node.machine;
     } else {
       continue;
     }

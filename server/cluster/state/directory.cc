@@ -124,8 +124,9 @@ std::string NodeRecord::encode() const {
   put_u8(out, static_cast<uint8_t>(membership));
   put_bytes(out, zone);
   put_varint(out, leaves_with);
-  if (!cluster_address.empty() || !addresses.tls.empty()) put_bytes(out, cluster_address);
-  if (!addresses.tls.empty()) put_bytes(out, addresses.tls);
+  if (!cluster_address.empty() || !addresses.tls.empty() || !machine.empty()) put_bytes(out, cluster_address);
+  if (!addresses.tls.empty() || !machine.empty()) put_bytes(out, addresses.tls);
+  if (!machine.empty()) put_bytes(out, machine);
   return out;
 }
 std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
@@ -144,6 +145,7 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
   }
   if (in.ok() && !in.at_end()) r.cluster_address = in.bytes();
   if (in.ok() && !in.at_end()) r.addresses.tls = in.bytes();
+  if (in.ok() && !in.at_end()) r.machine = in.bytes();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }

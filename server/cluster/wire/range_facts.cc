@@ -7,13 +7,13 @@
 
 namespace cairn::server {
 namespace {
-// Group 0 is never reported, so its id can end the middle keys and announce the mixes and tallies.
+// Group 0 is never reported, so its id can end the middle keys and announce the mixes, tallies and machine.
 constexpr RangeId kMixesFollow{0};
 
 void put_mixes(std::string& out, const RangeFactsFrame& frame) {
   const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
   const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
-  if (mixes == 0 && frame.transactions.empty()) return;
+  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty()) return;
   put_varint(out, kMixesFollow.value);
   put_varint(out, mixes);
   for (const auto& [range, facts] : frame.ranges | std::views::filter(has_mix)) {
@@ -57,6 +57,7 @@ std::string RangeFactsFrame::encode() const {
     put_bytes(out, facts.middle);
   }
   put_mixes(out, *this);
+  if (!machine.empty()) put_bytes(out, machine);
   return out;
 }
 
@@ -74,6 +75,7 @@ std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
     const RangeId range = in.number<RangeIdTag>();
     if (range == kMixesFollow) {
       get_mixes(in, f);
+      if (in.ok() && !in.at_end()) f.machine = in.bytes();
       break;
     }
     const auto facts = f.ranges.find(range);

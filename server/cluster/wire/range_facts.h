@@ -49,6 +49,7 @@ struct RangeFactsFrame {
   // The sender's counts of transactions, which the leader of each range adds to the range's load. They are sent from
   // the cluster level kSoleRangeLevel on.
   TransactionTallies transactions = {};
+  std::string machine = {};  // The sender's machine. It is sent from the cluster level kMachinesLevel on.
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);
 };

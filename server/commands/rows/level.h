@@ -23,6 +23,8 @@ inline constexpr uint32_t kSoleRangeLevel = 15;
 // A keyspace may have a size limit and evict keys, and a query may ask for the ranks of its hits first.
 inline constexpr uint32_t kEvictionLevel = 16;
 inline constexpr uint32_t kTraceLevel = 17;  // Frames between nodes may name the trace of a command.
-inline constexpr uint32_t kBuildLevel = kTraceLevel;
+// Nodes report their machines, and their records keep them. The rules of a user may name SENTINEL.
+inline constexpr uint32_t kMachinesLevel = 18;
+inline constexpr uint32_t kBuildLevel = kMachinesLevel;
 
 }  // namespace cairn::server

@@ -31,6 +31,7 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
   for (const std::string& zone : zones) {
     server::NodeOptions own = options;
     own.zone = zone;
+    if (!zone.empty()) own.machine = fmt::format("m{}", machines_.size() + 1);
     own.bootstrap = machines_.empty();
     own.initial_nodes = static_cast<uint32_t>(zones.size());
     if (!own.bootstrap) own.join = {"n1"};

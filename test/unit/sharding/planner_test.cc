@@ -121,6 +121,55 @@ TEST_CASE("the copies of a range end up in different zones") {
   CHECK(c.most_over_mean() <= 1.1);
 }
 
+TEST_CASE("the copies of a range end up on different machines, and zones count first", "[machines]") {
+  ModelCluster c(GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional), 9, 90);
+  c.options.reshapes_max = 0;
+  std::string machines = "aaabbbccc", zones;
+  size_t wanted_machines = 3, wanted_zones = 1;
+  SECTION("no node names a zone") {}
+  SECTION("all nodes are in one zone") { zones = "xxxxxxxxx"; }
+  SECTION("one of two zones has a single machine") {
+    zones = "xxxyyyyyy";
+    wanted_zones = 2;
+  }
+  SECTION("three machines would be possible within one zone") {
+    machines = "aabbccddd";
+    zones = "xxxxxxyyy";
+    wanted_zones = 2;
+  }
+  SECTION("there are two machines") {
+    machines = "aaaaabbbb";
+    wanted_machines = 2;
+  }
+  for (size_t i = 0; i < machines.size(); ++i) {
+    c.facts.nodes[i].machine = machines.substr(i, 1);
+    if (!zones.empty()) c.facts.nodes[i].zone = zones.substr(i, 1);
+  }
+  REQUIRE(c.settle());
+  for (const RangeCondition& range : c.facts.ranges) {
+    std::set<std::string> used_machines, used_zones;
+    for (const NodeId node : range.replicas) {
+      used_machines.insert(c.facts.nodes[node.value - 1].machine);
+      used_zones.insert(c.facts.nodes[node.value - 1].zone);
+    }
+    CHECK(used_machines.size() == wanted_machines);
+    CHECK(used_zones.size() == wanted_zones);
+  }
+  CHECK(c.most_over_mean() <= 1.25);
+}
+
+TEST_CASE("the copies of a dead node are made again on its own machine", "[machines]") {
+  ModelCluster c(Rebalancing::kFixed, 9, 90);
+  for (size_t i = 0; i < 9; ++i) c.facts.nodes[i].machine = std::to_string(i / 3);
+  REQUIRE(c.settle());
+  c.options.balance = false;
+  c.facts.nodes[0].role = NodeCondition::Role::kDead;
+  REQUIRE(c.settle());
+  const std::vector<uint64_t> copies = c.weights();
+  CHECK(copies[0] == 0);
+  CHECK(copies[1] + copies[2] == 90);
+}
+
 TEST_CASE("ranges split by size and load, and merge when they are small") {
   ModelCluster c(Rebalancing::kDynamic, 3, 4, 4096);
   c.facts.ranges[0].bytes = 3 * c.options.split_bytes;

@@ -37,6 +37,22 @@ TEST_CASE("no zones, one zone and spread copies need no advice") {
   }
 }
 
+TEST_CASE("a machine with the majority of a range is named, also if it is the only one", "[machines]") {
+  const auto advice_for = [](std::string_view machines) {
+    AdviceFacts facts = advised_zones(std::vector<std::string>(machines.size()));
+    for (size_t i = 0; i < machines.size(); ++i) facts.nodes[i].machine = machines.substr(i, 1);
+    return advise(facts);
+  };
+  const Advice needless = advice_for("aabc");
+  REQUIRE(needless.warnings.size() == 1);
+  CHECK(needless.warnings.front().name == "machine_majority");
+  CHECK(needless.warnings.front().text == "if machine a is lost, range 1 has no majority");
+  for (const Advice& forced : {advice_for("aabb"), advice_for("aaa")})
+    CHECK((forced.warnings.empty() && forced.notes.size() == 1));
+  const Advice spread = advice_for("abca");
+  CHECK((spread.warnings.empty() && spread.notes.empty()));
+}
+
 TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
   AdviceFacts facts;
   facts.jobs = {{.id = "range-1-1"}};

@@ -33,11 +33,12 @@ struct PlannedCluster {
     facts.founding = {cluster, record(1)};
   }
   static NodeRecord record(uint64_t id) { return {NodeId{id}, std::string(16, static_cast<char>('0' + id)), {}}; }
-  void join(uint64_t id, const std::string& zone = {}) {
+  void join(uint64_t id, const std::string& zone = {}, const std::string& machine = {}) {
     NodeRecord node = record(id);
     node.zone = zone;
+    node.machine = machine;
     REQUIRE(directory.apply(node_row_key(NodeId{id}), node.encode()));
-    facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}, .zone = zone};
+    facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}, .zone = zone, .machine = machine};
   }
   PlannedStep next() {
     PlannedStep step = planner.next(facts);
@@ -158,6 +159,30 @@ TEST_CASE("the voters of group 0 spread over the zones") {
   CHECK(zones_of_voters() == "aaaaa");
   for (const auto& [id, node] : std::map(c.directory.nodes())) c.join(id.value, node.zone);
   CHECK(zones_of_voters() == "aabbc");
+}
+
+TEST_CASE("the voters of group 0 spread over the machines of each zone", "[machines]") {
+  // The nodes with these zones and machines join in this order, and the first five vote at first.
+  const auto [zones, machines, wanted] = GENERATE(table<std::string, std::string, std::string>({
+      {"xxxxxxxxx", "aaabbbccc", "aabbc"},
+      {"xxxyyy", "abcdde", "abcde"},
+      {"xxxyyx", "abcdde", "abcdd"},
+  }));
+  PlannedCluster c;
+  c.found(1, 1);
+  (void)c.next();
+  for (size_t i = 0; i < zones.size(); ++i) {
+    c.join(i + 1, zones.substr(i, 1), machines.substr(i, 1));
+    for (int step = 0; step < 5; ++step) {
+      c.catch_up();
+      (void)c.next();
+    }
+  }
+  CHECK(c.idle());
+  std::string voting;
+  for (const auto& voter : c.group0.configuration.voters) voting += c.directory.nodes().at(voter.node).machine;
+  std::ranges::sort(voting);
+  CHECK(voting == wanted);
 }
 
 TEST_CASE("slots of a node that is away, leaves or has a full disk are advertised elsewhere until it is back") {
