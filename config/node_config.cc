@@ -213,6 +213,11 @@ Result<void> validate(const NodeConfig& config) {
   constexpr size_t kMachineNameMax = 255;
   if (config.node.machine.size() > kMachineNameMax)
     return invalid(origin("cluster.machine"), "`cluster.machine` is too long; allowed: a name of at most 255 bytes");
+  constexpr size_t kSentinelNamesMax = 1024;
+  if (config.sessions.sentinel_names.size() > kSentinelNamesMax) {
+    return invalid(origin("cluster.sentinel_names"),
+                   "`cluster.sentinel_names` is too long; allowed: names, at most 1024 bytes");
+  }
   CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
   return check_bindings(config, origin);

@@ -39,6 +39,7 @@ struct SharedSettings {
   bool cross_range_parts = false;    // no transactions across ranges: MGET and DEL go in parts, others get CROSSSLOT
   Duration users_staleness_max = 0;  // without an answer of group 0; then commands are refused. 0: no limit
   std::string second_password;       // accepted like requirepass; empty: there is none
+  std::string sentinel_names = {};   // The names of the master for SENTINEL, separated by blanks or commas.
 
   uint64_t latency_threshold_ms() const { return latency_threshold / kMillisecond; }
   // For the slow log or the latency monitor.

@@ -17,7 +17,10 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
     : env_(env.shards.front()),
       link_env_{env_.clock, env.link_loop, env_.loop, env.links},
       state_(std::move(options), env.shards.size()),
-      shards_(env.shards, *this, state_) {}
+      shards_(env.shards, *this, state_) {
+  for (const auto& shard : shards_)
+    shard->router().hub().sentinel_view = [this](bool tls) { return sentinel_.view(tls); };
+}
 
 void Node::tick() {
   const Instant now = env_.clock->now();
@@ -35,6 +38,7 @@ void Node::tick() {
   health_.tick(now);
   scrubs_.tick();
   memory_.tick();
+  sentinel_.tick();
   loop_.run_after(shards_.logs_rest() ? kRestingTick : kTick, [this] { tick(); });
 }
 

@@ -20,6 +20,7 @@
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/duties/scrub_scheduler.h"
+#include "server/cluster/duties/sentinel_monitor.h"
 #include "server/cluster/membership/bootstrap_check.h"
 #include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/membership/quorum_loss_recovery.h"
@@ -131,6 +132,7 @@ class Node final : private ShardHost {
   LeadershipTransfers leaderships_{part_, health_};
   ScrubScheduler scrubs_{part_};
   MemoryGovernor memory_{part_};
+  SentinelMonitor sentinel_{part_};
   QuorumLossRecovery recovery_{part_, planner_, joining_};
   NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, recovery_};
   bool removed_ = false;

@@ -291,6 +291,8 @@ struct CommandSpec {
   uint32_t level = kFirstLevel;  // that the cluster needs for it
   // With more words it needs kCostsLevel, because an older leader would ignore them; 0: that leader refuses them.
   uint32_t older_words_max = 0;
+  // The command runs at any level, but an older build could not read a user whose rules name it below this one.
+  uint32_t rule_level = kFirstLevel;
 };
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,

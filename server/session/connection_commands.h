@@ -69,6 +69,7 @@ void answer_import(const ConnectionCall& call);
 void answer_latency(const ConnectionCall& call);
 void answer_lolwut(const ConnectionCall& call);
 void answer_memory(const ConnectionCall& call);
+void answer_sentinel(const ConnectionCall& call);
 void answer_slowlog(const ConnectionCall& call);
 uint64_t info_number(const InfoSections& sections, std::string_view name);  // Returns 0 if INFO has no such field.
 

@@ -39,6 +39,7 @@ struct ClientState;
 class CommandSink;
 class Exporter;
 class AccessGuard;
+struct SentinelView;
 class Session;
 class Tracer;
 
@@ -103,6 +104,7 @@ class SessionHub {
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
+  std::function<SentinelView(bool tls)> sentinel_view;  // The argument is the kind of the client's connection.
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}
   Parameters& parameters() const { return *parameters_; }

@@ -89,6 +89,11 @@ void Listeners::post(ClientTracking::Change change) {
   inbox_.emplace_back(std::move(change));
 }
 
+void Listeners::post(std::string_view channel, std::string text, SentinelAudience audience) {
+  Notice message{.kind = Notice::Kind::kMessage, .name = std::string(channel), .data = std::move(text)};
+  inbox_.emplace_back(Posted{std::move(message), false, audience});
+}
+
 void Listeners::set_slots(const Slots& own) {
   const Slots lost = std::exchange(own_slots_, own) & ~own;
   lost_slots_ = (lost_slots_ & ~own) | lost;
@@ -125,9 +130,10 @@ void Listeners::deliver() {
       tracking.changed(*change);
       continue;
     }
-    const auto& [notice, foreign] = std::get<Posted>(inbox_.front());
+    const Posted& posted = std::get<Posted>(inbox_.front());
+    const Notice& notice = posted.notice;
     if (notice.kind == Notice::Kind::kMessage || notice.kind == Notice::Kind::kShardMessage) {
-      publish(notice, foreign);
+      publish(posted);
     } else if (notice.kind != Notice::Kind::kCommand) {
       tracking.take(notice);
     } else {
@@ -138,25 +144,27 @@ void Listeners::deliver() {
   }
 }
 
-void Listeners::publish(const Notice& message, bool foreign) {
+void Listeners::publish(const Posted& posted) {
+  const Notice& message = posted.notice;
   const bool sharded = message.kind == Notice::Kind::kShardMessage;
   const auto& channels = subscriptions_.names(sharded ? Topic::kShardChannel : Topic::kChannel);
   if (const auto found = channels.find(message.name); found != channels.end()) {
     const std::string_view words[] = {sharded ? "smessage" : "message", message.name, message.data};
-    send_to(found->second, words, foreign);
+    send_to(found->second, words, posted);
   }
-  if (sharded) return;
+  if (sharded || (posted.only && !posted.only->patterns)) return;
   for (const auto& [pattern, sessions] : subscriptions_.names(Topic::kPattern)) {
     const std::string_view words[] = {"pmessage", pattern, message.name, message.data};
-    if (glob_matches(pattern, message.name)) send_to(sessions, words, foreign);
+    if (glob_matches(pattern, message.name)) send_to(sessions, words, posted);
   }
 }
 
-void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, bool foreign) {
+void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted) {
   SharedBytes by_proto[2];
   for (const uint64_t id : sessions) {
     Session* session = hub_.find(id);
-    if (session == nullptr || (foreign && session->of_cluster_client())) continue;
+    if (session == nullptr || (posted.foreign && session->of_cluster_client())) continue;
+    if (posted.only && posted.only->tls != session->client().tls) continue;
     SharedBytes& bytes = by_proto[session->client().proto - 2];
     if (bytes.size() == 0) {
       std::string text;

@@ -3,6 +3,7 @@
 
 #include <bitset>
 #include <deque>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <variant>
@@ -43,6 +44,12 @@ class Listeners {
   // that the notice is about a slot that cluster clients expect on another node, so they do not get it here.
   void post(Notice notice, bool foreign = false);
   void post(ClientTracking::Change change);
+  // Queues a message of this node's sentinel. It names addresses, so it is only for the connections of one kind.
+  struct SentinelAudience {
+    bool tls = false;
+    bool patterns = false;  // False: only connections that have subscribed to the very channel get the message.
+  };
+  void post(std::string_view channel, std::string text, SentinelAudience audience);
   void deliver();
 
   // set_slots() names the slots that the slot map now gives to this node. Cluster clients are unsubscribed from the
@@ -56,11 +63,12 @@ class Listeners {
   struct Posted {
     Notice notice;
     bool foreign = false;
+    std::optional<SentinelAudience> only = std::nullopt;
   };
 
   void end_moved_channels();
-  void publish(const Notice& message, bool foreign);
-  void send_to(const Subscriptions::Sessions& sessions, Argv words, bool foreign);
+  void publish(const Posted& posted);
+  void send_to(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted);
 
   SessionHub& hub_;
   Subscriptions subscriptions_;

@@ -209,6 +209,27 @@ def one_range(workspace):
     expect(ask(cluster.nodes[0], "GET", "declared") == b"%d" % -moves, "a script has run in part")
 
 
+def machines(workspace):
+    """No node of the released build gets a machine, or a rule that names SENTINEL. Upgraded nodes are sentinels at once."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}, binary=RELEASED).start()
+    if level_of(cluster.nodes[0]) >= 18:  # That release knows machines.
+        return
+
+    def recorded():
+        return sorted(node.get("machine", "") for node in get(cluster, "/v1/nodes"))
+    for node in cluster.nodes:
+        expect(recorded() == ["", "", ""], "machines are recorded beside a node of the released build")
+        node.terminate()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s", "CAIRN_CLUSTER__MACHINE=m%d" % node.number])
+        cluster.wait_ready()
+        wait_for(lambda: ask(node, "SENTINEL", "get-master-addr-by-name", "mymaster") == [b"127.0.0.1", b"%d" % node.client], "a new node names itself")
+        if node is not cluster.nodes[-1]:
+            expect(ask(node, "ACL", "SETUSER", "finder", "+sentinel") != b"OK", "a rule names SENTINEL too early")
+    wait_for(lambda: recorded() == ["m1", "m2", "m3"], "the machines of all nodes", 5)
+    wait_for(lambda: ask(cluster.nodes[0], "ACL", "SETUSER", "finder", "+sentinel") == b"OK", "a rule may name SENTINEL")
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -220,6 +241,7 @@ def main():
     runner.check("level_of_new_cluster", new_cluster)
     runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_machines", lambda workspace, _: machines(workspace))
     runner.finish()
 
 

@@ -53,6 +53,9 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
 }
 
 Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint32_t level) {
+  if (const CommandSpec* spec = find_command(name.substr(0, name.find('|')));
+      spec != nullptr && spec->rule_level > level)
+    return rule_error("A rule may name this command only when all nodes have run the new version");
   const auto find = [level](std::string_view full) {
     const std::vector<Invocation> found = find_named(Argv(&full, 1));
     return found.empty() || found.front().spec->level > level ? Invocation() : found.front();

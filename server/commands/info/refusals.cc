@@ -21,6 +21,13 @@ constexpr std::string_view kNoDumpFile =
 constexpr std::string_view kNoModules = "ERR Cairn loads no modules; use EVAL or FUNCTION LOAD for logic in the server";
 constexpr std::string_view kNoSketchTools =
     "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
+constexpr std::string_view kWatchesItself =
+    "ERR a Cairn node is a sentinel only of its own cluster, and has no such settings; cluster.sentinel_names has the "
+    "names of the master";
+constexpr std::string_view kNoFailover =
+    "ERR every node takes writes, so there is no failover; `cairnd node drain` sends Sentinel clients to other nodes";
+constexpr std::string_view kNoSentinelState =
+    "ERR Cairn's nodes do not vote or run scripts as sentinels do; `cairnd status` and /readyz tell their health";
 
 constexpr std::string_view kNoAliases = "ERR Cairn does not support aliases of indexes";
 constexpr std::string_view kNoDictionaries = "ERR Cairn does not support suggestions, synonyms and spelling";
@@ -71,6 +78,19 @@ constexpr Refusal kRefusals[] = {
     {"PFSELFTEST", "", kNoSketchTools},
     {"PSYNC", "", kFeedsNobody},
     {"REPLICAOF", "", kFollowsNobody},
+    {"SENTINEL", "CKQUORUM", kNoSentinelState},
+    {"SENTINEL", "CONFIG", kWatchesItself},
+    {"SENTINEL", "DEBUG", kWatchesItself},
+    {"SENTINEL", "FAILOVER", kNoFailover},
+    {"SENTINEL", "FLUSHCONFIG", kWatchesItself},
+    {"SENTINEL", "INFO-CACHE", kNoSentinelState},
+    {"SENTINEL", "IS-MASTER-DOWN-BY-ADDR", kNoSentinelState},
+    {"SENTINEL", "MONITOR", kWatchesItself},
+    {"SENTINEL", "PENDING-SCRIPTS", kNoSentinelState},
+    {"SENTINEL", "REMOVE", kWatchesItself},
+    {"SENTINEL", "RESET", kWatchesItself},
+    {"SENTINEL", "SET", kWatchesItself},
+    {"SENTINEL", "SIMULATE-FAILURE", kNoFailover},
     {"SHUTDOWN", "", "ERR a client cannot stop a node; send it SIGTERM, as `systemctl stop cairn` does"},
     {"SLAVEOF", "", kFollowsNobody},
 };

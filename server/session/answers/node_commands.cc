@@ -113,6 +113,7 @@ constexpr ConnectionCommand kNodeAnswers[] = {
     {"MODULE", [](const ConnectionCall& c) { write_modules(c.reply); }},
     {"ROLE", role},
     {"SAVE", save},
+    {"SENTINEL", answer_sentinel},
     {"SLOWLOG", answer_slowlog},
     {"TIME", time},
     {"WAIT", copies_now},

@@ -53,6 +53,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"CLIENT", "timeout", "1|5"},
     {"", "timeout", "0.001|0.015"},
     {"", "client-id", "999999"},
+    {"", "master-name", "mymaster|mymaster|other"},
     {"", "protover", "2|3"},
     {"", "level", "DEFAULT|ALL|ONE"},
     {"", "command", "PING"},

@@ -298,3 +298,12 @@ TEST_CASE("the cluster port is an address of its own, and protected like the oth
   CHECK(error_of(key + "0.0.0.0:9379\n").contains("beyond loopback"));
   CHECK(error_of(key + "auto\nclient.cluster_advertise: h:1\n").ends_with("name the HOST:PORT that it leads to"));
 }
+
+TEST_CASE("the names of a machine and of a Sentinel master have limits") {
+  const std::string machine = "data_dir: d\ncluster.machine: " + std::string(255, 'm');
+  CHECK(error_of(machine + "\n") == "no error");
+  CHECK(error_of(machine + "m\n").starts_with("cairn.yaml:2: `cluster.machine` is too long"));
+  const std::string names = "data_dir: d\ncluster.sentinel_names: ";
+  CHECK(error_of(names + "[jobs, cache]\n") == "no error");
+  CHECK(error_of(names + std::string(1025, 'n') + "\n").contains("`cluster.sentinel_names` is too long"));
+}

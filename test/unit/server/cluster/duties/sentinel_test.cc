@@ -1,0 +1,156 @@
+// What whole nodes answer to Sentinel clients, and what they publish.
+#include <catch2/catch.hpp>
+
+#include "server/commands/acl/command_rules.h"
+#include "server/session/parts/sentinel_view.h"
+#include "test/support/node_cluster.h"
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+struct Sentinels : test::NodeCluster {
+  using NodeCluster::NodeCluster;
+
+  std::string sentinel(size_t node, std::vector<std::string> words) {
+    words.insert(words.begin(), "SENTINEL");
+    return ask(*nodes[node]->session, words);
+  }
+  std::string master_of(size_t node) { return sentinel(node, {"get-master-addr-by-name", "mymaster"}); }
+
+  Session& listener(size_t node, const std::string& command = "SUBSCRIBE", const std::string& name = "+switch-master") {
+    Session& session = client(*nodes[node]);
+    REQUIRE(ask(session, {command, name}).contains("subscribe"));
+    h.run_for(kSecond);
+    return session;
+  }
+
+  void cut(size_t a, size_t b) {
+    h.cut.insert({nodes[a]->options.addresses.peer, nodes[b]->options.addresses.peer});
+    h.cut.insert({nodes[b]->options.addresses.peer, nodes[a]->options.addresses.peer});
+  }
+
+  static std::string address(const std::string& host) { return test::request({host, "6379"}); }
+  static std::string field(const std::string& name, const std::string& value) {
+    return test::request({name, value}).substr(std::string_view("*2\r\n").size());
+  }
+  static std::string switched(const std::string& from, const std::string& to) {
+    return test::request({"message", "+switch-master", "mymaster " + from + " 6379 " + to + " 6379"});
+  }
+};
+
+}  // namespace
+
+TEST_CASE("every node names itself as the master, and the others as replicas and sentinels", "[sentinel]") {
+  Sentinels c([](size_t, NodeOptions& options) { options.cluster_address = options.data_dir + ":9379"; });
+  CHECK(c.master_of(0) == c.address("one"));
+  CHECK(c.master_of(2) == c.address("three"));
+  const std::string master = c.sentinel(1, {"MASTER", "mymaster"});
+  CHECK(master.starts_with("*20\r\n" + c.field("name", "mymaster") + c.field("ip", "two") + c.field("port", "6379")));
+  CHECK(master.contains(c.field("flags", "master")));
+  CHECK(master.contains(c.field("num-other-sentinels", "2")));
+  CHECK(master.contains(c.sentinel(1, {"MYID"})));
+  CHECK(c.sentinel(1, {"MASTERS"}) == "*1\r\n" + master);
+  const std::string replicas = c.sentinel(1, {"REPLICAS", "mymaster"});
+  CHECK(c.sentinel(1, {"SLAVES", "mymaster"}) == replicas);
+  for (const std::string& others : {replicas, c.sentinel(1, {"SENTINELS", "mymaster"})}) {
+    CHECK(others.starts_with("*2\r\n"));
+    CHECK((others.contains(c.field("ip", "one")) && others.contains(c.field("ip", "three"))));
+    CHECK_FALSE(others.contains("s_down"));
+  }
+  CHECK(c.ask(*c.nodes[1]->session, {"ROLE"}).starts_with("*3\r\n$6\r\nmaster\r\n"));
+  CHECK(c.sentinel(1, {"get-master-addr-by-name", "other"}) == "*-1\r\n");
+  CHECK(c.sentinel(1, {"MASTER", "other"}).starts_with("-ERR No such master with that name"));
+  CHECK(c.sentinel(1, {"FAILOVER", "mymaster"}).contains("cairnd node drain"));
+  CHECK(c.sentinel(1, {"nosuch"}).starts_with("-ERR unknown subcommand"));
+
+  c.ask(*c.nodes[1]->session, {"HELLO", "3"});
+  CHECK(c.sentinel(1, {"MASTER", "mymaster"}) == "%10" + master.substr(3));
+  CHECK(c.sentinel(1, {"get-master-addr-by-name", "other"}) == "_\r\n");
+}
+
+TEST_CASE("a node that is cut off names no master, and the others call its clients", "[sentinel]") {
+  Sentinels c;
+  Session& beside_one = c.listener(0);
+  Session& beside_three = c.listener(2);
+  Session& application = c.listener(0, "PSUBSCRIBE", "*");
+  c.cut(2, 0);
+  c.h.run_for(3 * kSecond);
+  CHECK(c.master_of(2) == c.address("three"));
+  CHECK(c.take(beside_one).empty());
+
+  c.cut(2, 1);
+  c.h.run_for(3 * kSecond);
+  CHECK(c.master_of(2) == "*-1\r\n");
+  CHECK(c.sentinel(2, {"MASTERS"}).contains(c.field("flags", "master,s_down,o_down")));
+  CHECK(c.sentinel(0, {"REPLICAS", "mymaster"}).contains(c.field("flags", "slave,s_down,disconnected")));
+  CHECK(c.take(beside_one) == c.switched("three", "one"));
+  CHECK(c.take(beside_three).empty());
+  CHECK(c.take(application).empty());
+
+  c.h.cut.clear();
+  c.h.run_for(3 * kSecond);
+  CHECK(c.master_of(2) == c.address("three"));
+  CHECK(c.take(beside_one).empty());
+}
+
+TEST_CASE("a node that shuts down names another one, under every name of the master", "[sentinel]") {
+  Sentinels c;
+  c.nodes[1]->node->shard(0).router().hub().settings.sentinel_names = "jobs, cache jobs";
+  Session& own = c.listener(0);
+  Session& by_pattern = c.listener(1, "PSUBSCRIBE", "*");
+  c.nodes[0]->node->drain(kSecond, [] {});
+  c.h.run_for(kSecond / 2);
+  CHECK(c.take(own).empty());  // Clients first get the time to find another node by themselves.
+  c.h.run_for(kSecond);
+  const std::string next = c.nodes[1]->node->identity().node == NodeId{2} ? "two" : "three";
+  CHECK(c.master_of(0) == c.address(next));
+  CHECK(c.take(own) == c.switched("one", next));
+  const std::string heard = c.take(by_pattern);
+  CHECK(heard.contains("jobs one 6379 two 6379"));
+  CHECK(heard.contains("cache one 6379 two 6379"));
+  CHECK(heard.contains("slave one:6379 one 6379 @ jobs two 6379"));
+  CHECK(c.sentinel(1, {"MASTERS"}).starts_with("*2\r\n"));
+  CHECK(c.master_of(1) == "*-1\r\n");
+}
+
+TEST_CASE("a node that has not joined is a master that is down, and no error", "[sentinel]") {
+  Sentinels c;
+  NodeOptions options = test::NodeHarness::options("four");
+  options.join = {"nobody:7379"};
+  c.nodes.push_back(&c.h.start(options));
+  CHECK(c.master_of(3) == "*-1\r\n");
+  CHECK(c.sentinel(3, {"MASTERS"}).contains(c.field("flags", "master,s_down,o_down")));
+  CHECK(c.sentinel(3, {"SENTINELS", "mymaster"}) == "*0\r\n");
+}
+
+TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
+  Sentinels c([](size_t, NodeOptions& options) { options.addresses.client = "0.0.0.0:6379"; });
+  CommandRouter& router = c.nodes[0]->node->shard(0).router();
+  SessionOptions options;
+  options.local_address = "[fd00::1]:6379";
+  Session session(router.new_session_id(), router, options);
+  CHECK(c.ask(session, {"SENTINEL", "get-master-addr-by-name", "mymaster"}) == c.address("fd00::1"));
+  CHECK(c.ask(session, {"SENTINEL", "SENTINELS", "mymaster"}).contains(c.field("ip", "two")));
+}
+
+TEST_CASE("a drained node is the master only if no other serves, and a node that has left is announced", "[sentinel]") {
+  using State = SentinelNode::State;
+  SentinelView view{NodeId{2}, {{{1}, "", "a", 1, State::kUp}, {{2}, "", "b", 2, State::kDrained}}};
+  CHECK(view.master()->id == NodeId{1});
+  SentinelEvents events;
+  CHECK(events.follow(view, {"m"}).empty());
+  view.nodes.erase(view.nodes.begin());
+  CHECK(view.master()->id == NodeId{2});
+  const auto messages = events.follow(view, {"m"});
+  REQUIRE(messages.size() == 2);
+  CHECK(messages.back().text == "m a 1 b 2");
+}
+
+TEST_CASE("a rule names SENTINEL only when every node can read it", "[sentinel]") {
+  for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
+    CHECK_FALSE(acl::CommandRules().apply(rule, kMachinesLevel - 1).has_value());
+    CHECK(acl::CommandRules().apply(rule, kMachinesLevel).has_value());
+  }
+}
