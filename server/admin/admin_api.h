@@ -67,6 +67,7 @@ struct AdminSources {
   std::function<void(const AuditEvent&, bool often)> audit = {};
   const Counter* audit_lines_lost = nullptr;
   backup::BackupService* backups = nullptr;  // on the range loop
+  std::function<bool()> stopping = {};       // Whether the process has begun to shut down. On the range loop.
 };
 
 // Thread safety: handle() on `admin_executor`; its `done` is called once, on any thread.

@@ -1,0 +1,84 @@
+#include "server/admin/catch_up_check.h"
+
+#include <fmt/format.h>
+
+#include <iterator>
+
+#include "base/assert.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCatchUpPatience = kSecond;
+constexpr Duration kCatchUpPause = 20 * kMillisecond;
+}  // namespace
+
+void CatchUpCheck::run(Done done) {
+  if (caught_up_) return done(node_->knows_a_leader() ? "" : "this node knows no leader of any range");
+  if (examining_) return done("the copies of this node are being compared with their leaders");
+  examining_ = true;
+  begin_round(std::move(done));
+}
+
+// The system range comes first and alone, because it says which other replicas the node should have.
+std::vector<RangeId> CatchUpCheck::ranges_to_examine() const {
+  std::vector<RangeId> ranges = node_->ranges();
+  CAIRN_ASSERT(!ranges.empty());
+  if (!passed_.contains(ranges.front())) return {ranges.front()};
+  std::erase_if(ranges, [this](RangeId range) { return passed_.contains(range); });
+  return ranges;
+}
+
+void CatchUpCheck::begin_round(Done done) {
+  if (const std::string obstacle = node_->obstacle(); !obstacle.empty()) return finish(done, obstacle);
+  const std::vector<RangeId> ranges = ranges_to_examine();
+  if (ranges.empty()) {
+    caught_up_ = true;
+    passed_.clear();
+    return finish(done, {});
+  }
+  const auto round = std::make_shared<Round>();
+  round->done = std::move(done);
+  round->unanswered = ranges.size();
+  for (const RangeId range : ranges) ask_leader(round, range);
+}
+
+void CatchUpCheck::ask_leader(const RoundPointer& round, RangeId range) {
+  node_->ask_leader(range, [this, self = shared_from_this(), round, range](const auto& leader) {
+    if (!leader) {
+      round->obstacle = fmt::format("no leader of range {} answers", range.value);
+    } else if (leader->matters) {
+      round->commits[range] = leader->commit;
+    } else {
+      passed_.insert(range);
+    }
+    if (--round->unanswered > 0) return;
+    // The answer arrives in the middle of the router's work, so the next round begins in a task of its own.
+    loop_.post([this, self, round] { await_commits(round, clock_.now() + kCatchUpPatience); });
+  });
+}
+
+void CatchUpCheck::await_commits(const RoundPointer& round, Instant deadline) {
+  for (auto at = round->commits.begin(); at != round->commits.end();) {
+    const bool applied = node_->has_applied(at->first, at->second);
+    if (applied) passed_.insert(at->first);
+    at = applied ? round->commits.erase(at) : std::next(at);
+  }
+  if (round->commits.empty()) {
+    if (!round->obstacle.empty()) return finish(round->done, round->obstacle);
+    return begin_round(std::move(round->done));
+  }
+  if (clock_.now() >= deadline) {
+    return finish(round->done, fmt::format("copies here are behind their leaders: {}, first that of range {}",
+                                           round->commits.size(), round->commits.begin()->first.value));
+  }
+  loop_.run_after(kCatchUpPause,
+                  [self = shared_from_this(), round, deadline] { self->await_commits(round, deadline); });
+}
+
+void CatchUpCheck::finish(const Done& done, const std::string& obstacle) {
+  CAIRN_ASSERT(examining_);
+  examining_ = false;
+  done(obstacle);
+}
+
+}  // namespace cairn::server
