@@ -23,7 +23,7 @@ ELSEWHERE = {"installing: As a service: systemd": "run_package.py", "installing:
              **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
-PAGES_WITHOUT_RECIPES = ("admin-api", "console", "performance")
+PAGES_WITHOUT_RECIPES = ("admin-api", "console", "kubernetes", "performance")
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
 
 

@@ -1,0 +1,70 @@
+# docs/operating/kubernetes.md explains these values.
+
+# The number of nodes. Before you lower it, decommission the nodes with the highest numbers.
+replicas: 3
+
+image:
+  repository: cairn  # Build it from deploy/Dockerfile, and push it to a registry of yours.
+  tag: ""            # The default is the chart's appVersion.
+  pullPolicy: IfNotPresent
+  pullSecrets: []    # Names of Secrets.
+
+# Required: the name of an existing Secret with the keys password, peer-secret and token.
+existingSecret: ""
+
+# Further keys of docs/operating/configuration.md, nested or with dots. Quote the words on, off, yes and no.
+config: {}
+# Further variables of the nodes, as in a container's `env`.
+extraEnv: []
+
+# The volume of each node. Kubernetes does not let an upgrade change these values.
+storage:
+  size: 10Gi
+  className: ""  # The default is the cluster's default class.
+
+# A node's memory.budget is three quarters of the memory limit. A processor limit would make it pause.
+resources:
+  requests:
+    cpu: "1"
+    memory: 2Gi
+  limits:
+    memory: 2Gi
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+# Further names by which clients and people reach the Service. They go into admin.hosts and into the Certificate.
+extraHosts: []
+
+tls:
+  enabled: false
+  secretName: ""   # A Secret with tls.crt, tls.key and ca.crt. The default is the name of the StatefulSet with "-tls".
+  issuerRef: {}    # With an issuer, such as {name: my-ca, kind: ClusterIssuer}, cert-manager fills that Secret.
+  peer: require    # peer.tls. A running cluster takes the steps accept, dial and require, one upgrade for each.
+  admin: require   # admin.tls.
+
+users:
+  secretName: ""  # A Secret with the key users.acl, which a Job imports after each install and upgrade.
+
+backup:
+  stores: []             # Buckets of S3, such as main=https://s3.example.com/bucket/cairn.
+  credentialsSecret: ""  # A Secret with the key credentials. Required with stores.
+  keySecret: ""          # A Secret with the key backup.key, which encrypts the backups.
+  caSecret: ""           # A Secret with the key ca.crt, for a store with a private authority.
+  schedule:              # Of the first store. A Job sets it after each install and upgrade.
+    every: ""            # Such as 6h. "off" ends the schedule, and "" leaves it as it is.
+    keepLast: 0
+    keepFor: ""          # Such as 30d.
+
+# true: no two pods share a host. false: they do so if they must.
+onePodPerHost: true
+# ScheduleAnyway or DoNotSchedule: what happens to a pod that would make the zones uneven.
+unevenZones: ScheduleAnyway
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+# A pod that is deleted serves for so long before it gets SIGTERM, while the Service stops sending new connections to it.
+shutdownDelaySeconds: 5

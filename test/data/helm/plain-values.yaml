@@ -1,0 +1,3 @@
+existingSecret: cairn-auth
+config:
+  cluster.ranges: 16

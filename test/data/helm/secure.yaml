@@ -1,0 +1,362 @@
+---
+# Source: cairn/templates/disruption-budget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: cairn
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: cairn
+      app.kubernetes.io/instance: "cairn"
+      app.kubernetes.io/component: node
+
+---
+# Source: cairn/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cairn
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+data:
+  cairn.yaml: |
+    data_dir: /data/node
+    admin.listen: 0.0.0.0:8379
+    admin.hosts: ["cairn","cairn.db","cairn.db.svc","cairn.db.svc.cluster.local","db.example.com"]
+    peer.listen: 0.0.0.0:7379
+    client.cluster_listen: 0.0.0.0:9379
+    client.listen: "off"
+    client.tls_listen: 0.0.0.0:6379
+    peer.tls: require
+    admin.tls: require
+    tls.cert_file: /run/cairn/tls/tls.crt
+    tls.key_file: /run/cairn/tls/tls.key
+    tls.ca_file: /run/cairn/tls/ca.crt
+    backup.stores: ["main=https://s3.example.com/bucket/cairn"]
+    backup.credentials_file: /run/cairn/backup-credentials/credentials
+    backup.key_file: /run/cairn/backup-key/backup.key
+    backup.ca_file: /run/cairn/backup-ca/ca.crt
+    client.max: 1000000
+    cluster.ranges: 16
+
+---
+# Source: cairn/templates/services.yaml
+# Clients connect here, and reach any pod that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cairn
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/component: node
+  ports:
+    - {name: client, port: 6379, targetPort: client}
+    - {name: admin, port: 8379, targetPort: admin}
+---
+# Source: cairn/templates/services.yaml
+# This Service gives each pod its DNS name. No pod gets ready before the others reach it, so the names must not wait for that.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cairn-nodes
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/component: node
+  ports:
+    - {name: client, port: 6379, targetPort: client}
+    - {name: peer, port: 7379, targetPort: peer}
+    - {name: admin, port: 8379, targetPort: admin}
+    - {name: cluster, port: 9379, targetPort: cluster}
+
+---
+# Source: cairn/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: cairn
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  replicas: 3
+  serviceName: cairn-nodes
+  # The first pod is not ready without a majority, so a start in order would never reach the second one.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: cairn
+      app.kubernetes.io/instance: "cairn"
+      app.kubernetes.io/component: node
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: cairn
+        app.kubernetes.io/instance: "cairn"
+        app.kubernetes.io/component: node
+      annotations:
+        checksum/config: "cf619e7e67c58c629626a106b0ed3c998fc9b4dfa2ef9060fe83a16890738f7a"
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 637
+        runAsGroup: 637
+        fsGroup: 637
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 30
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: cairn
+                  app.kubernetes.io/instance: "cairn"
+                  app.kubernetes.io/component: node
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: cairn
+              app.kubernetes.io/instance: "cairn"
+              app.kubernetes.io/component: node
+      containers:
+        - name: cairn
+          image: "cairn:0.1.0"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          command:
+            - sh
+            - -ec
+            - |
+              export CAIRN_CLUSTER__ZONE="${POD_ZONE:-$HOST_NAME}"
+              # Only the pods that --join names may found the cluster. Nobody asks a later pod, so it could found a second one.
+              if [ "${POD_NAME##*-}" -lt 3 ]; then set -- --bootstrap --initial-nodes 3; fi
+              exec cairnd start --config /etc/cairn/cairn.yaml "$@" --join cairn-0.cairn-nodes.db.svc.cluster.local:7379,cairn-1.cairn-nodes.db.svc.cluster.local:7379,cairn-2.cairn-nodes.db.svc.cluster.local:7379
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            - name: HOST_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: CAIRN_CLIENT__TLS_ADVERTISE
+              value: $(POD_NAME).cairn-nodes.db.svc.cluster.local:6379
+            - name: CAIRN_PEER__ADVERTISE
+              value: $(POD_NAME).cairn-nodes.db.svc.cluster.local:7379
+            - name: CAIRN_ADMIN__ADVERTISE
+              value: $(POD_NAME).cairn-nodes.db.svc.cluster.local:8379
+            - name: CAIRN_CLIENT__CLUSTER_ADVERTISE
+              value: $(POD_NAME).cairn-nodes.db.svc.cluster.local:9379
+            - name: CAIRN_REQUIREPASS_FILE
+              value: /run/cairn/auth/password
+            - name: CAIRN_PEER__SECRET_FILE
+              value: /run/cairn/auth/peer-secret
+            - name: CAIRN_ADMIN__TOKEN_FILE
+              value: /run/cairn/auth/token
+          ports:
+            - {name: client, containerPort: 6379}
+            - {name: peer, containerPort: 7379}
+            - {name: admin, containerPort: 8379}
+            - {name: cluster, containerPort: 9379}
+          # Both probes answer plain HTTP also under TLS. The liveness probe passes while the data loads, so no startup probe is needed.
+          readinessProbe:
+            httpGet: {path: "/readyz?caught_up", port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          livenessProbe:
+            httpGet: {path: "/livez?loop", port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 3
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
+          # No mount has a subPath, because the kubelet would not renew its files.
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: config, mountPath: /etc/cairn, readOnly: true}
+            - {name: auth, mountPath: /run/cairn/auth, readOnly: true}
+            - {name: backup-ca, mountPath: /run/cairn/backup-ca, readOnly: true}
+            - {name: backup-credentials, mountPath: /run/cairn/backup-credentials, readOnly: true}
+            - {name: backup-key, mountPath: /run/cairn/backup-key, readOnly: true}
+            - {name: tls, mountPath: /run/cairn/tls, readOnly: true}
+      volumes:
+        - name: config
+          configMap: {name: cairn}
+        - name: auth
+          secret: {secretName: "cairn-auth", defaultMode: 288}  # 0440
+        - name: backup-ca
+          secret: {secretName: "cairn-s3-ca", defaultMode: 288}  # 0440
+        - name: backup-credentials
+          secret: {secretName: "cairn-s3", defaultMode: 288}  # 0440
+        - name: backup-key
+          secret: {secretName: "cairn-backup-key", defaultMode: 288}  # 0440
+        - name: tls
+          secret: {secretName: "cairn-tls", defaultMode: 288}  # 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: "10Gi"
+
+---
+# Source: cairn/templates/certificate.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: cairn
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  secretName: "cairn-tls"
+  issuerRef:
+    kind: ClusterIssuer
+    name: authority
+  commonName: cairn-node
+  usages: [digital signature, server auth, client auth]
+  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
+  # Nodes know each other by the name cairn-node. Loopback is for the command line in a pod, and for a forwarded port.
+  ipAddresses: [127.0.0.1]
+  dnsNames:
+    - cairn-node
+    - localhost
+    - "*.cairn-nodes.db.svc.cluster.local"
+    - "cairn"
+    - "cairn.db"
+    - "cairn.db.svc"
+    - "cairn.db.svc.cluster.local"
+    - "db.example.com"
+---
+# Source: cairn/templates/setup-job.yaml
+# Users and schedules are data of the cluster and no configuration of a node, so a Job sets them through the admin API.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: cairn-setup
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 6
+  activeDeadlineSeconds: 900
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: cairn
+        app.kubernetes.io/instance: "cairn"
+        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/component: setup
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 637
+        runAsGroup: 637
+        fsGroup: 637
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      restartPolicy: Never
+      containers:
+        - name: setup
+          image: "cairn:0.1.0"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          command:
+            - sh
+            - -ec
+            - |
+              set -- --address cairn.db.svc.cluster.local:8379 --token-file /run/cairn/auth/token --cacert /run/cairn/tls/ca.crt
+              until cairnd probe "$@"; do sleep 1; done
+              cairnd acl import /run/cairn/users/users.acl "$@"
+              cairnd backup schedule --every 6h --keep-last 4 --keep-for 30d "$@"
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          volumeMounts:
+            - {name: auth, mountPath: /run/cairn/auth, readOnly: true}
+            - {name: tls, mountPath: /run/cairn/tls, readOnly: true}
+            - {name: users, mountPath: /run/cairn/users, readOnly: true}
+      # The Job sees neither the peer secret nor the key of the nodes' certificate.
+      volumes:
+        - name: auth
+          secret: {secretName: "cairn-auth", items: [{key: token, path: token}]}
+        - name: tls
+          secret: {secretName: "cairn-tls", items: [{key: ca.crt, path: ca.crt}]}
+        - name: users
+          secret: {secretName: "cairn-users", items: [{key: users.acl, path: users.acl}]}
+
