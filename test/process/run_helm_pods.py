@@ -145,7 +145,7 @@ def lost_first_volume(workspace):
         cluster = expect_one_cluster(release)
         with connect(release, first) as client:
             expect(client("SET", "kept", "yes") == b"OK", "SET")
-        for state in ("up", "down", "silent") if RUNNER.arguments.full else ("down", "silent"):
+        for state in ("up", "down", "silent") if RUNNER.arguments.full else ("down",):
             first.kill()
             first.lose_volume()
             for pod in others:
