@@ -163,7 +163,9 @@ def lost_first_volume(workspace):
                     pod.start()
                 elif state == "silent":
                     pod.process.send_signal(signal.SIGCONT)
-            for pod in release.pods:
+            first.wait_ready()
+            expect(first.admin("/v1/cluster")["nodes"]["total"] == len(release.pods), "a pod is ready only when its former self has left")
+            for pod in others:
                 pod.wait_ready()
             expect(expect_one_cluster(release) == cluster, "the cluster after the others were %s" % state)
             with connect(release, first) as client:
