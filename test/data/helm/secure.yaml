@@ -186,6 +186,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: HOST_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: CAIRN_CLUSTER__MACHINE
+              value: $(HOST_NAME)
             - name: CAIRN_CLIENT__TLS_ADVERTISE
               value: $(POD_NAME).cairn-nodes.db.svc.cluster.local:6379
             - name: CAIRN_PEER__ADVERTISE

@@ -44,7 +44,7 @@ backup.ca_file: /run/cairn/backup-ca/ca.crt
 {{- $key := first . -}}
 {{- if regexMatch "^(requirepass.*|peer\\.secret.*|admin\\.token)$" $key -}}
   {{- fail (printf "config: %s is a secret, and belongs into the Secret of existingSecret" $key) -}}
-{{- else if regexMatch "^(data_dir|.*[._](listen|advertise)|admin\\.(hosts|tls)|peer\\.tls|tls\\..*|cluster\\.zone|backup\\.(stores|.*_file))$" $key -}}
+{{- else if regexMatch "^(data_dir|.*[._](listen|advertise)|admin\\.(hosts|tls)|peer\\.tls|tls\\..*|cluster\\.(zone|machine)|backup\\.(stores|.*_file))$" $key -}}
   {{- fail (printf "config: the chart sets %s; see its other values" $key) -}}
 {{- end -}}
 {{ $key }}: {{ index . 1 | toJson }}

@@ -69,6 +69,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: HOST_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: CAIRN_CLUSTER__MACHINE
+              value: $(HOST_NAME)
             - name: CAIRN_CLIENT__{{ if .Values.tls.enabled }}TLS_{{ end }}ADVERTISE
               value: $(POD_NAME).{{ $domain }}:6379
             - name: CAIRN_PEER__ADVERTISE
