@@ -34,7 +34,7 @@ UNNAMED = [["TS.MRANGE", "-", "+", "WITHLABELS", "FILTER", "kind=s"], ["TS.MREVR
            ["FT.CREATE", "other", "PREFIX", 1, "s:", "SCHEMA", "tag", "TAG"], ["FT.CREATE", "other", "SCHEMA", "tag", "TAG"],
            ["FT.DROPINDEX", "index", "DD"], ["FT.DROP", "index"]]
 EVERYBODY = ("auth", "hello", "quit", "reset")
-CARRIERS = ("multi", "exec", "eval", "fcall", "cairn.with", "cairn.once")
+CARRIERS = ("multi", "exec", "eval", "fcall", "cairn.with", "cairn.once", "cairn.trace")
 
 
 def key_of(group, tag):
