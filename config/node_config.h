@@ -55,6 +55,8 @@ struct NodeConfig {
   uint64_t runtime_background_threads = 2;
   uint64_t runtime_background_headroom = 12;  // percent
   bool runtime_polled_reads = true;
+  uint64_t runtime_processors = 0;  // With 0 the node finds the number itself.
+  uint64_t runtime_socket_threads = 0;
 
   // Key -> where the value came from: "default", "FILE:LINE", "environment CAIRN_...", "flag --...",
   // "runtime".

@@ -99,6 +99,15 @@ void add_clients(MetricsText& page, const AdminSources& s) {
   page.counter("cairn_resp_rejected_connections_total", "Client connections refused: client.max.", client.rejected);
   page.counter("cairn_resp_received_bytes_total", "Bytes from clients.", client.bytes_in);
   page.counter("cairn_resp_sent_bytes_total", "Bytes to clients.", client.bytes_out);
+  const std::vector<SocketSet::ThreadLoad> threads = s.clients->sockets().thread_loads();
+  for (size_t i = 0; i < threads.size(); ++i) {
+    page.counter("cairn_socket_thread_busy_seconds_total", "Processor time of each socket thread.",
+                 number(threads[i].busy) * 1e-9, fmt::format("thread=\"{}\"", i));
+  }
+  for (size_t i = 0; i < threads.size(); ++i) {
+    page.gauge("cairn_socket_thread_connections", "Client connections of each socket thread.",
+               number(threads[i].connections), fmt::format("thread=\"{}\"", i));
+  }
 }
 
 void add_sessions(MetricsText& page, const ShardFacts& shard) {

@@ -139,12 +139,17 @@ void log_unheeded(std::string_view key) {
   log_line(LogLevel::kWarn, "configuration: this has no effect here: " + config::creation_only_text(key));
 }
 
+double processors_of(const config::NodeConfig& config) {
+  return config.runtime_processors != 0 ? static_cast<double>(config.runtime_processors) : usable_processors();
+}
+
 ClientServer::Options client_options(const config::NodeConfig& config) {
   ClientServer::Options options;
   static_cast<config::ConnectionSettings&>(options) = config.connections;
   options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
   options.limits.parser.command_bytes_max = config.limits_command_bytes;
   options.limits.parser.value_bytes_max = config.limits_value_max;
+  options.socket_threads = config.runtime_socket_threads;
   return options;
 }
 
@@ -203,7 +208,8 @@ class Daemon {
         loop_(clock_),
         link_loop_(clock_),
         admin_loop_(clock_),
-        pool_(config.runtime_background_threads, static_cast<double>(config.runtime_background_headroom) / 100),
+        pool_(config.runtime_background_threads, static_cast<double>(config.runtime_background_headroom) / 100,
+              processors_of(config)),
         credentials_(config, clock_, admin_loop_),
         data_net_(loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         link_net_(link_loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
@@ -428,7 +434,7 @@ class Daemon {
     env.reader = reader_.get();
     if (!reader_) reader_ = AioReader::create(loop_, thread_reader_);
     env.direct_reader = reader_.get();
-    if (config_.runtime_polled_reads && usable_processors() >= 2) env.cached_reader = &polled_reads_;
+    if (config_.runtime_polled_reads && processors_of(config_) >= 2) env.cached_reader = &polled_reads_;
     env.data = &data_net_;
     env.log = log_line;
     env.fatal = [](const Error& error) { die(error); };

@@ -64,7 +64,7 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("server", "uptime_in_days", std::to_string(up / 86400));
   add("server", "executable", executable());
   add("server", "config_file", s_.config->file());
-  add("server", "io_threads_active", "0");
+  add("server", "io_threads_active", s_.clients->sockets().has_threads() ? "1" : "0");
   add("server", "cairn_version", std::string(kVersion));
   if (config.insecure) add("server", "insecure", "1");
   add("clients", "maxclients", std::to_string(s_.clients->clients_max()));

@@ -3,19 +3,17 @@
 #include <fmt/format.h>
 #include <linux/sockios.h>
 #include <sys/ioctl.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <boost/asio/steady_timer.hpp>
 #include <map>
 
+#include "base/assert.h"
 #include "base/memory_budget.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/net/client_socket.h"
 #include "server/net/endpoints.h"
-#include "server/net/send_pieces.h"
 #include "server/observe/logging.h"
 
 namespace cairn::server {
@@ -29,33 +27,26 @@ constexpr Duration kTick = 250 * kMillisecond;
 constexpr Duration kStalledMax = 2 * kSecond;
 constexpr Duration kEndTick = 5 * kMillisecond;
 constexpr Duration kEndGrace = 100 * kMillisecond;  // of silence: the client has seen the end, or does not look
-constexpr Duration kIdle = kSecond;  // of silence: a connection gives back what it keeps for the next command
+constexpr Duration kIdle = kSecond;          // of silence: a connection gives back what it keeps for the next command
+constexpr size_t kUnawaitedMax = 16 * 1024;  // Larger output is freed as soon as a socket thread has sent it.
 
 }  // namespace
 
 struct ClientServer::Connection {
-  Connection(int descriptor, uint64_t id, CommandSink& sink, SessionOptions options)
-      : fd(descriptor), session(id, sink, std::move(options)) {}
-  Connection(const Connection&) = delete;
-  Connection& operator=(const Connection&) = delete;
-  ~Connection() { disconnect(); }
-  void disconnect() {
-    if (fd < 0) return;
-    if (tls) say_goodbye(fd, *tls);
-    ::shutdown(fd, SHUT_RDWR);
-    ::close(fd);
-    fd = -1;
-  }
+  Connection(uint64_t id, CommandSink& sink, SessionOptions options)
+      : fd(options.fd), session(id, sink, std::move(options)) {}
 
-  int fd;  // owned; reported by readiness_ until it is closed
+  const int fd;  // `socket` owns it. It stays open as long as `socket` exists, also on a socket thread.
   Session session;
-  std::unique_ptr<TlsStream> tls;  // null: plain
-  bool readable = false;           // the kernel or `tls` may have input that was not read yet
-  bool hangup = false;             // what is to be read ends with the end: the client sends no more
-  bool ended = false;              // the client sends no more; it may wait for replies
-  bool unread = false;             // in unread_
-  bool rested = false;             // in unread_, to go on with commands that were read
-  bool writing = false;            // the kernel's buffer is full: waiting for room
+  std::unique_ptr<ClientSocket> socket;  // It is null once the connection is closed.
+  bool readable = false;                 // `socket` may have input that was not read yet
+  bool hangup = false;                   // what is to be read ends with the end: the client sends no more
+  bool ended = false;                    // the client sends no more; it may wait for replies
+  bool unread = false;                   // in unread_
+  bool rested = false;                   // in unread_, to go on with commands that were read
+  bool writing = false;                  // the kernel's buffer is full: waiting for room
+  bool sending = false;                  // A socket thread has a copy of the output, and has not reported the result.
+  bool rests_for_send = false;           // Commands waited for the output to leave when the last send began.
   bool dirty = false;
   bool ending = false;       // the client was told that nothing more comes; what it still sends is thrown away
   Instant silent_since = 0;  // while it is ending
@@ -73,12 +64,14 @@ ClientServer::ClientServer(EventLoop& loop, CommandRouter& router, CommandStats*
       options_(options),
       plain_{tcp::acceptor(loop.context())},
       cluster_{tcp::acceptor(loop.context())},
-      readiness_(loop.context(), [this](const Readiness::Event& event) { ready(event); }) {}
+      sockets_(
+          loop, [this](const Readiness::Event& event) { ready(event); },
+          [this](uint64_t id, const SendResult& result) { sent_by_thread(id, result); }) {}
 
 ClientServer::~ClientServer() { close_all(); }
 
 Result<void> ClientServer::listen(const std::string& address) {
-  CAIRN_TRY_VOID(readiness_.open());
+  CAIRN_TRY_VOID(sockets_.open(options_.socket_threads));
   if (!address.empty()) CAIRN_TRY_VOID(listen_on(plain_.acceptor, address));
   plain_.address = address;
   return {};
@@ -147,15 +140,17 @@ void ClientServer::close_all() {
   auto connections = std::exchange(connections_, {});
   for (auto& [id, connection] : connections) {
     if (!connection->closed) {
+      connection->sending = false;  // The last send may overlap the one before it.
       flush(connection);  // replies that are due go out; what the kernel does not take is lost with the connection
       connection->closed = true;
       connection->session.on_close();
       router_.remove_session(id);
-      connection->disconnect();
+      connection->socket.reset();
     }
   }
   dirty_.clear();
   unread_.clear();
+  sockets_.stop();
 }
 
 void ClientServer::accept_next(Port& port) {
@@ -218,10 +213,10 @@ void ClientServer::take_accepted() {
 
 std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, SessionOptions session,
                                                               std::unique_ptr<TlsStream> tls) {
-  const int fd = session.fd;
-  auto connection = std::make_shared<Connection>(fd, id, router_, std::move(session));
-  connection->tls = std::move(tls);
-  if (!readiness_.add(fd, id)) {
+  const bool has_tls = tls != nullptr;
+  auto connection = std::make_shared<Connection>(id, router_, std::move(session));
+  connection->socket = sockets_.add(id, connection->fd, std::move(tls));
+  if (!connection->socket) {
     metrics_.rejected.add_owned();
     return nullptr;
   }
@@ -229,7 +224,7 @@ std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, Sessi
   router_.add_session(connection->session);
   metrics_.accepted.add_owned();
   tell_room();
-  if (connection->tls) {  // Nobody reports the commands that have come with the end of the handshake.
+  if (has_tls) {  // Nobody reports the commands that have come with the end of the handshake.
     connection->readable = true;
     next_turn(connection);
   }
@@ -275,7 +270,7 @@ bool ClientServer::may_read(const Connection& connection) const {
 void ClientServer::read(const std::shared_ptr<Connection>& connection) {
   // One read a turn, so that one busy client does not starve the others.
   const std::span<char> space = connection->session.input_space(options_.read_bytes);
-  const Received got = receive_from_client(connection->fd, connection->tls.get(), space, connection->hangup);
+  const Received got = connection->socket->receive(space, connection->hangup);
   const bool failed = got.next == Received::Next::kFailed;
   if (got.next == Received::Next::kEnd || failed) {
     connection->session.input_filled(0);
@@ -349,7 +344,7 @@ void ClientServer::output_ready(uint64_t session) {
 }
 
 bool ClientServer::end_turn() {
-  const bool any = !dirty_.empty();
+  const bool any = sockets_.collect_sent() || !dirty_.empty();
   while (!dirty_.empty()) {
     const auto dirty = std::exchange(dirty_, {});
     for (const auto& connection : dirty) {
@@ -357,6 +352,7 @@ bool ClientServer::end_turn() {
       flush(connection);
     }
   }
+  sockets_.submit();
   turn_began_ = 0;
   if (std::exchange(unread_waits_, false)) post_unread();
   return any;
@@ -374,7 +370,7 @@ void ClientServer::tick() {
     connection->session.watch_upload();
     if (now - std::min(now, connection->session.last_input()) < kIdle) continue;
     connection->session.trim();
-    if (connection->tls) connection->tls->trim();
+    connection->socket->trim();
   }
   for (const auto& connection : broken) (void)enforce(connection, now);
   keep_memory_budget(now);
@@ -389,7 +385,7 @@ void ClientServer::keep_memory_budget(Instant now) {
   uint64_t bytes = 0;
   std::multimap<uint64_t, std::shared_ptr<Connection>, std::greater<>> stalled;
   for (const auto& [id, connection] : connections_) {
-    const uint64_t held = connection->session.memory_bytes();
+    const uint64_t held = connection->session.memory_bytes() + connection->socket->memory_bytes();
     bytes += held;
     if (!connection->writing || held <= MemoryBudget::kSmallBytes || connection->session.client().no_evict) continue;
     // The kernel reports room only when much of its queue has left, so the queue itself tells whether the client reads.
@@ -437,8 +433,11 @@ bool ClientServer::enforce(const std::shared_ptr<Connection>& connection, Instan
 
 bool ClientServer::over_output_limit(Connection& connection, Instant now) {
   const uint64_t held = connection.session.output().size();
-  if (!connection.session.authenticated() && held > options_.unauthenticated_output) return true;
-  if (options_.output_hard != 0 && held > options_.output_hard) return true;
+  // The hard limits judge what the kernel has not taken. During a send that is unknown, and sent() applies them.
+  if (!connection.sending) {
+    if (!connection.session.authenticated() && held > options_.unauthenticated_output) return true;
+    if (options_.output_hard != 0 && held > options_.output_hard) return true;
+  }
   const SharedSettings& shared = router_.hub().settings;
   const bool listens = connection.session.client().listens();
   const uint64_t soft = listens ? shared.listener_output_soft : options_.output_soft;
@@ -463,31 +462,66 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
   if (connection->closed) return;
   Session& session = connection->session;
   if (session.yields()) rest(connection);
-  if (connection->writing) {  // what cannot leave grows
+  if (connection->sending) return connection->socket->await_send();  // Its result brings the connection here again.
+  if (connection->writing) {                                         // what cannot leave grows
     if (session.output().size() > options_.unauthenticated_output) (void)enforce(connection, router_.now());
     return;
   }
-  OutputBuffer& output = session.output();
-  if (!output.empty()) {
-    const bool rests = session.resting();
-    uint64_t bytes = 0;
-    const Sent sent = send_pieces(connection->fd, connection->tls.get(), output, bytes);
-    metrics_.bytes_out.add_owned(bytes);
-    connection->soft_taken += bytes;
-    if (bytes > 0) connection->stalled_since = kNever;
-    if (sent == Sent::kFailed) return close(connection);
-    if (!output.empty()) {
-      if (output.size() > options_.unauthenticated_output && enforce(connection, router_.now())) return;
-      connection->writing = sent == Sent::kNoRoom;
-      if (sent == Sent::kAll) rest(connection);  // there may be room for more, which nobody reports
-      return;
-    }
-    if (rests) return rest(connection);
-    session.on_output_sent();
-    if (!output.empty()) mark(connection);
+  if (session.output().empty()) return after_output(connection);
+  send(connection);
+}
+
+void ClientServer::send(const std::shared_ptr<Connection>& connection) {
+  Session& session = connection->session;
+  connection->rests_for_send = session.resting();
+  if (const auto result = connection->socket->send(session.output())) return sent(connection, *result);
+  connection->sending = true;
+  if (waits_for_send(*connection)) return connection->socket->await_send();
+  // The result may lie unseen until the next turn, and that time must not count as the latency of the commands.
+  const size_t offered = session.output().size();
+  session.on_output_sent();
+  if (session.output().size() != offered) mark(connection);
+}
+
+// Whether the connection has more to do once its output has left. If not, the result of a send need not wake the loop.
+bool ClientServer::waits_for_send(const Connection& connection) const {
+  const Session& session = connection.session;
+  return session.output().size() > kUnawaitedMax || session.input_bytes() > 0 || session.paused() ||
+         session.wants_close() || session.client().file.only_file || connection.readable || connection.hangup ||
+         finishing_;
+}
+
+void ClientServer::sent_by_thread(uint64_t id, const SendResult& result) {
+  const std::shared_ptr<Connection> connection = connections_.at(id);
+  CAIRN_ASSERT(connection->sending);
+  connection->sending = false;
+  if (connection->session.killed()) return close(connection);  // The session has dropped its output.
+  connection->session.output().consume(result.bytes);
+  sent(connection, result);
+}
+
+void ClientServer::sent(const std::shared_ptr<Connection>& connection, const SendResult& result) {
+  Session& session = connection->session;
+  metrics_.bytes_out.add_owned(result.bytes);
+  connection->soft_taken += result.bytes;
+  if (result.bytes > 0) connection->stalled_since = kNever;
+  if (result.sent == Sent::kFailed) return close(connection);
+  if (!result.complete) {
+    if (session.output().size() > options_.unauthenticated_output && enforce(connection, router_.now())) return;
+    connection->writing = result.sent == Sent::kNoRoom;
+    if (result.sent == Sent::kAll) rest(connection);  // there may be room for more, which nobody reports
+    return;
   }
+  if (connection->rests_for_send) return rest(connection);
+  session.on_output_sent();
+  if (!session.output().empty()) mark(connection);
+  after_output(connection);
+}
+
+void ClientServer::after_output(const std::shared_ptr<Connection>& connection) {
+  const Session& session = connection->session;
   if (session.yields()) return rest(connection);
-  if ((session.wants_close() && output.empty()) || finished(*connection)) return close(connection);
+  if ((session.wants_close() && session.output().empty()) || finished(*connection)) return close(connection);
   if (finishing_ && session.idle()) return end(*connection);
   read_on(connection);
 }
@@ -509,27 +543,25 @@ void ClientServer::finish(Duration limit, Task done, Instant commands_until) {
 // not read: the kernel answers what comes too late with a reset.
 void ClientServer::end(Connection& connection) {
   if (std::exchange(connection.ending, true)) return;
-  if (connection.tls) say_goodbye(connection.fd, *connection.tls);
-  ::shutdown(connection.fd, SHUT_WR);
+  connection.socket->end_output();
   connection.silent_since = router_.now();
 }
 
 void ClientServer::discard(const std::shared_ptr<Connection>& connection) {
   std::array<char, 16 * 1024> space;
-  ssize_t got = 0;
-  for (int reads = 0; reads < 16; ++reads) {
-    got = ::recv(connection->fd, space.data(), space.size(), MSG_DONTWAIT);
-    if (got <= 0) break;
-    connection->silent_since = router_.now();
+  Received got{0, Received::Next::kMore};
+  for (int reads = 0; reads < 16 && got.next == Received::Next::kMore; ++reads) {
+    got = connection->socket->receive(space, true);
+    if (got.bytes > 0) connection->silent_since = router_.now();
   }
-  if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) return close(connection);
-  connection->readable = got > 0;  // more in the next look of watch_end()
+  if (got.next == Received::Next::kEnd || got.next == Received::Next::kFailed) return close(connection);
+  connection->readable = got.next == Received::Next::kMore;  // more in the next look of watch_end()
 }
 
 void ClientServer::watch_end(Instant deadline, Task done) {
   const auto connections = connections_;
   for (const auto& [id, connection] : connections) {
-    if (connection->ending && connection->readable) discard(connection);
+    if (connection->ending && connection->readable && !connection->closed) discard(connection);
   }
   const Instant now = router_.now();
   const bool over = std::ranges::all_of(connections_, [&](const auto& entry) {
@@ -556,7 +588,7 @@ void ClientServer::close(const std::shared_ptr<Connection>& connection) {
   metrics_.closed.add_owned();
   connection->session.on_close();
   router_.remove_session(connection->session.id());
-  connection->disconnect();
+  connection->socket.reset();
   connections_.erase(connection->session.id());
   tell_room();
 }

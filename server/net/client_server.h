@@ -11,7 +11,7 @@
 #include "base/metrics.h"
 #include "config/settings/clients.h"
 #include "server/net/loading_server.h"
-#include "server/net/readiness.h"
+#include "server/net/socket_set.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/session.h"
 
@@ -30,6 +30,7 @@ class ClientServer {
     size_t read_bytes = 16 * 1024;  // asked for at once from one socket
     SessionLimits limits;
     uint64_t unauthenticated_output = 16u << 10;
+    size_t socket_threads = 0;  // Only listen() reads it. With 0 the range loop serves the sockets itself.
   };
   ClientServer(EventLoop& loop, CommandRouter& router, CommandStats* stats, const Options& options);
   ~ClientServer();
@@ -64,6 +65,7 @@ class ClientServer {
   size_t connections() const { return connections_.size(); }
   size_t clients_max() const { return options_.clients_max; }
   const ClientNetMetrics& metrics() const { return metrics_; }
+  const SocketSet& sockets() const { return sockets_; }
 
  private:
   struct Connection;
@@ -93,6 +95,11 @@ class ClientServer {
   void go_on(const std::shared_ptr<Connection>& connection);
   bool finished(const Connection& connection) const;
   void flush(const std::shared_ptr<Connection>& connection);
+  void send(const std::shared_ptr<Connection>& connection);
+  bool waits_for_send(const Connection& connection) const;
+  void sent_by_thread(uint64_t id, const SendResult& result);
+  void sent(const std::shared_ptr<Connection>& connection, const SendResult& result);
+  void after_output(const std::shared_ptr<Connection>& connection);
   void client_ended(const std::shared_ptr<Connection>& connection);
   void close(const std::shared_ptr<Connection>& connection);
   void mark(const std::shared_ptr<Connection>& connection);
@@ -110,7 +117,7 @@ class ClientServer {
   Port plain_, cluster_;
   std::string tls_address_;
   std::unique_ptr<TlsAcceptor> door_;
-  Readiness readiness_;
+  SocketSet sockets_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   std::vector<std::shared_ptr<Connection>> dirty_;
   std::vector<std::shared_ptr<Connection>>

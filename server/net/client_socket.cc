@@ -8,6 +8,7 @@
 
 #include <algorithm>
 
+#include "server/net/send_pieces.h"
 #include "server/tls/tls_stream.h"
 
 namespace cairn::server {
@@ -71,6 +72,35 @@ Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool
   // Less than there was room for: the kernel has no more, and reports what comes later.
   const auto bytes = static_cast<size_t>(got);
   return {bytes, bytes < space.size() && !hangup ? Next::kNothing : Next::kMore};
+}
+
+DirectSocket::DirectSocket(int fd, std::unique_ptr<TlsStream> tls) : fd_(fd), tls_(std::move(tls)) {}
+
+DirectSocket::~DirectSocket() {
+  if (tls_) say_goodbye(fd_, *tls_);
+  ::shutdown(fd_, SHUT_RDWR);
+  ::close(fd_);
+}
+
+Received DirectSocket::receive(std::span<char> space, bool hangup) {
+  return receive_from_client(fd_, tls_.get(), space, hangup);
+}
+
+SendResult DirectSocket::send_now(OutputBuffer& output) {
+  SendResult result;
+  result.sent = send_pieces(fd_, tls_.get(), output, result.bytes);
+  result.complete = output.empty();
+  return result;
+}
+
+void DirectSocket::end_output() {
+  if (tls_) say_goodbye(fd_, *tls_);
+  tls_.reset();
+  ::shutdown(fd_, SHUT_WR);
+}
+
+void DirectSocket::trim() {
+  if (tls_) tls_->trim();
 }
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "base/result.h"
 
@@ -40,7 +41,14 @@ class Readiness {
 
   boost::asio::posix::stream_descriptor epoll_;
   Handler handler_;
+  std::vector<Event> events_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
+
+// The system calls of Readiness, also for a thread that waits for nothing but descriptors and so needs no Asio.
+Result<int> open_epoll();  // The caller must close the descriptor.
+Result<void> add_to_epoll(int epoll, int fd, uint64_t token);
+// Replaces `events` by what is ready. With `block` it sleeps until there is an event or a signal.
+void read_epoll(int epoll, bool block, std::vector<Readiness::Event>& events);
 
 }  // namespace cairn::server

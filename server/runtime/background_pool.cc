@@ -28,8 +28,8 @@ std::chrono::steady_clock::time_point time_point(Instant at) {
 
 }  // namespace
 
-BackgroundPool::BackgroundPool(size_t threads, double headroom)
-    : pace_({.processors = usable_processors(), .headroom = headroom}) {
+BackgroundPool::BackgroundPool(size_t threads, double headroom, double processors)
+    : pace_({.processors = processors, .headroom = headroom}) {
   for (size_t i = 0; i < threads; ++i) threads_.emplace_back([this, high_only = i > 0] { work(high_only); });
 }
 

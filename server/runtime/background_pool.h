@@ -20,9 +20,9 @@ namespace cairn::server {
 // drops the rest.
 class BackgroundPool final : public BackgroundExecutor {
  public:
-  // `headroom`: of the processors that the process may use; see CpuPace. 0: no rests.
+  // `headroom`: a share of `processors`; see CpuPace. 0: no rests.
   static constexpr double kHeadroom = 0.12;
-  explicit BackgroundPool(size_t threads, double headroom = kHeadroom);
+  explicit BackgroundPool(size_t threads, double headroom = kHeadroom, double processors = usable_processors());
   ~BackgroundPool() override;
   void submit(JobPriority priority, Slice slice) override;
   void stop();

@@ -37,5 +37,5 @@ if(NOT CAIRN_SANITIZE)  # which has its own operator new
     --no-instructions --results ${CMAKE_BINARY_DIR}/Testing/bench)
 endif()
 add_executable(cairn-client-load client_load.cc)
-target_link_libraries(cairn-client-load PRIVATE cairn_server_core)
+target_link_libraries(cairn-client-load PRIVATE cairn_server_core OpenSSL::SSL)
 add_dependencies(rest_tests cairn-planner-bench cairn-client-load)  # No test runs these, but they must compile.

@@ -1,5 +1,6 @@
 // cairn-client-load --port=N [--clients=50] [--idle=0] [--pipeline=1] [--seconds=5] [--rate=0] [--keys=100000]
-//                   [--requests=0] [--seed=0] [--zipf=0] [--bytes=1024] COMMAND [ARGUMENT...] [";" COMMAND...]
+//                   [--requests=0] [--seed=0] [--zipf=0] [--bytes=1024] [--tls=0]
+//                   COMMAND [ARGUMENT...] [";" COMMAND...]
 //   Loads one Redis or Cairn server. Several commands make one operation (MULTI ; SET a b ; EXEC). "__rand_int__" in an
 //   argument becomes a number below --keys with 12 digits, as in redis-benchmark; the argument "__cursor__" is the
 //   cursor that the last SCAN of its place in the pipeline has answered.
@@ -11,11 +12,13 @@
 //   --requests=N: exactly N operations, all of them counted, however long they take. Otherwise the load lasts
 //   --seconds, of which the first tenth is not counted.
 //   --seed=N: the same numbers in every run. 0 takes the clock.
+//   --tls=1 connects with TLS. The server is on loopback, and its certificate is not checked.
 // Prints "idle" when the idle connections are there, then one line of JSON. In it "operations" are all that were
 // answered, "nulls" the replies that were null or an empty array, and "cpu_us" is this program's processor time for one
 // operation. A pipeline is encoded once; only its digits are written anew.
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -26,10 +29,12 @@
 #include <array>
 #include <bit>
 #include <cerrno>
+#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -54,6 +59,7 @@ struct Options {
   size_t bytes = 1024;
   double seconds = 5, rate = 0, zipf = 0;
   uint64_t keys = 100'000, requests = 0, seed = 0;
+  bool tls = false;
 };
 
 [[noreturn]] void fail(const std::string& what) {
@@ -219,7 +225,23 @@ struct Pending {
 };
 
 struct Client {
+  // Both behave like send() and recv(), with or without TLS.
+  ssize_t write(std::string_view bytes) const {
+    if (!tls) return send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    size_t written = 0;
+    return SSL_write_ex(tls.get(), bytes.data(), bytes.size(), &written) == 1 ? static_cast<ssize_t>(written) : -1;
+  }
+  ssize_t read(std::vector<char>& space) const {
+    if (!tls) return recv(fd, space.data(), space.size(), MSG_DONTWAIT);
+    size_t got = 0;
+    if (SSL_read_ex(tls.get(), space.data(), space.size(), &got) == 1) return static_cast<ssize_t>(got);
+    if (SSL_get_error(tls.get(), 0) != SSL_ERROR_WANT_READ) return 0;
+    errno = EAGAIN;
+    return -1;
+  }
+
   int fd = -1;
+  std::shared_ptr<SSL> tls;  // It is null for a plain connection.
   bool idle = false;
   std::string in;  // the beginning of a reply
   std::deque<Pending> pending;
@@ -285,11 +307,20 @@ class Load {
     }
     const int on = 1;
     setsockopt(client.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    if (o_.tls) shake_hands(client);
     epoll_event event{};
     event.events = EPOLLIN | EPOLLRDHUP;
     event.data.u64 = index;
     epoll_ctl(epoll_, EPOLL_CTL_ADD, client.fd, &event);
     if (client.idle) start(client, 1, now_ns());
+  }
+  void shake_hands(Client& client) {
+    std::signal(SIGPIPE, SIG_IGN);  // OpenSSL writes without MSG_NOSIGNAL.
+    if (!tls_context_) tls_context_.reset(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
+    client.tls.reset(SSL_new(tls_context_.get()), SSL_free);
+    if (!client.tls || SSL_set_fd(client.tls.get(), client.fd) != 1 || SSL_connect(client.tls.get()) != 1)
+      fail("the TLS handshake has failed");
+    SSL_clear_mode(client.tls.get(), SSL_MODE_AUTO_RETRY);  // A read that finds only a session ticket must not wait.
   }
   void wait_for_answers() {
     for (const uint64_t end = now_ns() + kPatienceNs; open_ > 0;) {
@@ -305,7 +336,7 @@ class Load {
     client.sent += count;
     open_ += count;
     while (!out.empty()) {
-      const ssize_t sent = send(client.fd, out.data(), out.size(), MSG_NOSIGNAL);
+      const ssize_t sent = client.write(out);
       if (sent < 0) return count_error(std::string("send: ") + std::strerror(errno));
       out.remove_prefix(static_cast<size_t>(sent));
     }
@@ -323,7 +354,7 @@ class Load {
     for (int i = 0; i < count; ++i) receive(clients_[events[static_cast<size_t>(i)].data.u64]);
   }
   void receive(Client& client) {
-    const ssize_t got = recv(client.fd, buffer_.data(), buffer_.size(), MSG_DONTWAIT);
+    const ssize_t got = client.read(buffer_);
     if (got <= 0) {
       if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
       count_error(got == 0 ? "closed by the server" : std::strerror(errno));
@@ -392,6 +423,7 @@ class Load {
   const Options& o_;
   Pipeline& pipeline_;
   int epoll_ = -1;
+  std::shared_ptr<SSL_CTX> tls_context_;
   std::vector<Client> clients_;
   std::vector<char> buffer_ = std::vector<char>(256 * 1024);
   Times times_;
@@ -416,6 +448,8 @@ bool parse(int argc, char** argv, Options& options, std::vector<std::string>& wo
       options.port = static_cast<uint16_t>(value);
     else if (name == "--clients")
       options.clients = count;
+    else if (name == "--tls")
+      options.tls = count != 0;
     else if (name == "--idle")
       options.idle = count;
     else if (name == "--pipeline")

@@ -22,11 +22,12 @@ SLOW_REPLIES = 1024
 class LoadTool:
     """One cairn-client-load; connections of it may be idle."""
 
-    def __init__(self, port, command, clients, seconds, pipeline=1, idle=0, rate=0, keys=KEYS, requests=0):
+    def __init__(self, port, command, clients, seconds, pipeline=1, idle=0, rate=0, keys=KEYS, requests=0, tls=False):
         self.idle = idle
         self.process = subprocess.Popen(
             [LOAD_TOOL, "--port=%d" % port, "--clients=%d" % clients, "--idle=%d" % idle, "--pipeline=%d" % pipeline,
-             "--seconds=%g" % seconds, "--rate=%g" % rate, "--keys=%d" % keys, "--requests=%d" % requests, *command],
+             "--seconds=%g" % seconds, "--rate=%g" % rate, "--keys=%d" % keys, "--requests=%d" % requests,
+             *(["--tls=1"] if tls else []), *command],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
     def wait_idle(self):

@@ -53,7 +53,10 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   CommandStats stats;
   const auto log = [](LogLevel, std::string_view) {};
   PeerTransport data(loop, "", log), link(loop, "", log);
-  ClientServer clients(loop, node.node->shard(0).router(), &stats, {});
+  ClientServer::Options with_thread;
+  with_thread.socket_threads = 1;
+  ClientServer clients(loop, node.node->shard(0).router(), &stats, with_thread);
+  REQUIRE(clients.listen(""));
   PrometheusMetrics prometheus;
   AdminSources sources;
   sources.prometheus = &prometheus;

@@ -69,7 +69,10 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   stats.of(*find_command("GET")).calls.add();
   const auto log = [](LogLevel, std::string_view) {};
   PeerTransport data(loop, "", log), link(loop, "", log);
-  ClientServer clients(loop, node.shard(0).router(), &stats, {});
+  ClientServer::Options with_thread;
+  with_thread.socket_threads = 1;
+  ClientServer clients(loop, node.shard(0).router(), &stats, with_thread);
+  REQUIRE(clients.listen(""));
   const HttpMetrics http;
   const GuardMetrics guard;
   AdminSources sources;
@@ -88,7 +91,9 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   NodeTls tls(clock);
   REQUIRE(tls.configure(certificates.settings(), true));
   sources.tls = &tls;
-  INFO("curl -s http://127.0.0.1:8379/metrics, of a demo with --tls that has served a command, | "
-       << mends("admin-api.md", "metrics"));
+  INFO(
+      "curl -s http://127.0.0.1:8379/metrics, of a demo with --tls and a socket thread that has served a "
+      "command, | "
+      << mends("admin-api.md", "metrics"));
   CHECK(documented("admin-api.md", "metrics") == metric_table(metrics_page(sources, host_facts("/"))));
 }
