@@ -2,7 +2,7 @@
 from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, console, failover, indexes, job_queues, large_commands, larger_than_memory, memory,
-                       messages, placement, scripts, security, series, sharding, transfer)
+                       messages, placement, scripts, security, series, sharding, socket_threads, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -38,6 +38,7 @@ FEATURES = {
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
     "users": Section(security.users, rounds=5, seconds=1),
     "tls": Section(security.tls, rounds=3, seconds=3),
+    "socket-threads": Section(socket_threads.socket_threads, rounds=5, seconds=1, rate=40_000, before=None),
     "import": Section(transfer.import_strings, rounds=3, keys=2_000_000),
     "import-list": Section(transfer.import_list, mib=500),
     "import-follow": Section(transfer.import_following, rounds=3, keys=2_000_000),
