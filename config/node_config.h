@@ -20,6 +20,16 @@ namespace cairn::config {
 // Origins of a value that was changed in a running node, and of an address that nobody has set.
 inline constexpr std::string_view kRuntime = "runtime", kOwnAddress = "an address of this machine";
 
+// The keys `runtime.*`: how the process uses threads and processors.
+struct RuntimeSettings {
+  Duration spin = 50 * kMicrosecond;
+  uint64_t background_threads = 2;
+  uint64_t background_headroom = 12;  // percent
+  bool polled_reads = true;
+  uint64_t processors = 0;  // With 0 the node finds the number itself.
+  uint64_t socket_threads = 0;
+};
+
 struct NodeConfig {
   NodeSettings node;
   ConnectionSettings connections;
@@ -51,12 +61,7 @@ struct NodeConfig {
   std::string log_writer = "uring";
   uint64_t limits_command_bytes = kDefaultCommandBytesMax;
   uint64_t limits_value_max = kDefaultValueBytesMax;
-  Duration runtime_spin = 50 * kMicrosecond;
-  uint64_t runtime_background_threads = 2;
-  uint64_t runtime_background_headroom = 12;  // percent
-  bool runtime_polled_reads = true;
-  uint64_t runtime_processors = 0;  // With 0 the node finds the number itself.
-  uint64_t runtime_socket_threads = 0;
+  RuntimeSettings runtime;
 
   // Key -> where the value came from: "default", "FILE:LINE", "environment CAIRN_...", "flag --...",
   // "runtime".

@@ -140,7 +140,7 @@ void log_unheeded(std::string_view key) {
 }
 
 double processors_of(const config::NodeConfig& config) {
-  return config.runtime_processors != 0 ? static_cast<double>(config.runtime_processors) : usable_processors();
+  return config.runtime.processors != 0 ? static_cast<double>(config.runtime.processors) : usable_processors();
 }
 
 ClientServer::Options client_options(const config::NodeConfig& config) {
@@ -149,7 +149,7 @@ ClientServer::Options client_options(const config::NodeConfig& config) {
   options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
   options.limits.parser.command_bytes_max = config.limits_command_bytes;
   options.limits.parser.value_bytes_max = config.limits_value_max;
-  options.socket_threads = config.runtime_socket_threads;
+  options.socket_threads = config.runtime.socket_threads;
   return options;
 }
 
@@ -208,7 +208,7 @@ class Daemon {
         loop_(clock_),
         link_loop_(clock_),
         admin_loop_(clock_),
-        pool_(config.runtime_background_threads, static_cast<double>(config.runtime_background_headroom) / 100,
+        pool_(config.runtime.background_threads, static_cast<double>(config.runtime.background_headroom) / 100,
               processors_of(config)),
         credentials_(config, clock_, admin_loop_),
         data_net_(loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
@@ -434,7 +434,7 @@ class Daemon {
     env.reader = reader_.get();
     if (!reader_) reader_ = AioReader::create(loop_, thread_reader_);
     env.direct_reader = reader_.get();
-    if (config_.runtime_polled_reads && processors_of(config_) >= 2) env.cached_reader = &polled_reads_;
+    if (config_.runtime.polled_reads && processors_of(config_) >= 2) env.cached_reader = &polled_reads_;
     env.data = &data_net_;
     env.log = log_line;
     env.fatal = [](const Error& error) { die(error); };
@@ -568,7 +568,7 @@ class Daemon {
     link_loop_.post([this] { link_net_.follow_tls(); });
     shard_.router().hub().set_settings(c.sessions);
     clients_.set_options(client_options(c));
-    loop_.set_spin(c.runtime_spin);
+    loop_.set_spin(c.runtime.spin);
     set_log_level(log_level_named(c.log_level).value_or(LogLevel::kInfo));
   }
 

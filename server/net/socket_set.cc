@@ -100,7 +100,9 @@ class SocketSet::RemoteSocket final : public ClientSocket {
  private:
   template <typename What>
   void request(What what) {
-    worker_.requests.push_back({token_, std::move(what)});
+    SocketRequest& next = worker_.requests.emplace_back();
+    next.token = token_;
+    next.what.emplace<What>(std::move(what));
   }
 
   // Credit goes back in large pieces. A thread without credit gets some at the latest when input_ is empty.

@@ -40,7 +40,7 @@ TEST_CASE("every value, written as text, is read back the same") {
     CHECK(value_text(other, key) == text);
   }
   const KeySpec& spin = *find_key("runtime.spin");
-  config.runtime_spin = 1500 * kMicrosecond / 2;
+  config.runtime.spin = 1500 * kMicrosecond / 2;
   CHECK(value_text(config, spin) == "750us");
   config.node.store.memtable_bytes = (3u << 20) + 1;
   CHECK(value_text(config, *find_key("storage.memtable_bytes")) == "3145729");

@@ -123,7 +123,7 @@ TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong fil
   CHECK(f.applied.connections.clients_max == 70);
   CHECK(f.applied.sessions.slowlog_max_len == 128);
   CHECK(f.applied.data_dir == "/d");
-  CHECK(f.applied.runtime_spin == 0);  // the flag wins, as at the start
+  CHECK(f.applied.runtime.spin == 0);  // the flag wins, as at the start
   CHECK(f.live->current().origins.at("client.max") == f.path + ":3");
   f.write("data_dir: /d\nclient:\n  max: lots\n");
   const auto wrong = f.live->reload();
