@@ -101,11 +101,13 @@ def sends_before_reading(workspace, mib):
         for _ in range(mib):
             client.socket.sendall(encode("EXISTS", value[:1024]) * 1024)
         expect(take(client.socket, mib * 4096) == b":0\r\n" * 1024 * mib, "the replies to %d MiB of commands" % mib)
-        count = 16 * 100  # The node stops reading at 64 MiB of replies.
+        count = 16 * 200  # The node stops reading at 64 MiB of replies, and the kernel's buffers may take as much again.
         sender = threading.Thread(target=client.socket.sendall, args=(encode("ECHO", value) * count,), daemon=True)
         sender.start()
         wait_for(lambda: int(client_fields(node.client, client.socket)["omem"]) >= 64 * MIB, "replies that wait for their reader", 60)
-        expect(int(client_fields(node.client, client.socket)["omem"]) < 66 * MIB and sender.is_alive(), "the node reads on")
+        held = int(client_fields(node.client, client.socket)["omem"])
+        expect(held < 66 * MIB, "the node holds %d bytes of replies" % held)
+        expect(sender.is_alive(), "the node has read all commands")
         expect(all(client.read() == value for _ in range(count)), "the replies")
         sender.join()
     healthy(node)
@@ -122,6 +124,22 @@ def late_subscribers(workspace):
         expect(publisher.pipeline([("PUBLISH", "news", message) for message in messages]) == [2] * len(messages), "PUBLISH")
         for subscriber in (plain, secured):
             expect([subscriber.read()[2] for _ in messages] == messages, "all messages, in their order")
+
+
+def stops_behind_tls_reply(workspace):
+    """SIGTERM comes while most of a reply is unsent. The client gets all of it, and then the closing alert of TLS."""
+    certs, node = one_node(workspace)
+    value = random.Random(1).randbytes(8 * MIB)
+    with TlsClient(node.tls, context_for(certs.ca)) as client:
+        client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+        client("SET", "large", value)
+        client.send("GET", "large")
+        wait_for(lambda: int(client_fields(node.client, client.socket)["omem"]) > MIB, "a reply that waits for its reader")
+        node.process.terminate()
+        wait_for(lambda: "stopping" in node.log(), "the node begins to stop")
+        client.socket.suppress_ragged_eofs = False
+        expect(client.read() == value and client.file.read() == b"", "the reply and the end")
+    expect(node.process.wait(20) == 0, "the exit code")
 
 
 def other_test(name, only):
@@ -148,6 +166,7 @@ def main():
     check("resets_and_kills", lambda workspace: resets_and_kills(workspace, 300 if full else 30))
     check("sends_before_reading", lambda workspace: sends_before_reading(workspace, 1024 if full else 32))
     check("late_subscribers", late_subscribers)
+    check("stops_behind_tls_reply", stops_behind_tls_reply)
     for name, only in FULL if full else SHORT:
         check("with_" + (only or name), lambda _workspace: other_test(name, only))
     runner.finish()
