@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <boost/asio/executor_work_guard.hpp>
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <map>
@@ -60,7 +61,6 @@ class EchoSockets {
 
   // Returns false if the loop has slept for ten seconds.
   bool run_until(const std::function<bool()>& done) {
-    const auto guard = boost::asio::make_work_guard(loop.context());
     for (;;) {
       (void)sockets.collect_sent();
       for (auto& [token, connection] : connections_) serve(connection);
@@ -107,6 +107,8 @@ class EchoSockets {
     if (connection.sending && connection.hangup) connection.socket->await_send();
   }
 
+  // Without this guard Asio would stop the loop whenever it has nothing to wait for.
+  boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_{loop.context().get_executor()};
   std::map<uint64_t, Connection> connections_;
 };
 
@@ -190,8 +192,6 @@ TEST_CASE("output stays with its owner until a socket thread reports it, and tha
   CHECK(echo.loop.context().poll() == 0);
   CHECK(connection.output.size() == 5);
 
-  echo.loop.context().restart();
-  const auto guard = boost::asio::make_work_guard(echo.loop.context());
   connection.socket->await_send();
   echo.sockets.submit();
   CHECK(echo.loop.context().run_one_for(std::chrono::seconds(10)) == 1);
