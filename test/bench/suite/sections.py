@@ -38,7 +38,7 @@ FEATURES = {
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
     "users": Section(security.users, rounds=5, seconds=1),
     "tls": Section(security.tls, rounds=3, seconds=3),
-    "socket-threads": Section(socket_threads.socket_threads, rounds=5, seconds=1, rate=40_000, before=None),
+    "socket-threads": Section(socket_threads.socket_threads, rounds=5, seconds=1, rate=15_000, before=None),
     "import": Section(transfer.import_strings, rounds=3, keys=2_000_000),
     "import-list": Section(transfer.import_list, mib=500),
     "import-follow": Section(transfer.import_following, rounds=3, keys=2_000_000),
