@@ -117,6 +117,7 @@ cairn_process_test(libraries 20 REST applications)
 cairn_process_test(package 50 REST package ALONE)
 cairn_process_test(sentinel 20 REST applications)
 cairn_process_test(snapshot 19 REST process)
+cairn_process_test(socket_threads 50 REST process)
 
 foreach(script ${unlisted})
   string(REGEX REPLACE "^run_(.*)\\.py$" "\\1" name ${script})
