@@ -240,6 +240,20 @@ void concurrent_sets_with_and_without_expiry(SpreadCluster& nodes) {
   }
 }
 
+// No command of the transaction names a key, so its script runs where the SELECT before the script says.
+void script_without_keys_behind_select(SpreadCluster& nodes) {
+  create_keyspace(nodes.cluster, {.strategy = {}, .replication_factor = 3, .ranges = 2});
+  Connection client(nodes.cluster, *nodes.bystander);
+  client.require({"MULTI"});
+  client.require({"SELECT", std::to_string(kOwnNumber)});
+  client.require({"EVAL", "return redis.call('SET', 'k', 'chosen')", "0"});
+  client.require({"SELECT", "0"});
+  const Reply done = client.require({"EXEC"});
+  client.require({"SELECT", std::to_string(kOwnNumber)});
+  if (const Reply got = client.require({"GET", "k"}); got.text != "chosen")
+    throw Violation(fmt::format("EXEC answers {}, and the selected keyspace has {}", to_text(done), to_text(got)));
+}
+
 struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
@@ -251,6 +265,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a query while terms are unpublished", &query_while_terms_are_unpublished},
     {"a flush while a range is lost", &flush_while_a_range_is_lost},
     {"concurrent SETs with and without expiry", &concurrent_sets_with_and_without_expiry},
+    {"a script without keys behind SELECT", &script_without_keys_behind_select},
 });
 }  // namespace
 
