@@ -57,7 +57,10 @@ void Shard::tick(Instant now) {
   router_.tick(now);
   transactions_.tick();
   index_watch_.tick();
-  if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
+  if (!hub_.keyspaces.imports.empty()) {
+    shared_rows_.import_watch().confirm_leaders();
+    (void)shared_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
+  }
   cut_images_.tick(log().has_room());
   cuts_.calls().tick();
   exports_.tick();

@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/session/hub.h"
-#include "test/support/node_harness.h"
+#include "test/support/node_cluster.h"
 
 namespace cairn::server {
 namespace {
@@ -23,6 +23,14 @@ TEST_CASE("a lone node that renews its lease replaces no value under the caller 
   h.run_for(kMillisecond);
   CHECK(hub.shared->currency() == Currency::kCurrent);
   CHECK(hub.keyspaces.imports.empty());
+}
+
+TEST_CASE_METHOD(test::NodeCluster, "an import writes across ranges after it has rested") {
+  Session& importer = client(*nodes[GENERATE(0U, 1U)]);
+  REQUIRE(ask(importer, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  CHECK_THAT(ask(importer, {"CAIRN.IMPORT", "APPLY", "id", "0", "0", "1", "MSET", "a", "1", "b", "2", "c", "3"}),
+             !Catch::StartsWith("-") && !Catch::Contains("TRYAGAIN"));
 }
 
 }  // namespace
