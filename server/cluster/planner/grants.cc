@@ -295,6 +295,7 @@ class Grant {
             "`cairnd recover` goes on without them",
             id.value);
       }
+      if (!facts_.reaches(node.id)) continue;  // Its zone and its machine protect no copy any more.
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
             "node {} is the last one of zone {}, and only {} zones would be left for {} copies; add a node first",

@@ -91,6 +91,16 @@ class SharedMachines {
     return h_.run_until([&] { return std::ranges::any_of(h_.nodes, leads); });
   }
 
+  // Returns the answer to a dry run for the last node that was started.
+  std::string try_to_decommission_the_last() {
+    const NodeId last = any().directory().nodes().rbegin()->first;
+    std::string reply;
+    any().admin().request({.kind = Request::Kind::kDecommission, .node = last}, true,
+                          [&](std::string text) { reply = std::move(text); });
+    h_.run_until([&] { return !reply.empty(); });
+    return reply;
+  }
+
   void run_for(Duration time) { h_.run_for(time); }
 
  private:
@@ -144,6 +154,16 @@ TEST_CASE("every range serves while any one of three machines is dead", "[machin
     CHECK(cluster.group_0_is_led());
     cluster.revive(machine);
   }
+}
+
+TEST_CASE("the last node of a needed machine may be decommissioned only when it is dead", "[machines]") {
+  SharedMachines cluster("aabc", 3);
+  cluster.start_the_rest();
+  REQUIRE(cluster.settle());
+  CHECK_THAT(cluster.try_to_decommission_the_last(), Catch::Contains("the last one of machine c"));
+  cluster.kill('c');
+  cluster.run_for(5 * kSecond);
+  CHECK_THAT(cluster.try_to_decommission_the_last(), Catch::StartsWith("+"));
 }
 
 TEST_CASE("a machine travels and is stored behind all that older builds read", "[machines]") {
