@@ -95,8 +95,9 @@ std::optional<Problem> check_value(const Parameter& parameter, const std::string
       return std::nullopt;
     }
     case ParameterKind::kChoice: {
-      const auto choices = split(parameter.choices, '|');
+      auto choices = split(parameter.choices, '|');
       if (std::find(choices.begin(), choices.end(), value) != choices.end()) return std::nullopt;
+      std::erase(choices, "");
       return wrong(fmt::format("is not one of {}", fmt::join(choices, ", ")));
     }
     case ParameterKind::kText:
