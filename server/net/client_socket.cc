@@ -45,6 +45,8 @@ int prepare_client(tcp::socket socket, Duration keepalive, SessionOptions& sessi
   set_keepalive(socket.native_handle(), keepalive);
   const tcp::endpoint remote = socket.remote_endpoint(error);
   session.peer_address = error ? "?:0" : endpoint_text(remote);
+  // The listener's own address may be a wildcard.
+  if (const tcp::endpoint local = socket.local_endpoint(error); !error) session.local_address = endpoint_text(local);
   session.fd = socket.release(error);
   return error ? -1 : session.fd;
 }

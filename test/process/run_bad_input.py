@@ -311,6 +311,10 @@ def configuration(workspace):
         node.admin = base + 2000
         node.client = base
         node.wait_ready()
+        with Client(base) as client:
+            client("AUTH", "x")
+            named = client("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+        expect(named == [b"127.0.0.1", b"%d" % base], "a node behind a wildcard names the master %s" % named)
         node.terminate()
 
 

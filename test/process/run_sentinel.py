@@ -23,7 +23,7 @@ LIBRARIES = [Library("redis-py", (), "write", [[*PYTHON, "redis-py"]]),
              Library("node-redis", (), "write", node("sentinel_app.js", "node-redis")),
              Library("bullmq", (), "write", node("sentinel_app.js", "bullmq")),
              Library("celery", (), "write result", worker_and_producer(*PYTHON))]
-SETTINGS = {"client.close_if_indeterminate": True, "cluster.ranges": 3}
+SETTINGS = {"client.close_if_indeterminate": True, "cluster.ranges": 3, "cluster.sentinel_names": "mymaster"}
 PASSWORD, SENTINEL_PASSWORD = "of-the-data", "of-the-sentinels"
 # These are the rules of docs/using/sentinel.md.
 SENTINEL_RULES = "-@all +@connection +sentinel +subscribe +psubscribe +unsubscribe +punsubscribe allchannels".split()

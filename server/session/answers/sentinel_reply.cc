@@ -106,6 +106,9 @@ void answer_sentinel(const ConnectionCall& call) {
     return reply.bulk(self->run_id);
   }
   if (subcommand == "MASTERS") {
+    // Tools such as Redis Insight take a server that answers this for a sentinel without data.
+    if (call.hub.settings.sentinel_names.empty())
+      return reply.error("ERR this node lists no masters until cluster.sentinel_names is set, for example to mymaster");
     reply.array(names.size());
     for (const std::string_view name : names) write_master(view, name, reply);
     return;

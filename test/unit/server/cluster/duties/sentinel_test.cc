@@ -51,6 +51,8 @@ TEST_CASE("every node names itself as the master, and the others as replicas and
   CHECK(master.contains(c.field("flags", "master")));
   CHECK(master.contains(c.field("num-other-sentinels", "2")));
   CHECK(master.contains(c.sentinel(1, {"MYID"})));
+  CHECK(c.sentinel(1, {"MASTERS"}).starts_with("-ERR this node lists no masters until cluster.sentinel_names"));
+  c.nodes[1]->node->shard(0).router().hub().settings.sentinel_names = "mymaster";
   CHECK(c.sentinel(1, {"MASTERS"}) == "*1\r\n" + master);
   const std::string replicas = c.sentinel(1, {"REPLICAS", "mymaster"});
   CHECK(c.sentinel(1, {"SLAVES", "mymaster"}) == replicas);
@@ -83,7 +85,7 @@ TEST_CASE("a node that is cut off names no master, and the others call its clien
   c.cut(2, 1);
   c.h.run_for(3 * kSecond);
   CHECK(c.master_of(2) == "*-1\r\n");
-  CHECK(c.sentinel(2, {"MASTERS"}).contains(c.field("flags", "master,s_down,o_down")));
+  CHECK(c.sentinel(2, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
   CHECK(c.sentinel(0, {"REPLICAS", "mymaster"}).contains(c.field("flags", "slave,s_down,disconnected")));
   CHECK(c.take(beside_one) == c.switched("three", "one"));
   CHECK(c.take(beside_three).empty());
@@ -121,7 +123,7 @@ TEST_CASE("a node that has not joined is a master that is down, and no error", "
   options.join = {"nobody:7379"};
   c.nodes.push_back(&c.h.start(options));
   CHECK(c.master_of(3) == "*-1\r\n");
-  CHECK(c.sentinel(3, {"MASTERS"}).contains(c.field("flags", "master,s_down,o_down")));
+  CHECK(c.sentinel(3, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
   CHECK(c.sentinel(3, {"SENTINELS", "mymaster"}) == "*0\r\n");
 }
 
