@@ -22,6 +22,7 @@ using server::Cost;
 
 constexpr uint64_t kFactor = 10;
 constexpr uint64_t kDrawsAForm = 12;
+constexpr size_t kRunsOfRandomPicks = 9;
 constexpr size_t kTextBytes = 110;
 constexpr double kTolerance = 1.5;  // Trees get deeper.
 // Less than this counts as this much: some pages of rows, a HyperLogLog, and a turn that spends its whole budget.
@@ -78,12 +79,13 @@ Spent run_once(GrowthNode& node, GrowthKeys& keys, const Probe& probe) {
   return spent;
 }
 
-Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twice) {
+Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twice, uint64_t luck = 0) {
   std::array<int, 2> ends{};
   if (pipe(ends.data()) != 0) throw std::runtime_error("no pipe");
   Runs runs;
   const pid_t child = fork();
   if (child == 0) {
+    node.skip_random_numbers(luck);
     runs.first = run_once(node, keys, probe);
     if (twice) runs.again = run_once(node, keys, probe);
     if (runs.again.rows > kFloor.rows && !probe.form.many) {
@@ -98,6 +100,14 @@ Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twi
   if (child > 0) waitpid(child, nullptr, 0);
   if (!ran) throw std::runtime_error("no result from " + probe.text);
   return runs;
+}
+
+// The cost of a command that picks at random is a matter of luck too, so its median run counts.
+Runs typical_runs(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twice) {
+  std::vector<Runs> all(probe.spec->name.contains("RAND") ? kRunsOfRandomPicks : 1);
+  for (size_t luck = 0; luck < all.size(); ++luck) all[luck] = run_forked(node, keys, probe, twice, luck);
+  std::ranges::sort(all, {}, [](const Runs& runs) { return runs.first.rows; });
+  return all[all.size() / 2];
 }
 
 // Drawn arguments often do not fit each other. A form that the node refuses counts only where it takes none.
@@ -152,7 +162,8 @@ std::array<std::vector<Runs>, kStates.size()> run_size(uint64_t items, const Gro
       node.restart();
     }
     if (state == kBehindDeletions) keys.delete_most();
-    for (const Probe& probe : probes) all.at(state).push_back(run_forked(node, keys, probe, state == kBehindDeletions));
+    for (const Probe& probe : probes)
+      all.at(state).push_back(typical_runs(node, keys, probe, state == kBehindDeletions));
   }
   return all;
 }

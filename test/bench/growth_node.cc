@@ -51,6 +51,10 @@ void GrowthNode::restart() {
   rest();
 }
 
+void GrowthNode::skip_random_numbers(uint64_t count) {
+  for (; count > 0; --count) (void)harness_.machine.random.next();
+}
+
 void GrowthNode::rest() { harness_.run_for(20 * kSecond); }
 
 void GrowthNode::move_to_disk() {

@@ -34,6 +34,7 @@ class GrowthNode final : private BackgroundExecutor, private storage::DurableWri
   void rest();  // The node gets some seconds for its upkeep.
   void move_to_disk();
   void restart();  // with empty caches
+  void skip_random_numbers(uint64_t count);
 
  private:
   void start();
