@@ -157,7 +157,7 @@ TEST_CASE("every range serves while any one of three machines is dead", "[machin
 }
 
 TEST_CASE("the last node of a needed machine may be decommissioned only when it is dead", "[machines]") {
-  SharedMachines cluster("aabc", 3);
+  SharedMachines cluster("aabbc", 3);
   cluster.start_the_rest();
   REQUIRE(cluster.settle());
   CHECK_THAT(cluster.try_to_decommission_the_last(), Catch::Contains("the last one of machine c"));
