@@ -60,8 +60,14 @@ def pings_are_fast(node, what, limit=0.5):
         expect(time.monotonic() - began < limit, "50 PINGs beside %s take %.2f s" % (what, time.monotonic() - began))
 
 
+def await_no_clients(node):
+    """A socket thread may tell of a closed connection later than the next one is accepted."""
+    wait_for(lambda: metrics(node.admin)["cairn_resp_connections"] == 0, "the end of all connections")
+
+
 def max_clients(workspace):
     node = single_ready(workspace, {"client.max": 5})
+    await_no_clients(node)
     held = [Client(node.client) for _ in range(5)]
     for client in held:
         expect(client("PING") == b"PONG", "one of five")
@@ -74,6 +80,7 @@ def max_clients(workspace):
         expect(sixth("PING") == b"PONG", "the sixth, now")
     for client in held:
         client.close()
+    await_no_clients(node)
     healthy(node)
 
 
@@ -84,6 +91,7 @@ def few_descriptors(workspace):
     expect(info(node.client, "clients")["maxclients"] == "300", "maxclients: %s" % info(node.client, "clients"))
     with open(os.path.join(node.directory, "log")) as log:
         expect("client.max is 10000, but this process may have 400 descriptors: 300 clients at most" in log.read(), "the log")
+    await_no_clients(node)
     held = [Client(node.client) for _ in range(300)]
     for client in held:
         expect(client("PING") == b"PONG", "one of 300")
@@ -92,6 +100,7 @@ def few_descriptors(workspace):
     expect(held[0]("SET", "a", "b") == b"OK", "SET")
     for client in held:
         client.close()
+    await_no_clients(node)
     healthy(node)
 
 

@@ -38,6 +38,7 @@ def spread(workspace):
     """A connection goes to the thread that has the fewest, with and without TLS."""
     certs, node = one_node(workspace)
     context = context_for(certs.ca)
+    wait_for(lambda: of_threads(node, "connections") == [0] * THREADS, "the end of earlier connections")
     clients = [TlsClient(node.tls, context) if number % 2 else Client(node.client) for number in range(9)]
     expect([client("PING") for client in clients] == [b"PONG"] * 9, "PING")
     expect(of_threads(node, "connections") == [3, 3, 3], "nine connections: %s" % of_threads(node, "connections"))
