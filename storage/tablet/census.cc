@@ -340,7 +340,8 @@ void TabletCensus::scan() {
   scanning_ = true;
   scan_began_ = env.clock->now();
   tablet_.flush();
-  counts_.count_begun();
+  // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
+  if (reads_.mutable_is_empty()) counts_.count_begun();
   const uint64_t due_from_ms = due_.complete_until_ms();
   filling_ = due_from_ms != DueRows::kForEver;
   fill_from_ms_ = due_from_ms;

@@ -111,6 +111,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   // TabletReads
   uint64_t mutable_id() const override { return mutable_->id(); }
   ReadView sealed_view() const override;
+  bool mutable_is_empty() const override { return mutable_->empty(); }
   bool nothing_below() const override { return mutable_clear_ != 0 || (sealed_.empty() && version_->runs.empty()); }
   double stored_share() const override;
   Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,

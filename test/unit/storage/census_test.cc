@@ -323,6 +323,22 @@ TEST_CASE("the next start knows the number of rows without reading them") {
   CHECK(f.tablet()->row_sum() == RowSum{500, 500});
 }
 
+TEST_CASE("a count that begins between the parts of an entry loses no row of the first part") {
+  Counted f(1);
+  for (uint64_t i = 1; i <= 10; ++i) put(f.tablet(), i, "k" + std::to_string(i), "v");
+  f.tablet()->flush();
+  f.machine.settle();
+  REQUIRE(f.open());  // The sum was not saved yet, so the rows are counted again.
+  WriteBatch first, last;
+  first.put("kfirst", "v");
+  last.put("klast", "v");
+  const AppliedPosition position{{11}, {1}, 11, 11};
+  REQUIRE(f.tablet()->apply_part(position, first.bytes(), 0, false));
+  CHECK(f.count().rows == 10);
+  REQUIRE(f.tablet()->apply_part(position, last.bytes(), 1, true));
+  CHECK(f.count().rows == 12);
+}
+
 TEST_CASE("rows that have expired are shown once, after a start too") {
   Counted f(1);
   for (uint64_t i = 1; i <= 500; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e" + std::to_string(10'000 + i));
