@@ -23,7 +23,7 @@ constexpr uint32_t kTracedKeyspace = 20;
 constexpr int kRepairTriesMax = 8;
 constexpr Duration kBetweenNodes = 5 * kMillisecond;
 // The way there and the way back differ by chance, and half of that difference is the error of a node's times.
-constexpr Duration kTimeErrorMax = kMillisecond;
+constexpr Duration kTimeErrorMax = 2 * kMillisecond;
 constexpr std::string_view kSecretValue = "secret-value";
 
 std::string fact_text(const Fact& fact) {
