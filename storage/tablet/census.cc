@@ -147,7 +147,7 @@ class RowScan {
 TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables, size_t due_bytes)
     : tablet_(tablet),
       reads_(reads),
-      counts_(tables, reads.mutable_id()),
+      counts_(tables, reads.mutable_table().id()),
       due_(due_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
       asked_(reads.store().env().clock->now()),
       self_(std::make_shared<TabletCensus*>(this)) {
@@ -273,7 +273,7 @@ void TabletCensus::look_up(JobPriority priority) {
   if (under_way_ >= kLookupsMax) return give_up_lookups();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
-  lookup->memtable = reads_.mutable_id();
+  lookup->memtable = reads_.mutable_table().id();
   lookup->keys = std::exchange(first_, {});
   lookup->prefixes = std::exchange(prefixes_, {});
   prefixes_bytes_ = 0;
@@ -341,7 +341,7 @@ void TabletCensus::scan() {
   scan_began_ = env.clock->now();
   tablet_.flush();
   // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
-  if (reads_.mutable_is_empty()) counts_.count_begun();
+  if (reads_.mutable_table().empty()) counts_.count_begun();
   const uint64_t due_from_ms = due_.complete_until_ms();
   filling_ = due_from_ms != DueRows::kForEver;
   fill_from_ms_ = due_from_ms;

@@ -109,9 +109,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
 
  private:
   // TabletReads
-  uint64_t mutable_id() const override { return mutable_->id(); }
+  const Memtable& mutable_table() const override { return *mutable_; }
   ReadView sealed_view() const override;
-  bool mutable_is_empty() const override { return mutable_->empty(); }
   bool nothing_below() const override { return mutable_clear_ != 0 || (sealed_.empty() && version_->runs.empty()); }
   double stored_share() const override;
   Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,

@@ -22,9 +22,8 @@ class TabletReads {
   virtual std::optional<Error> unfit() const = 0;  // why it cannot be read; nullopt: it can
   virtual void report_corruption(const Error& error) = 0;
 
-  virtual uint64_t mutable_id() const = 0;
+  virtual const Memtable& mutable_table() const = 0;
   virtual ReadView sealed_view() const = 0;  // without the mutable memtable: for any thread
-  virtual bool mutable_is_empty() const = 0;
   virtual bool nothing_below() const = 0;    // no row can lie below the mutable memtable
   virtual uint64_t table_bytes() const = 0;  // of SSTables
   virtual double stored_share() const = 0;   // of their bytes in those that were written to them
