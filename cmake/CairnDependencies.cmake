@@ -12,6 +12,8 @@ pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
 pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 set_property(TARGET PkgConfig::RE2 PROPERTY INTERFACE_COMPILE_OPTIONS "")  # -pthread would not fit the precompiled headers
+pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
+find_library(BOOST_JSON libboost_json.a REQUIRED)  # Linked statically, so the package needs no particular Boost.
 find_path(PROTOZERO_HEADERS protozero/pbf_reader.hpp REQUIRED)
 pkg_check_modules(JEMALLOC IMPORTED_TARGET jemalloc)
 find_package(fmt REQUIRED)

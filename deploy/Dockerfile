@@ -16,7 +16,7 @@ FROM debian:12-slim
 RUN apt-get update -q \
  && apt-get install -q -y --no-install-recommends \
       libfmt9 libjemalloc2 liblua5.1-0 liblz4-1 libspdlog1.10 libssl3 liburing2 libxxhash0 libyaml-cpp0.7 libzstd1 \
-      libre2-9 libsnappy1v5 zlib1g libcurl4 ca-certificates \
+      libre2-9 libsnappy1v5 libutf8proc2 zlib1g libcurl4 ca-certificates \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 637 cairn \
  && useradd --system --uid 637 --gid cairn --home-dir /data --no-create-home --shell /usr/sbin/nologin cairn \

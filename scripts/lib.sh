@@ -12,7 +12,7 @@ BUILD_PACKAGES=(
   g++ cmake ninja-build mold ccache pkg-config
   libboost1.81-dev libspdlog-dev libfmt-dev libyaml-cpp-dev nlohmann-json3-dev
   liblz4-dev libzstd-dev libxxhash-dev libssl-dev libcli11-dev libjemalloc-dev liburing-dev liblua5.1-0-dev
-  libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev
+  libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev libboost-json1.81-dev libutf8proc-dev
 )
 # shellcheck disable=SC2034
 # What scripts/package needs beside those: it names the libraries that cairnd was linked with.

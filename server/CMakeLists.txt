@@ -9,9 +9,9 @@ list(FILTER cuts EXCLUDE REGEX "key_pages")  # Every key of a backup runs throug
 cairn_library(cairn_server_core
   DIRS ${core_folders}
   COLD commands/info session/answers cluster/backups cluster/planner cluster/duties cluster/membership ${cuts} ${node_admin}
-  UNITS "commands resp lua prometheus" "session call replica"
+  UNITS "commands/json commands/bloom" "commands resp lua prometheus" "session call replica"
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
-  PkgConfig::SNAPPY PkgConfig::RE2 ZOO)
+  PkgConfig::SNAPPY PkgConfig::RE2 PkgConfig::UTF8PROC ${BOOST_JSON} ZOO)
 
 if(NOT CAIRN_FUZZ)
   file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc tls/*.cc net/*.cc)

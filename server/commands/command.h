@@ -169,6 +169,8 @@ enum AclCategory : uint32_t {
   kAclScripting = 1u << 20,
   kAclTimeSeries = 1u << 21,
   kAclSearch = 1u << 22,
+  kAclJson = 1U << 23,
+  kAclBloom = 1U << 24,
 };
 
 // Which of the session's own commands this is (CommandPlace::kConnection).

@@ -22,7 +22,7 @@ enum EventClass : uint32_t {
   kExpiredEvent = 1u << 8,       // x
   kEvictedEvent = 1u << 9,       // e
   kStreamEvent = 1u << 10,       // t
-  kModuleEvent = 1u << 11,       // d; time series, which Redis has as a module
+  kModuleEvent = 1u << 11,       // d; the types that Redis has as modules
   kNewKeyEvent = 1u << 12,       // n
   kKeyMissEvent = 1u << 13,      // m
 };

@@ -36,6 +36,8 @@ std::vector<Request> commands_for(const Piece& piece) {
         out.emplace_back().add({"XADD", key, id.text()}, fields);
       }
       break;
+    case ValueType::kJson:
+    case ValueType::kBloom:
     case ValueType::kSeries: break;  // no source has any
   }
   return out;

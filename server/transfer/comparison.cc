@@ -174,6 +174,8 @@ void Comparison::compare_elements(const Piece& piece) {
       compare_entries(piece);
       if (piece.last) compare_groups(piece);
       return;
+    case ValueType::kJson:
+    case ValueType::kBloom:
     case ValueType::kSeries: return;  // no source has any
   }
 }

@@ -547,7 +547,7 @@ class Checks:
         self.check(list(ours) == list(theirs), "HELLO keys", list(ours))
         for key in (b"server", b"version", b"proto", b"role"):
             self.check(ours[key] == theirs[key], "HELLO %r" % key, (ours[key], theirs[key]))
-        self.check([as_map(module)[b"name"] for module in ours[b"modules"]] == [b"timeseries", b"search"], "HELLO modules", ours)
+        self.check([as_map(module)[b"name"] for module in ours[b"modules"]] == [b"timeseries", b"search", b"ReJSON", b"bf"], "HELLO modules", ours)
         self.check(ours[b"mode"] in (b"cluster", b"standalone") and isinstance(ours[b"id"], int), "HELLO mode, id", ours)
         whole = ours[b"mode"] == b"standalone"
         for line in EQUAL_ANSWERS:

@@ -9,7 +9,7 @@ from load import Load
 from operations import call, get, join, order, wait_whole
 from run_failover import check_history
 
-LEVEL = 18
+LEVEL = 20
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 

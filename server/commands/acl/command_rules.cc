@@ -9,12 +9,14 @@
 namespace cairn::server::acl {
 namespace {
 constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
+constexpr std::string_view kLaterName =
+    "Cairn does not have this name, and takes it only when all nodes have run the new version";
 
 // A build below kSafetyLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
 Result<void> check_foreign_name(std::string_view name, uint32_t level) {
-  if (!is_foreign_name(name)) return rule_error(kUnknownName);
+  if (!is_foreign_name(name, level < kDocumentsLevel || level == kStoredRules)) return rule_error(kUnknownName);
   if (level >= kSafetyLevel) return {};
-  return rule_error("Cairn does not have this name, and takes it only when all nodes have run the new version");
+  return rule_error(kLaterName);
 }
 }  // namespace
 
@@ -40,6 +42,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
   if (name.starts_with('@')) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
     if (!category) CAIRN_TRY_VOID(check_foreign_name(name, level));
+    if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kSafetyLevel) return rule_error(kLaterName);
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)

@@ -14,6 +14,8 @@
 namespace cairn::server::acl {
 
 inline constexpr size_t kCommandsMax = 1024;  // Subcommands count as commands of their own.
+// This level reads a stored rule. It takes every name that a build has ever taken.
+inline constexpr uint32_t kStoredRules = UINT32_MAX;
 // A unique number for the command or subcommand, below kCommandsMax. Requires: the command is known.
 size_t number_of(const Invocation& command);
 

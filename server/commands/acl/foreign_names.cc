@@ -17,11 +17,12 @@ constexpr std::string_view kForeignNames =
     "hotkeys increx script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem "
     "vsetattr vsim xcfgset xidmprecord "
     // The modules that come with them
-    "@bloom @cms @cuckoo @json @tdigest @topk ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._debug "
+    "@cms @cuckoo @tdigest @topk bf.debug json.numpowby ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx "
+    "ft._debug "
     "ft._dropifx ft._dropindexifx ft.add ft.del ft.get ft.mget ft.synadd";
 
 // Cairn has no command of these modules, so a slip in such a name cannot leave a real command allowed.
-constexpr std::string_view kForeignPrefixes = "_ft. bf. cf. cms. json. search. tdigest. timeseries. topk.";
+constexpr std::string_view kForeignPrefixes = "_ft. cf. cms. search. tdigest. timeseries. topk.";
 
 template <class Predicate>
 bool any_word_of(std::string_view list, Predicate predicate) {
@@ -31,13 +32,14 @@ bool any_word_of(std::string_view list, Predicate predicate) {
 
 }  // namespace
 
-bool is_foreign_name(std::string_view name) {
+bool is_foreign_name(std::string_view name, bool as_before_documents) {
   const size_t bar = name.find('|');
   const std::string_view command = name.substr(0, bar);
   const std::string_view subcommand = bar == std::string_view::npos ? "" : name.substr(bar + 1);
   // A selector is stored as words with blanks between them, and is printed in parentheses.
   const auto is_plain = [](char c) { return c > ' ' && c != '(' && c != ')'; };
   if (!std::ranges::all_of(name, is_plain) || (bar != std::string_view::npos && subcommand.empty())) return false;
+  if (as_before_documents && (command.starts_with("json.") || command.starts_with("bf."))) return true;
   return find_refusal(command) || find_refusal(command, subcommand) ||
          any_word_of(kForeignNames, [&](std::string_view known) { return known == name || known == command; }) ||
          any_word_of(kForeignPrefixes, [&](std::string_view prefix) { return command.starts_with(prefix); });

@@ -44,7 +44,7 @@ std::string encode_selectors(Selectors selectors) {
 std::vector<Selector> decode_selectors(std::string_view bytes) {
   std::vector<Selector> all;
   for (Decoder in(bytes); in.ok() && !in.at_end();)
-    all.push_back(parse_selector(in.bytes(), kBuildLevel).value_or(Selector()));
+    all.push_back(parse_selector(in.bytes(), kStoredRules).value_or(Selector()));
   if (all.empty()) all.emplace_back();
   return all;
 }

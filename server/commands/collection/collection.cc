@@ -247,7 +247,8 @@ void Collection::send_events(std::string_view event, bool stored) const {
   const EventClass of = encoding_ == Encoding::kList        ? kListEvent
                         : encoding_ == Encoding::kSet       ? kSetEvent
                         : encoding_ == Encoding::kSortedSet ? kSortedSetEvent
-                                                            : kStreamEvent;
+                        : encoding_ == Encoding::kStream    ? kStreamEvent
+                                                            : kModuleEvent;
   const bool gone = count == 0 && encoding_ != Encoding::kStream;
   if (!gone || !stored) notify(call_.ctx, of, event, key_);
   if (gone && existed) notify(call_.ctx, kGenericEvent, "del", key_);

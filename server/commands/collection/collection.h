@@ -1,4 +1,5 @@
-// The rows of one list, set, sorted set or stream during one evaluation (docs/internals/formats/collections.md).
+// The rows of one list, set, sorted set, stream, JSON document or Bloom filter during one evaluation
+// (docs/internals/formats/collections.md).
 #pragma once
 
 #include <boost/container/small_vector.hpp>

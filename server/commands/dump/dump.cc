@@ -3,10 +3,13 @@
 
 #include <bit>
 
+#include "server/commands/bloom/filter.h"
 #include "server/commands/collection/members.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_access.h"
+#include "server/commands/json/document.h"
+#include "server/commands/json/printer.h"
 #include "server/commands/list/list_rows.h"
 #include "server/commands/series/payload.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
@@ -75,6 +78,8 @@ class Dump {
       case ValueType::kSortedSet: members(Encoding::kSortedSet, Type::kSortedSet); break;
       case ValueType::kStream: stream(); break;
       case ValueType::kSeries: series::dump_series(call_, name_, begin(Type::kSeries)); break;
+      case ValueType::kJson: document(); break;
+      case ValueType::kBloom: bloom_filter(); break;
     }
     return !stopped_ || !call_.ok();
   }
@@ -106,6 +111,31 @@ class Dump {
   void text(KeyAccess& key) {
     put_length(begin(Type::kString), key.text_size());
     call_.take(key.visit_text([&](std::string_view piece) { out_ += piece; }));
+  }
+
+  void document() {
+    json::Document document(call_, name_);
+    const std::string text = document.status() ? json::text_of(document, document.root()) : "";
+    if (!document.status()) return call_.refuse(kCorruptRow);
+    put_length(begin(Type::kModule), module_id(json::kTypeName, kJsonAsText));
+    put_length(out_, kModuleText);
+    put_string(out_, text);
+    put_length(out_, kModuleEnd);
+  }
+
+  void bloom_filter() {
+    bloom::Filter filter(call_, name_);
+    if (!call_.expect(filter.rows.count)) return;
+    if (!begun()) {
+      put_string(begin(Type::kBloom), filter.shape.encode());
+      put_length(out_, filter.rows.count - 1);
+    }
+    filter.rows.scan({std::exchange(place_.name, {}), "\xff"}, {}, [&](std::string_view name, std::string_view block) {
+      if (!has_room(name)) return false;
+      put_string(out_, name);
+      put_string(out_, block);
+      return true;
+    });
   }
 
   void list() {

@@ -76,10 +76,17 @@ void put_record_head(std::string& out, Type type, std::string_view key, uint64_t
   put_string(out += static_cast<char>(type), key);
 }
 
+static constexpr std::string_view kModuleLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+uint64_t module_id(std::string_view name, uint64_t version) {
+  uint64_t id = 0;
+  for (const char letter : name) id = id << 6 | kModuleLetters.find(letter);
+  return id << 10 | version;
+}
+
 std::string module_name(uint64_t id) {
-  constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   std::string name;
-  for (; name.size() < 9; id <<= 6) name += kLetters[id >> 58];
+  for (; name.size() < 9; id <<= 6) name += kModuleLetters[id >> 58];
   return name;
 }
 

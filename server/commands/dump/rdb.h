@@ -39,7 +39,8 @@ enum class Type : uint8_t {
   kStream86 = 26,
   kStream88 = 27,
   kArray = 28,
-  kSeries = 200,  // Only Cairn has this type.
+  kSeries = 200,  // Only Cairn has this type and the next.
+  kBloom = 202,
 };
 inline constexpr uint8_t kStreamEnd = 201;  // Only Cairn has this first byte of a payload. See stream_end_payloads().
 inline constexpr size_t kFooterBytes = 10;
@@ -63,6 +64,11 @@ void put_string(std::string& out, std::string_view bytes);
 void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms);
 
 std::string module_name(uint64_t id);  // A module's id holds nine letters of six bits each, and a version.
+uint64_t module_id(std::string_view name, uint64_t version);
+inline constexpr uint64_t kModuleVersionMask = 0x3FF;
+// A mark stands before each part of a module's value, and kModuleEnd behind the last.
+enum ModuleMark : uint8_t { kModuleEnd, kModuleSigned, kModuleUnsigned, kModuleFloat, kModuleDouble, kModuleText };
+inline constexpr uint64_t kJsonAsText = 3;  // In this version of its module, a document is one string of JSON text.
 
 // put_packed() appends one item of a listpack, and listpack() wraps the items.
 void put_packed(std::string& items, std::string_view bytes, bool shortest = false);

@@ -14,6 +14,7 @@
 
 namespace cairn::server::rdb {
 namespace {
+constexpr std::string_view kOfModule = "the value belongs to a module, and Cairn loads none";
 
 // The first fault fails the input, which ends every loop.
 class ValueReader {
@@ -131,8 +132,9 @@ class ValueReader {
       case Type::kStream72:
       case Type::kStream86:
       case Type::kStream88: return as(ValueType::kStream).read_stream(type);
-      case Type::kModuleEarly:
-      case Type::kModule: need(false, "the value belongs to a module, and Cairn loads none"); break;
+      case Type::kModule: return read_module();
+      case Type::kModuleEarly: need(false, kOfModule); break;
+      case Type::kBloom: return as(ValueType::kBloom).read_bloom_filter();
       case Type::kArray:
       case Type::kSeries: break;
     }
@@ -143,6 +145,20 @@ class ValueReader {
   void read_element(size_t items = 1) {
     for (size_t i = 0; i < items; ++i) add(text());
     end_element(items);
+  }
+
+  void read_module() {
+    if (!need(length() == module_id(to_string(ValueType::kJson), kJsonAsText), kOfModule)) return;
+    need(length() == kModuleText);
+    as(ValueType::kJson).add(text());
+    need(length() == kModuleEnd);
+  }
+
+  void read_bloom_filter() {
+    add({});
+    add(text());
+    end_element(2);
+    repeat([&] { read_element(2); });
   }
 
   void read_list_node() {

@@ -23,8 +23,10 @@ struct StreamGroup {
 
 struct Value {
   ValueType type = ValueType::kString;
-  std::vector<std::string> items;  // For hashes and streams, fields and values alternate here.
-  std::vector<double> scores;      // For a sorted set, the score of each item.
+  // For hashes and streams, fields and values alternate here. A JSON document has one item, its text. For a Bloom
+  // filter the names and values of its rows alternate, and the first row has no name and holds the bloom::Shape.
+  std::vector<std::string> items;
+  std::vector<double> scores;  // For a sorted set, the score of each item.
   // For a hash, the expiry of each field, with 0 for none. It may be empty if no field has one.
   std::vector<uint64_t> expiries;
 

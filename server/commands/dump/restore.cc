@@ -1,8 +1,10 @@
 // RESTORE.
+#include "server/commands/bloom/filter.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_view.h"
+#include "server/commands/json/path_command.h"
 #include "server/commands/list/list_rows.h"
 #include "server/commands/set/set_rows.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
@@ -134,6 +136,31 @@ void extend_stream(Call& call, const rdb::Value& value) {
   call.reply.ok();
 }
 
+// The old value has gone already, so only a refusal can end these two.
+void restore_document(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+  json::Document document(call, call.argv[1]);
+  document.set_expiry(expire_ms);
+  const Result<json::Parsed> parsed = json::value_argument(call, value.items[0]);
+  const Result<void> stored = parsed ? document.replace(*parsed, {}) : parsed.error();
+  if (!stored) call.refuse(call.ctx.rows.keep(stored.error().message));
+}
+
+void restore_bloom_filter(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+  constexpr std::string_view kMalformed = "ERR Bad data format: the Bloom filter is malformed";
+  const std::optional<bloom::Shape> shape = bloom::Shape::decode(value.items[1]);
+  if (!shape) return call.refuse(kMalformed);
+  Collection rows(call, call.argv[1], Encoding::kBloom);
+  rows.count = value.items.size() / 2;
+  rows.expire_ms = expire_ms;
+  rows.reserve(rows.count);
+  for (size_t i = 2; i < value.items.size(); i += 2) {
+    const std::string &name = value.items[i], &block = value.items[i + 1];
+    if (name <= value.items[i - 2] || !shape->has_row(name, block)) return call.refuse(kMalformed);
+    rows.put(name, block);
+  }
+  rows.save(value.items[1]);
+}
+
 // The key is absent.
 void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   const std::string_view key = call.argv[1];
@@ -144,6 +171,8 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     case ValueType::kHash: return restore_hash(call, value, expire_ms);
     case ValueType::kStream: return restore_stream(call, value, expire_ms);
     case ValueType::kSeries: return series::restore_series(call, key, value.series, expire_ms);
+    case ValueType::kJson: return restore_document(call, value, expire_ms);
+    case ValueType::kBloom: return restore_bloom_filter(call, value, expire_ms);
     case ValueType::kList: {
       List list(call, key);
       list.rows().reserve(value.items.size());
@@ -179,6 +208,8 @@ void run_restore(Call& call) {
   if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
   const auto value = read_payload(call, call.argv[3]);
   if (!value) return;
+  const bool of_documents_level = value->type == ValueType::kJson || value->type == ValueType::kBloom;
+  if (of_documents_level && !allows_option(call.ctx, kDocumentsLevel, "the type of this payload")) return;
   if (is_stream_end(call.argv[3])) return extend_stream(call, *value);
   const uint64_t now = call.ctx.rows.now_ms();
   const uint64_t expire_ms =

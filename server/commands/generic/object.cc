@@ -35,7 +35,9 @@ std::string_view redis_encoding(Call& call, KeyAccess& key) {
     case ValueType::kList: return "quicklist";
     case ValueType::kSet: return outgrown() ? "hashtable" : "intset";
     case ValueType::kSortedSet: return outgrown() ? "skiplist" : "listpack";
-    case ValueType::kSeries: return "raw";
+    case ValueType::kSeries:
+    case ValueType::kJson:
+    case ValueType::kBloom: return "raw";
     case ValueType::kStream: break;
   }
   return "stream";

@@ -63,6 +63,8 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclScripting, "@scripting"},
     {kAclTimeSeries, "@timeseries"},
     {kAclSearch, "@search"},
+    {kAclJson, "@json"},
+    {kAclBloom, "@bloom"},
 });
 
 template <size_t N>

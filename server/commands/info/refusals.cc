@@ -31,12 +31,17 @@ constexpr std::string_view kNoSentinelState =
 
 constexpr std::string_view kNoAliases = "ERR Cairn does not support aliases of indexes";
 constexpr std::string_view kNoDictionaries = "ERR Cairn does not support suggestions, synonyms and spelling";
+constexpr std::string_view kOwnFilters =
+    "ERR Cairn's Bloom filters have other bits than those of RedisBloom; DUMP and RESTORE copy one between Cairn "
+    "clusters";
 
 struct Refusal {
   std::string_view command, subcommand, error;
 };
 constexpr Refusal kRefusals[] = {
     {"ACL", "LOAD", "ERR the cluster stores its users itself; to read an ACL file, run `cairnd acl import FILE`"},
+    {"BF.LOADCHUNK", "", kOwnFilters},
+    {"BF.SCANDUMP", "", kOwnFilters},
     {"BGREWRITEAOF", "", kNoDumpFile},
     {"CLUSTER", "ADDSLOTS", kSlotsAreAssigned},
     {"CLUSTER", "ADDSLOTSRANGE", kSlotsAreAssigned},

@@ -29,7 +29,7 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   if (value.size() < 2) return false;
   const auto encoding = static_cast<uint8_t>(value[0]);
   const auto flags = static_cast<uint8_t>(value[1]);
-  if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kSeries) ||
+  if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kBloom) ||
       (flags & ~(kHasExpiry | kHasLongValues | kVersioned)) != 0)
     return false;
   row.encoding = static_cast<Encoding>(encoding);

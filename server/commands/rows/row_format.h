@@ -26,9 +26,10 @@
 namespace cairn::server {
 
 // What a key holds, to its users.
-enum class ValueType : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream, kSeries };
+enum class ValueType : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream, kSeries, kJson, kBloom };
 constexpr std::string_view to_string(ValueType type) {  // as TYPE answers
-  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream", "TSDB-TYPE"};
+  constexpr std::string_view kNames[] = {"string", "hash",      "list",      "set",      "zset",
+                                         "stream", "TSDB-TYPE", "ReJSON-RL", "MBbloom--"};
   return kNames[static_cast<size_t>(type)];
 }
 
@@ -43,7 +44,9 @@ enum class Encoding : uint8_t {
   kSet = 7,
   kSortedSet = 8,
   kStream = 9,
-  kSeries = 10
+  kSeries = 10,
+  kJson = 11,
+  kBloom = 12
 };
 inline constexpr size_t kCollectionNumbersBytes = 16;  // version and count
 inline constexpr uint8_t kHasExpiry = 1;
@@ -68,6 +71,8 @@ constexpr ValueType type_of(Encoding encoding) {
     case Encoding::kSortedSet: return ValueType::kSortedSet;
     case Encoding::kStream: return ValueType::kStream;
     case Encoding::kSeries: return ValueType::kSeries;
+    case Encoding::kJson: return ValueType::kJson;
+    case Encoding::kBloom: return ValueType::kBloom;
     case Encoding::kInlineHash:
     case Encoding::kBareHash:
     case Encoding::kExplodedHash: break;
@@ -96,7 +101,7 @@ struct MetaRow {
 
   ValueType type() const { return type_of(encoding); }
   bool is_exploded() const { return encoding == Encoding::kExplodedHash || encoding == Encoding::kBareHash; }
-  bool is_collection() const { return encoding >= Encoding::kList && encoding <= Encoding::kStream; }
+  bool is_collection() const { return encoding >= Encoding::kList && encoding != Encoding::kSeries; }
   // The key is deleted then; 0: never. Only `expire_ms` shows as a TTL.
   uint64_t due_ms() const { return idle_ms != 0 && (expire_ms == 0 || idle_ms < expire_ms) ? idle_ms : expire_ms; }
   bool is_due(uint64_t now_ms) const { return due_ms() != 0 && due_ms() <= now_ms; }

@@ -14,14 +14,6 @@ std::string_view keyword_among(std::string_view word, std::initializer_list<std:
   return {};
 }
 
-std::string cited(std::string_view text) {
-  size_t shown = std::min<size_t>(text.size(), 64);
-  while (shown > 61 && shown < text.size() && (text[shown] & 0xC0) == 0x80) --shown;  // not within a character
-  std::string out = "'";
-  for (const char c : text.substr(0, shown)) out += static_cast<uint8_t>(c) < ' ' || c == 0x7F ? '?' : c;
-  return out.append(shown < text.size() ? "...'" : "'");
-}
-
 void Failure::fail(std::string_view message) {
   if (!failed()) message_ = message;
 }

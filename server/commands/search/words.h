@@ -3,6 +3,7 @@
 
 #include <initializer_list>
 
+#include "server/commands/options.h"
 #include "server/commands/search/definition.h"
 
 namespace cairn::server::search {
@@ -11,8 +12,6 @@ inline constexpr size_t kCommandBytesMax = size_t{1} << 20, kCommandWordsMax = 1
 
 // The keyword that `word` is. Empty: none of them.
 std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords);
-// A user's text for a message: in quotes, cut short, and without control characters.
-std::string cited(std::string_view text);
 
 // Keeps the first error. Parsers go on with harmless values after it, and end their loops.
 class Failure {

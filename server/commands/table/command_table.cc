@@ -5,6 +5,7 @@
 
 #include "base/codec.h"
 #include "server/commands/bitmap/bitmap_commands.h"
+#include "server/commands/bloom/bloom_commands.h"
 #include "server/commands/command.h"
 #include "server/commands/generic/generic_commands.h"
 #include "server/commands/generic/value_commands.h"
@@ -14,6 +15,7 @@
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
 #include "server/commands/import.h"
 #include "server/commands/index/index_commands.h"
+#include "server/commands/json/json_commands.h"
 #include "server/commands/list/list_commands.h"
 #include "server/commands/messages/message_commands.h"
 #include "server/commands/once.h"
@@ -63,6 +65,8 @@ constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"timeseries", kSeriesCommands, kSeriesLevel},
     {"timeseries", kSearchCommands, kSeriesLevel},
     {"search", kIndexCommands, kIndexesLevel},
+    {"json", json::kCommands, kDocumentsLevel},
+    {"bf", bloom::kCommands, kDocumentsLevel},
     {"generic", kWaitCommands},
     {"generic", kGenericCommands},
     {"connection", kConnectionCommands},

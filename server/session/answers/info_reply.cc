@@ -11,8 +11,9 @@
 namespace cairn::server {
 namespace {
 
-// The versions of RedisTimeSeries and RediSearch whose replies these commands give.
-constexpr std::array<std::pair<std::string_view, int>, 2> kModules{{{"timeseries", 11206}, {"search", 21005}}};
+// The versions of the modules of Redis whose replies these commands give.
+constexpr std::array<std::pair<std::string_view, int>, 4> kModules{
+    {{"timeseries", 11206}, {"search", 21005}, {"ReJSON", 20809}, {"bf", 20807}}};
 
 struct Section {
   std::string_view name;

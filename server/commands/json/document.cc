@@ -1,0 +1,134 @@
+#include "server/commands/json/document.h"
+
+#include <algorithm>
+
+#include "sharding/key_encoding.h"
+
+namespace cairn::server::json {
+namespace {
+std::string piece_name(uint64_t id) {
+  std::string name(1, 'j');
+  put_big_u64(name, id);
+  return name;
+}
+}  // namespace
+
+void keep_outermost(Matches& matches) {
+  if (matches.size() < 2) return;
+  std::ranges::sort(matches, [](const Match& a, const Match& b) { return a.place < b.place; });
+  const auto contains = [](const Match& outer, const Match& inner) {
+    return std::ranges::mismatch(outer.place, inner.place).in1 == outer.place.end();
+  };
+  size_t kept = 1;
+  for (size_t i = 1; i < matches.size(); ++i) {
+    if (!contains(matches[kept - 1], matches[i])) std::swap(matches[kept++], matches[i]);
+  }
+  matches.resize(kept);
+}
+
+Document::Document(Call& call, std::string_view key) : Source(call.ctx.rows.work), rows_(call, key, Encoding::kJson) {
+  if (!call.ok() || !exists()) return;
+  const std::optional<Head> head = wrong_type() ? std::nullopt : Head::decode(rows_.header());
+  if (!head) {
+    fail(wrong_type() ? kWrongType : kCorruptRow);
+    return;
+  }
+  head_ = *head;
+  root_ = value_of(head_.root);
+  allow_for(head_.piece_bytes + head_.root.size());
+}
+
+Result<void> Document::status() {
+  if (must_run_again()) rows_.call().rows_missing();
+  if (complete() && rows_.call().ok()) return {};
+  return Error{ErrorCode::kInvalidArgument, error()};
+}
+
+Source::PieceState Document::read_piece(uint64_t id, std::string_view& bytes) {
+  const std::optional<std::string_view> row = rows_.get(piece_name(id));
+  bytes = row.value_or("");
+  return row ? PieceState::kFound : rows_.call().ok() ? PieceState::kAbsent : PieceState::kNotInMemory;
+}
+
+Result<Matches> Document::find(std::span<const Step> steps, size_t most) {
+  constexpr uint64_t kStepsOfMatch = 8;
+  Matches matches;
+  const auto take = [&](const Value& value, const Place& place) {
+    if (matches.size() == kMatchesMax) fail("ERR the path names more than 1000000 values");
+    matches.push_back({value, place});
+    return spend(kStepsOfMatch + place.size()) && matches.size() < most;
+  };
+  visit_matches(*this, root_, steps, std::ref(take));
+  CAIRN_TRY_VOID(status());
+  return matches;
+}
+
+std::string_view Document::keep(std::string bytes) { return rows_.call().ctx.rows.keep(std::move(bytes)); }
+
+Result<void> Document::edit(std::vector<Edit> edits, std::string_view event) {
+  CAIRN_TRY_VOID(status());
+  if (edits.empty()) return {};
+  for (const Edit& edit : edits) allow_for(edit.items.size());
+  const PieceChanges changes = apply_edits(*this, head_, std::move(edits), rows_.call().ctx.rows.json_piece_bytes);
+  CAIRN_TRY_VOID(status());
+  store(changes, event);
+  return {};
+}
+
+Result<void> Document::replace(const Parsed& value, std::string_view event) {
+  CAIRN_TRY_VOID(status());
+  allow_for(value.bytes.size());
+  constexpr std::string_view kNull{"\0", 1};
+  const PieceChanges changes = apply_edits(*this, {.root = kNull}, {Edit::replacement({0U}, value.bytes)},
+                                           rows_.call().ctx.rows.json_piece_bytes);
+  CAIRN_TRY_VOID(status());
+  if (rows_.count > 1 || rows_.exploded()) rows_.start_over();
+  rows_.count = 1;
+  rows_.reserve(changes.written.size());
+  store(changes, event);
+  return {};
+}
+
+// The count of the collection is the number of pieces plus one, so it is never 0.
+void Document::store(const PieceChanges& changes, std::string_view event) {
+  for (const uint64_t id : changes.removed) rows_.remove(piece_name(id));
+  for (const auto& [id, bytes] : changes.written) rows_.put(piece_name(id), bytes);
+  rows_.count += static_cast<uint64_t>(changes.added_pieces);
+  rows_.save(changes.head);
+  if (!event.empty()) rows_.announce(event);
+}
+
+void Document::erase(std::string_view event) {
+  rows_.announce(event);
+  rows_.drop();
+}
+
+StoredSource::StoredSource(RowView& rows, std::string_view key_prefix, const MetaRow& meta)
+    : Source(rows.work), rows_(rows) {
+  Decoder in(meta.payload.substr(kCollectionNumbersBytes + 1));
+  const std::optional<Head> head = Head::decode(in.bytes());
+  if (!head) {
+    fail_as_corrupt();
+    return;
+  }
+  root_ = value_of(head->root);
+  allow_for(head->piece_bytes + head->root.size());
+  inline_rows_ = in.rest();
+  if (meta.version != 0)
+    row_prefix_ = sharding::version_prefix(key_prefix, sharding::RowKind::kCollection, meta.version);
+}
+
+Source::PieceState StoredSource::read_piece(uint64_t id, std::string_view& bytes) {
+  const std::string name = piece_name(id);
+  for (Decoder in(inline_rows_); !in.at_end();) {
+    const bool found = in.bytes() == name;
+    bytes = in.bytes();
+    if (found) return PieceState::kFound;
+  }
+  const RowResult row = row_prefix_.empty() ? RowResult() : rows_.get(row_prefix_ + name);
+  bytes = row.value;
+  if (row.state == RowState::kNeedsRows) return PieceState::kNotInMemory;
+  return row.state == RowState::kFound ? PieceState::kFound : PieceState::kAbsent;
+}
+
+}  // namespace cairn::server::json

@@ -1,0 +1,112 @@
+// The JSON commands on numbers, booleans and strings.
+#include <cmath>
+
+#include "server/commands/json/json_commands.h"
+#include "server/commands/json/path_command.h"
+#include "server/commands/json/printer.h"
+#include "server/commands/options.h"
+
+namespace cairn::server::json {
+namespace {
+
+bool is_number(const Value& value) { return value.is_number(); }
+bool is_boolean(const Value& value) { return value.is_boolean(); }
+bool is_string(const Value& value) { return value.kind == Kind::kString; }
+
+// Two integers give an integer, and never lose digits.
+Result<std::string> calculate(const Value& left, const Value& right, bool multiplies) {
+  std::string result;
+  if (left.is_whole() && right.is_whole()) {
+    Whole whole = left.whole() + right.whole();
+    const bool overflows = multiplies && __builtin_mul_overflow(left.whole(), right.whole(), &whole);
+    if (overflows || whole < INT64_MIN || whole > UINT64_MAX) return refusal("ERR numeric overflow");
+    put_whole(result, whole);
+    return result;
+  }
+  const double real = multiplies ? left.number() * right.number() : left.number() + right.number();
+  if (!std::isfinite(real)) return refusal("ERR result is not a number");
+  put_double(result, real);
+  return result;
+}
+
+Result<void> run_arithmetic(Call& call, bool multiplies, std::string_view event) {
+  CAIRN_TRY(const Parsed operand, value_argument(call, call.argv[3]));
+  if (!operand.value().is_number()) return refusal("ERR expected a number but found " + cited(call.argv[3]));
+  const bool resp3 = call.reply.proto() == 3;
+  const size_t start = call.reply.size();
+  std::string texts;  // In RESP2 the reply for a `$` path is the text of one JSON array.
+  const auto answer = [&](Target& target) -> Result<void> {
+    texts += texts.empty() ? "" : ",";
+    if (!target.value.is_number()) {
+      texts += "null";
+      call.reply.null();
+      return {};
+    }
+    CAIRN_TRY(std::string encoded, calculate(target.value, operand.value(), multiplies));
+    const Value result = value_of(target.document.keep(std::move(encoded)));
+    target.edits.push_back(Edit::replacement(target.place, result.encoded));
+    print_number(result, texts);
+    if (target.legacy) {
+      call.reply.bulk(text_of(target.document, result));
+    } else if (resp3) {
+      result.kind == Kind::kInteger ? call.reply.integer(static_cast<int64_t>(result.bits))
+                                    : answer_double(call, result);
+    }
+    return {};
+  };
+  const bool legacy = !resp3 && Path::is_legacy(call.argv[2]);
+  const PathCommand command{.path = call.argv[2],
+                            .fits = legacy ? &is_number : nullptr,
+                            .wanted = "number",
+                            .event = event,
+                            .always_array = !legacy};
+  CAIRN_TRY_VOID(run_path_command(call, command, std::ref(answer)));
+  if (legacy || resp3) return {};
+  call.reply.rollback(start);
+  call.reply.bulk("[" + texts + "]");
+  return {};
+}
+
+}  // namespace
+
+Result<void> run_numincrby(Call& call) { return run_arithmetic(call, false, "json.numincrby"); }
+Result<void> run_nummultby(Call& call) { return run_arithmetic(call, true, "json.nummultby"); }
+
+Result<void> run_toggle(Call& call) {
+  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  const PathCommand command{.path = path, .fits = &is_boolean, .wanted = "bool", .event = "json.toggle"};
+  return run_path_command(call, command, [&](Target& target) -> Result<void> {
+    static constexpr char kFalse = static_cast<char>(Kind::kFalse), kTrue = static_cast<char>(Kind::kTrue);
+    const bool truth = target.value.kind == Kind::kFalse;
+    target.edits.push_back(Edit::replacement(target.place, {truth ? &kTrue : &kFalse, 1}));
+    target.legacy ? call.reply.bulk(truth ? "true" : "false") : call.count(truth ? 1 : 0);
+    return {};
+  });
+}
+
+Result<void> run_strappend(Call& call) {
+  if (call.argv.size() > 4) return refusal("ERR unknown argument " + cited(call.argv[4]));
+  CAIRN_TRY(const Parsed parsed, value_argument(call, call.argv.back()));
+  const Value tail = parsed.value();
+  if (!is_string(tail)) return refusal("ERR expected a JSON string but found " + cited(call.argv.back()));
+  const PathCommand command{.path = call.argv.size() == 4 ? call.argv[2] : ".",
+                            .fits = &is_string,
+                            .wanted = "string",
+                            .event = "json.strappend"};
+  return run_path_command(call, command, [&](Target& target) -> Result<void> {
+    target.edits.push_back(Edit::within(target.place, target.value.count, 0, tail.count, tail.content));
+    call.count(target.value.count + tail.count);
+    return {};
+  });
+}
+
+Result<void> run_strlen(Call& call) {
+  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  return run_path_command(call, {.path = path, .fits = &is_string, .wanted = "string"},
+                          [&](Target& target) -> Result<void> {
+                            call.count(target.value.count);
+                            return {};
+                          });
+}
+
+}  // namespace cairn::server::json

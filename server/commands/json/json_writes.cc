@@ -1,0 +1,246 @@
+// The JSON commands that change values of any type: SET, MSET, MERGE, DEL and CLEAR.
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "server/commands/json/json_commands.h"
+#include "server/commands/json/path_command.h"
+#include "server/commands/options.h"
+
+namespace cairn::server::json {
+namespace {
+
+// What one JSON.SET or JSON.MERGE asks for, or one triple of JSON.MSET.
+struct Assignment {
+  Path path;
+  Parsed value;
+  bool only_new = false, only_existing = false, merges = false;
+};
+
+Result<Assignment> parse_assignment(Call& call, size_t key_at) {
+  CAIRN_TRY(Path path, path_argument(call, call.argv[key_at + 1]));
+  CAIRN_TRY(Parsed value, value_argument(call, call.argv[key_at + 2]));
+  return Assignment{std::move(path), std::move(value)};
+}
+
+// Appends a patch as it is where nothing was to merge with: without the members that are null.
+void put_without_nulls(Source& source, const Value& patch, std::string& out) {
+  if (patch.kind != Kind::kObject) {
+    if (source.spend_on_bytes(patch.encoded.size())) put_raw(out, patch.encoded);
+    return;
+  }
+  std::string members;
+  uint64_t count = 0;
+  for (Items items(source, patch); items.next();) {
+    if (items.value.kind == Kind::kNull) continue;
+    put_bytes(members, items.name);
+    put_without_nulls(source, items.value, members);
+    ++count;
+  }
+  if (source.spend_on_bytes(members.size())) put_container(out, Kind::kObject, false, count, members);
+}
+
+// Turns a merge patch of RFC 7396 into edits.
+class Merger {
+ public:
+  Merger(Document& document, std::vector<Edit>& edits) : document_(document), edits_(edits) {}
+
+  void merge(const Value& target, const Place& place, const Value& patch) {
+    if (patch.kind != Kind::kObject) return edits_.push_back(Edit::replacement(place, patch.encoded));
+    std::string added;
+    if (target.kind != Kind::kObject) {
+      put_without_nulls(document_, patch, added);
+      return edits_.push_back(Edit::replacement(place, keep(std::move(added))));
+    }
+    constexpr uint64_t kStepsOfLookup = 8;
+    std::map<std::string_view, Value> unmatched;
+    for (Items items(document_, patch); items.next() && document_.spend(kStepsOfLookup);)
+      unmatched.emplace(items.name, items.value);
+    for (Items items(document_, target); !unmatched.empty() && items.next();) {
+      const auto member = unmatched.extract(items.name);
+      if (member.empty()) continue;
+      Edit removal = Edit::within(place, items.index, 1);
+      member.mapped().kind == Kind::kNull ? edits_.push_back(std::move(removal))
+                                          : merge(items.value, removal.place, member.mapped());
+    }
+    uint64_t count = 0;
+    for (Items items(document_, patch); !unmatched.empty() && items.next();) {
+      if (items.value.kind == Kind::kNull || !unmatched.contains(items.name)) continue;
+      put_bytes(added, items.name);
+      put_without_nulls(document_, items.value, added);
+      ++count;
+    }
+    if (count > 0) edits_.push_back(Edit::within(place, target.count, 0, count, keep(std::move(added))));
+    if (edits_.size() > kMatchesMax) document_.fail("ERR the patch changes more than 1000000 values");
+  }
+
+ private:
+  std::string_view keep(std::string bytes) {
+    kept_bytes_ += bytes.size();
+    if (kept_bytes_ > kDocumentBytesMax) document_.fail(kTooLarge);
+    return document_.keep(std::move(bytes));
+  }
+
+  Document& document_;
+  std::vector<Edit>& edits_;
+  size_t kept_bytes_ = 0;
+};
+
+// Plans a new member for a path that names nothing. False: its object does not exist.
+Result<bool> plan_new_member(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
+  const std::span<const Step> steps = assignment.path.steps;
+  if (!std::ranges::all_of(steps, &Step::finds_one_at_most)) return refusal("ERR wrong static path");
+  if (steps.back().kind == Step::Kind::kIndexes) return refusal("ERR array index out of range");
+  CAIRN_TRY(const Matches parents, document.find(steps.first(steps.size() - 1)));
+  if (parents.empty() || parents[0].value.kind != Kind::kObject) return false;
+  std::string member;
+  put_bytes(member, steps.back().names[0]);
+  member += assignment.value.bytes;
+  edits.push_back(Edit::within(parents[0].place, parents[0].value.count, 0, 1, document.keep(std::move(member))));
+  CAIRN_TRY_VOID(check_depth(edits.back().place, assignment.value.depth));
+  return true;
+}
+
+bool sets_root(const Document& document, const Assignment& assignment) {
+  return assignment.path.steps.empty() && !(assignment.merges && document.exists());
+}
+
+// Finds the edits of an assignment, or the error that it would meet. False: the command answers nil.
+Result<bool> plan(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
+  CAIRN_TRY_VOID(document.status());
+  if (sets_root(document, assignment)) return document.exists() ? !assignment.only_new : !assignment.only_existing;
+  if (!document.exists() && assignment.only_existing) return false;
+  if (!document.exists()) return refusal("ERR new objects must be created at the root");
+  CAIRN_TRY(Matches matches, document.find(assignment.path.steps));
+  if (matches.empty()) return assignment.only_existing ? false : plan_new_member(document, assignment, edits);
+  if (assignment.only_new) return false;
+  keep_outermost(matches);
+  document.allow_for(assignment.value.bytes.size());
+  Merger merger(document, edits);
+  for (const Match& match : matches) {
+    CAIRN_TRY_VOID(check_depth(match.place, assignment.value.depth));
+    assignment.merges ? merger.merge(match.value, match.place, assignment.value.value())
+                      : edits.push_back(Edit::replacement(match.place, assignment.value.bytes));
+  }
+  CAIRN_TRY_VOID(document.status());
+  return true;
+}
+
+Result<bool> assign(Call& call, std::string_view key, const Assignment& assignment, std::string_view event) {
+  Document document(call, key);
+  std::vector<Edit> edits;
+  CAIRN_TRY(const bool applies, plan(document, assignment, edits));
+  if (!applies) return false;
+  CAIRN_TRY_VOID(sets_root(document, assignment) ? document.replace(assignment.value, event)
+                                                 : document.edit(std::move(edits), event));
+  return true;
+}
+
+Result<void> answer_assignment(Call& call, const Assignment& assignment, std::string_view event) {
+  CAIRN_TRY(const bool applied, assign(call, call.argv[1], assignment, event));
+  applied ? call.reply.ok() : call.reply.null();
+  return {};
+}
+
+// Meets the errors of JSON.MSET before anything is written. A key that comes again depends on the writes before.
+Result<void> check_assignments(Call& call, std::span<const Assignment> assignments) {
+  std::set<std::string_view> seen;
+  for (size_t i = 0; i < assignments.size(); ++i) {
+    const std::string_view key = call.argv[1 + 3 * i];
+    if (!seen.insert(key).second) continue;
+    Document document(call, key);
+    std::vector<Edit> edits;
+    if (const Result<bool> planned = plan(document, assignments[i], edits); !planned && call.ok())
+      return planned.error();
+  }
+  return call.ok() ? Result<void>() : Error{};
+}
+
+bool can_be_cleared(const Value& value) {
+  return value.is_container() ? value.count > 0 : value.is_number() && value.number() != 0;
+}
+
+}  // namespace
+
+Result<void> run_set(Call& call) {
+  constexpr OptionSpec kOptions[] = {{"NX"}, {"XX"}, {"FORMAT", 1}, {"FPHA", 1}};
+  bool only_new = false, only_existing = false;
+  OptionReader options(call.argv.subspan(4), kOptions);
+  while (options.next()) {
+    if (options.is("FORMAT") || options.is("FPHA"))
+      return refusal("ERR Cairn does not support FORMAT and FPHA; a value is JSON text, and its numbers have 64 bits");
+    (options.is("NX") ? only_new : only_existing) = true;
+  }
+  if (!options.error().empty()) return refusal("ERR " + options.error());
+  if (only_new && only_existing) return refusal(std::string(kSyntaxError));
+  CAIRN_TRY(Assignment assignment, parse_assignment(call, 1));
+  assignment.only_new = only_new;
+  assignment.only_existing = only_existing;
+  return answer_assignment(call, assignment, "json.set");
+}
+
+Result<void> run_merge(Call& call) {
+  if (call.argv.size() > 4) return refusal("ERR unknown option " + cited(call.argv[4]));
+  CAIRN_TRY(Assignment assignment, parse_assignment(call, 1));
+  assignment.merges = true;
+  return answer_assignment(call, assignment, "json.merge");
+}
+
+Result<void> run_mset(Call& call) {
+  if (call.argv.size() % 3 != 1) return refusal("ERR wrong number of arguments for 'json.mset' command");
+  std::vector<Assignment> assignments;
+  for (size_t at = 1; at < call.argv.size(); at += 3) {
+    CAIRN_TRY(assignments.emplace_back(), parse_assignment(call, at));
+  }
+  CAIRN_TRY_VOID(check_assignments(call, assignments));
+  bool all = true;
+  for (size_t i = 0; i < assignments.size(); ++i) {
+    const Result<bool> applied = assign(call, call.argv[1 + 3 * i], assignments[i], "json.mset");
+    // Only a refusal takes back the earlier writes.
+    if (!applied && i > 0) call.refuse(call.ctx.rows.keep(applied.error().message));
+    if (!applied) return applied.error();
+    all = all && *applied;
+  }
+  all ? call.reply.ok() : call.reply.null();
+  return {};
+}
+
+Result<void> run_del(Call& call) {
+  CAIRN_TRY(const std::string_view text, last_path(call, 2));
+  CAIRN_TRY(const Path path, path_argument(call, text));
+  Document document(call, call.argv[1]);
+  CAIRN_TRY_VOID(document.status());
+  if (!document.exists() || path.steps.empty()) {
+    call.count(document.exists() ? 1 : 0);
+    if (document.exists()) document.erase("json.del");
+    return {};
+  }
+  CAIRN_TRY(Matches matches, document.find(path.steps));
+  keep_outermost(matches);
+  std::vector<Edit> edits;
+  for (Match& match : matches) edits.push_back({std::move(match.place), 1});
+  call.count(edits.size());
+  return document.edit(std::move(edits), "json.del");
+}
+
+Result<void> run_clear(Call& call) {
+  CAIRN_TRY(const std::string_view text, last_path(call, 2));
+  CAIRN_TRY(const Path path, path_argument(call, text));
+  Document document(call, call.argv[1]);
+  CAIRN_TRY_VOID(document.status());
+  if (!document.exists()) return refusal(std::string(kNoSuchDocument));
+  CAIRN_TRY(Matches matches, document.find(path.steps));
+  std::erase_if(matches, [](const Match& match) { return !can_be_cleared(match.value); });
+  keep_outermost(matches);
+  std::string zero;
+  put_whole(zero, 0);
+  std::vector<Edit> edits;
+  for (const Match& match : matches) {
+    edits.push_back(match.value.is_number() ? Edit::replacement(match.place, zero)
+                                            : Edit::within(match.place, 0, match.value.count));
+  }
+  call.count(edits.size());
+  return document.edit(std::move(edits), "json.clear");
+}
+
+}  // namespace cairn::server::json

@@ -1,0 +1,176 @@
+#include "server/commands/json/matcher.h"
+
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+
+#include "server/commands/json/comparison.h"
+#include "server/commands/options.h"
+
+namespace cairn::server::json {
+namespace {
+
+class Matcher {
+ public:
+  Matcher(Source& source, const Value& root) : source_(source), root_(root) {}
+
+  // Here and below, false ends the search.
+  bool follow(const Value& value, std::span<const Step> steps, const MatchVisit& visit) {
+    if (!source_.spend(1)) return false;
+    if (steps.empty()) return visit(value, place_);
+    if (!value.is_container()) return true;
+    const Step& step = steps[0];
+    switch (step.kind) {
+      case Step::Kind::kNames: return value.kind != Kind::kObject || follow_names(value, steps, visit);
+      case Step::Kind::kIndexes: return value.kind != Kind::kArray || follow_indexes(value, steps, visit);
+      case Step::Kind::kSlice: return value.kind != Kind::kArray || follow_slice(value, steps, visit);
+      case Step::Kind::kDescend:
+        if (!follow(value, steps.subspan(1), visit)) return false;
+        break;
+      case Step::Kind::kAll:
+      case Step::Kind::kFilter: break;
+    }
+    const auto rest = step.kind == Step::Kind::kDescend ? steps : steps.subspan(1);
+    for (Items items(source_, value); items.next();) {
+      if ((step.kind != Step::Kind::kFilter || holds(step.filter, items.value)) && !enter(items, rest, visit))
+        return false;
+    }
+    return true;
+  }
+
+ private:
+  using Operator = Expression::Kind;
+
+  bool enter(const Items& item, std::span<const Step> rest, const MatchVisit& visit) {
+    place_.push_back(static_cast<uint32_t>(item.index));
+    const bool goes_on = follow(item.value, rest, visit);
+    place_.pop_back();
+    return goes_on;
+  }
+
+  bool follow_names(const Value& object, std::span<const Step> steps, const MatchVisit& visit) {
+    for (const std::string& name : steps[0].names) {
+      if (!source_.spend_on_bytes(name.size())) return false;
+      for (Items items(source_, object); items.next();) {
+        if (items.name != name) continue;
+        if (!enter(items, steps.subspan(1), visit)) return false;
+        break;
+      }
+    }
+    return true;
+  }
+
+  bool follow_indexes(const Value& array, std::span<const Step> steps, const MatchVisit& visit) {
+    for (const int64_t index : steps[0].indexes) {
+      if (!source_.spend(1)) return false;
+      // An index before the start wraps around to one beyond the end.
+      const uint64_t wanted = static_cast<uint64_t>(index) + (index < 0 ? array.count : 0);
+      Items items(source_, array, wanted);
+      if (items.next() && items.index == wanted && !enter(items, steps.subspan(1), visit)) return false;
+    }
+    return true;
+  }
+
+  bool follow_slice(const Value& array, std::span<const Step> steps, const MatchVisit& visit) {
+    const auto count = static_cast<int64_t>(array.count & INT64_MAX);
+    const auto within = [count](int64_t index) {
+      return static_cast<uint64_t>(std::clamp<int64_t>(index < 0 ? index + count : index, 0, count));
+    };
+    const Step& slice = steps[0];
+    const uint64_t start = within(slice.start.value_or(0)), stop = within(slice.stop.value_or(count));
+    if (start >= stop) return true;
+    for (Items items(source_, array, start); items.next() && items.index < stop;) {
+      const bool named = (items.index - start) % static_cast<uint64_t>(slice.stride) == 0;
+      if (named && !enter(items, steps.subspan(1), visit)) return false;
+    }
+    return true;
+  }
+
+  // Counts the values of an operand up to `most`, and gives the last of them.
+  size_t find(const Expression& operand, const Value& item, size_t most, Value& found) {
+    if (operand.kind == Operator::kLiteral) {
+      found = value_of(operand.literal);
+      return 1;
+    }
+    size_t count = 0;
+    const auto take = [&](const Value& value, const Place& /*place*/) {
+      found = value;
+      return ++count < most;
+    };
+    follow(operand.kind == Operator::kFromRoot ? root_ : item, operand.steps, std::ref(take));
+    return count;
+  }
+
+  bool holds(const Expression& condition, const Value& item) {
+    if (!source_.spend(2)) return false;
+    const auto operand_holds = [&](const Expression& operand) { return holds(operand, item); };
+    Value found;
+    switch (condition.kind) {
+      case Operator::kLiteral: return value_of(condition.literal).kind > Kind::kFalse;
+      case Operator::kFromItem:
+      case Operator::kFromRoot: return find(condition, item, 1, found) == 1;
+      case Operator::kNot: return !holds(condition.operands[0], item);
+      case Operator::kAll: return std::ranges::all_of(condition.operands, operand_holds);
+      case Operator::kAny: return std::ranges::any_of(condition.operands, operand_holds);
+      default: return compare(condition, item);
+    }
+  }
+
+  // An operand without a value, or with several, differs from everything.
+  bool compare(const Expression& condition, const Value& item) {
+    Value left, right;
+    if (find(condition.operands[0], item, 2, left) != 1 || find(condition.operands[1], item, 2, right) != 1)
+      return condition.kind == Operator::kUnequal;
+    switch (condition.kind) {
+      case Operator::kEqual: return are_equal(source_, left, right);
+      case Operator::kUnequal: return !are_equal(source_, left, right);
+      case Operator::kLess: return order_of(source_, left, right) < 0;
+      case Operator::kAtMost: return order_of(source_, left, right) <= 0;
+      case Operator::kGreater: return order_of(source_, left, right) > 0;
+      case Operator::kAtLeast: return order_of(source_, left, right) >= 0;
+      default: return left.kind == Kind::kString && right.kind == Kind::kString && has_pattern(left, right);
+    }
+  }
+
+  bool has_pattern(const Value& string, const Value& pattern) {
+    std::string joined_string, joined_pattern;
+    const std::string_view text = source_.text(string, joined_string), source = source_.text(pattern, joined_pattern);
+    const RE2* compiled = source_.complete() ? compile(source) : nullptr;
+    if (compiled == nullptr) return false;
+    // At worst, RE2 runs every instruction for every byte.
+    constexpr uint64_t kInstructionsOfStep = 32;
+    const uint64_t worst = static_cast<uint64_t>(compiled->ProgramSize()) * (text.size() + 1);
+    return source_.spend(4 + worst / kInstructionsOfStep) && RE2::PartialMatch({text.data(), text.size()}, *compiled);
+  }
+
+  const RE2* compile(std::string_view pattern) {
+    constexpr size_t kPatternsKept = 16;
+    constexpr uint64_t kStepsOfPattern = 400, kStepsOfInstruction = 8;
+    if (const auto known = patterns_.find(pattern); known != patterns_.end()) return known->second.get();
+    if (!source_.spend(kStepsOfPattern + kStepsOfInstruction * pattern.size())) return nullptr;
+    RE2::Options options;
+    options.set_log_errors(false);
+    options.set_max_mem(int64_t{1} << 20);
+    auto compiled = std::make_unique<RE2>(re2::StringPiece(pattern.data(), pattern.size()), options);
+    if (!compiled->ok()) source_.fail("ERR the pattern " + cited(pattern) + " is invalid: " + cited(compiled->error()));
+    if (!compiled->ok() || !source_.spend(kStepsOfInstruction * static_cast<uint64_t>(compiled->ProgramSize())))
+      return nullptr;
+    if (patterns_.size() == kPatternsKept) patterns_.clear();
+    return patterns_.emplace(pattern, std::move(compiled)).first->second.get();
+  }
+
+  Source& source_;
+  const Value& root_;
+  Place place_{0U};
+  std::map<std::string, std::unique_ptr<RE2>, std::less<>> patterns_;
+};
+
+}  // namespace
+
+void visit_matches(Source& source, const Value& root, std::span<const Step> steps, const MatchVisit& visit) {
+  Matcher(source, root).follow(root, steps, visit);
+}
+
+}  // namespace cairn::server::json

@@ -1,0 +1,135 @@
+#include "server/commands/json/printer.h"
+
+#include <array>
+#include <charconv>
+#include <cmath>
+
+#include "server/resp/reply_limit.h"
+
+namespace cairn::server::json {
+namespace {
+// The letter behind the backslash for each byte that needs one, and 0 for all others.
+constexpr auto kEscapes = [] {
+  std::array<char, 256> letters{};
+  for (size_t byte = 0; byte < ' '; ++byte) letters[byte] = 'u';
+  constexpr std::string_view kBytes = "\b\f\n\r\t\"\\", kLetters = "bfnrt\"\\";
+  for (size_t i = 0; i < kBytes.size(); ++i) letters[static_cast<uint8_t>(kBytes[i])] = kLetters[i];
+  return letters;
+}();
+
+void print_double(double number, std::string& out) {
+  constexpr double kPlainLeast = 1e-5, kPlainBound = 1e16;
+  std::array<char, 48> digits{};
+  const bool plain = number == 0 || (std::abs(number) >= kPlainLeast && std::abs(number) < kPlainBound);
+  const auto form = plain ? std::chars_format::fixed : std::chars_format::scientific;
+  const std::string_view text(digits.data(), std::to_chars(digits.begin(), digits.end(), number, form).ptr);
+  if (plain) {
+    put_raw(out, text);
+    if (!text.contains('.')) put_raw(out, ".0");
+    return;
+  }
+  // The exponent loses its plus and its leading zero.
+  const size_t sign = text.find('e') + 1;
+  put_raw(out, text.substr(0, text[sign] == '-' ? sign + 1 : sign));
+  put_raw(out, text.substr(text.find_first_not_of('0', sign + 1)));
+}
+}  // namespace
+
+void print_number(const Value& number, std::string& out) {
+  if (number.kind == Kind::kDouble) return print_double(number.number(), out);
+  std::array<char, 24> digits{};
+  const auto end = number.kind == Kind::kUnsigned
+                       ? std::to_chars(digits.begin(), digits.end(), number.bits)
+                       : std::to_chars(digits.begin(), digits.end(), static_cast<int64_t>(number.bits));
+  put_raw(out, {digits.data(), end.ptr});
+}
+
+bool Printer::has_room(size_t bytes) {
+  if (out_.size() + bytes > kReplyBytesMax) source_.fail(kReplyTooLong);
+  return source_.spend_on_bytes(bytes);
+}
+
+void Printer::escape(std::string_view text) {
+  if (!has_room(text.size())) return;
+  const char* plain = text.data();
+  for (const char& c : text) {
+    const auto byte = static_cast<uint8_t>(c);
+    const char letter = kEscapes[byte];
+    if (letter == 0) continue;
+    constexpr std::string_view kDigits = "0123456789abcdef";
+    const std::array<char, 6> escaped{'\\', letter, '0', '0', kDigits[byte >> 4], kDigits[byte & 15]};
+    put_raw(out_, {plain, &c});
+    put_raw(out_, {escaped.data(), letter == 'u' ? escaped.size() : 2});
+    plain = &c + 1;
+  }
+  put_raw(out_, {plain, text.data() + text.size()});
+}
+
+void Printer::print_string(const Value& string) {
+  put_u8(out_, '"');
+  if (!string.split) escape(string.content);
+  for (Decoder list(string.split ? string.content : ""); !list.at_end() && !source_.stopped();)
+    escape(source_.piece(read_run(list).piece).value_or(""));
+  put_u8(out_, '"');
+}
+
+void Printer::break_line() {
+  if (layout_.newline.empty() && layout_.indent.empty()) return;
+  if (!has_room(layout_.newline.size() + depth_ * layout_.indent.size())) return;
+  out_ += layout_.newline;
+  for (size_t level = 0; level < depth_; ++level) out_ += layout_.indent;
+}
+
+void Printer::begin(Kind container) {
+  put_u8(out_, container == Kind::kArray ? '[' : '{');
+  ++depth_;
+  has_items_ = false;
+}
+
+void Printer::item() {
+  if (std::exchange(has_items_, true)) put_u8(out_, ',');
+  break_line();
+}
+
+void Printer::member(std::string_view name) {
+  item();
+  put_u8(out_, '"');
+  escape(name);
+  put_raw(out_, "\":");
+  if (!layout_.space.empty() && has_room(layout_.space.size())) out_ += layout_.space;
+}
+
+void Printer::end(Kind container) {
+  --depth_;
+  if (std::exchange(has_items_, true)) break_line();
+  put_u8(out_, container == Kind::kArray ? ']' : '}');
+  if (out_.size() > kReplyBytesMax) source_.fail(kReplyTooLong);
+}
+
+void Printer::print(const Value& value) {
+  switch (value.kind) {
+    case Kind::kNull: return put_raw(out_, "null");
+    case Kind::kFalse: return put_raw(out_, "false");
+    case Kind::kTrue: return put_raw(out_, "true");
+    case Kind::kDouble: source_.spend(4); [[fallthrough]];
+    case Kind::kInteger:
+    case Kind::kUnsigned: return print_number(value, out_);
+    case Kind::kString: return print_string(value);
+    case Kind::kArray:
+    case Kind::kObject: break;
+  }
+  begin(value.kind);
+  for (Items items(source_, value); items.next();) {
+    value.kind == Kind::kObject ? member(items.name) : item();
+    print(items.value);
+  }
+  end(value.kind);
+}
+
+std::string text_of(Source& source, const Value& value) {
+  std::string text;
+  Printer(source, text).print(value);
+  return text;
+}
+
+}  // namespace cairn::server::json

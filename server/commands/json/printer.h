@@ -1,0 +1,47 @@
+// Writes JSON text.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/commands/json/value.h"
+
+namespace cairn::server::json {
+
+// The options of JSON.GET. By default the text has no blanks.
+struct Layout {
+  std::string_view indent, newline, space;
+};
+
+// A double gets the fewest digits that read back as the same number, and always a point or an exponent.
+void print_number(const Value& number, std::string& out);
+
+// Appends to `out`. It fails the source when the text becomes longer than a reply may be.
+class Printer {
+ public:
+  Printer(Source& source, std::string& out, const Layout& layout = {}) : source_(source), out_(out), layout_(layout) {}
+
+  void print(const Value& value);
+
+  // These put values into an array or object that no document has. item() or member() goes before each value.
+  void begin(Kind container);
+  void item();
+  void member(std::string_view name);
+  void end(Kind container);
+
+ private:
+  void print_string(const Value& string);
+  void escape(std::string_view text);
+  void break_line();
+  bool has_room(size_t bytes);
+
+  Source& source_;
+  std::string& out_;
+  const Layout layout_;
+  size_t depth_ = 0;
+  bool has_items_ = false;  // The innermost open container has an item.
+};
+
+std::string text_of(Source& source, const Value& value);
+
+}  // namespace cairn::server::json
