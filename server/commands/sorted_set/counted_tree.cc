@@ -3,12 +3,19 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::server {
 namespace {
 constexpr char kKeysPart = 's', kCountsPart = 'n';
 constexpr size_t kLeafKeys = 48, kFanOut = 96;
-constexpr size_t kLeafBytes = 512;  // a change replicates the whole leaf
 constexpr size_t kInnerBytes = 4096;
+
+// A change replicates the whole leaf, so leaves are small. Long keys get more room, or the tree would grow deep.
+bool is_heavy_leaf(size_t keys, size_t bytes) {
+  constexpr size_t kLeafBytes = 256, kFewKeys = 8, kBytesOfFewKeys = 512;
+  return keys > 1 && bytes > (keys > kFewKeys ? kLeafBytes : kBytesOfFewKeys);
+}
 
 uint64_t total_of(std::span<const TreeEntry> entries) {
   uint64_t total = 0;
@@ -78,16 +85,17 @@ void CountedTree::clear() {
   path_.clear();
 }
 
-// Empty if its rows are missing. Each node is checked against the count that its parent has for it.
+// Empty if its rows are missing. Each node is checked against the count that its parent has for it. Without counts,
+// the count of an entry only tells whether its node exists.
 TreeNode CountedTree::load(size_t level, Entry node) {
   if (node.count == 0) return {};
   const size_t depth = shape_.height - level;
   if (depth < path_.size() && path_[depth].name == node.key) return path_[depth].node;
   const auto keys = rows_.get(node_row(kKeysPart, level, node.key));
   if (keys && depth > 1) prefetch_lines(*keys);
-  const auto counts = level == 0 ? "" : rows_.get(node_row(kCountsPart, level, node.key));
+  const auto counts = level == 0 || !shape_.counted ? "" : rows_.get(node_row(kCountsPart, level, node.key));
   const TreeNode loaded = keys && counts ? TreeNode(*keys, *counts) : TreeNode();
-  if (loaded.count_before(loaded.size()) != node.count) {
+  if (shape_.counted ? loaded.count_before(loaded.size()) != node.count : loaded.size() == 0) {
     rows_.call().refuse(kCorruptRow);
     return {};
   }
@@ -97,6 +105,7 @@ TreeNode CountedTree::load(size_t level, Entry node) {
 }
 
 uint64_t CountedTree::rank(std::string_view key) {
+  CAIRN_ASSERT(shape_.counted);
   uint64_t lower = 0;
   Entry entry = root();
   for (size_t level = size_t{shape_.height} + 1; level-- > 0;) {
@@ -119,6 +128,7 @@ std::string CountedTree::key_at(uint64_t rank) {
 }
 
 void CountedTree::walk(Walk how, const Visit& visit) {
+  CAIRN_ASSERT(shape_.counted || how.skipped == 0);
   if (how.low < how.high) walk_node(shape_.height, root(), how, visit);
 }
 
@@ -126,7 +136,10 @@ void CountedTree::walk(Walk how, const Visit& visit) {
 bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& visit) {
   Call& call = rows_.call();
   const TreeNode node = load(level, entry);
-  if (node.size() == 0 || (level == 0 && !call.ok())) return (how.expected -= std::min(how.expected, entry.count)) > 0;
+  if (node.size() == 0 || (level == 0 && !call.ok())) {
+    constexpr uint64_t kKeysGuessed = 8;
+    return (how.expected -= std::min(how.expected, shape_.counted ? entry.count : kKeysGuessed)) > 0;
+  }
   Stretch rest{node, how.from, how.low.empty() ? 0 : node.lower_bound(how.low),
                how.high == kAboveAll ? node.size() : node.lower_bound(how.high)};
   if (level > 0 && rest.low > 0) --rest.low;
@@ -149,7 +162,9 @@ void CountedTree::write() {
   change(shape_.height, root(), {toggled_.data(), toggled_.size()}, top);
   path_.clear();
   while (top.size() > 1) store(++shape_.height, {}, span_of(std::exchange(top, {})), {}, top);
-  shape_ = top.empty() ? Shape() : Shape{top[0].count, shape_.height};
+  shape_.keys = shape_.counted && !top.empty() ? top[0].count : shape_.keys + added_;
+  if (top.empty()) shape_ = {.counted = shape_.counted};
+  added_ = 0;
   toggled_.clear();
 }
 
@@ -161,6 +176,7 @@ void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacem
   Entries after;
   if (level == 0) {
     after = toggled(node, keys);
+    added_ += after.size() - node.size();
   } else if (change_children(level, entry, node, keys, after)) {
     return replacement.push_back(entry);
   }
@@ -184,9 +200,11 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
   const size_t to = from + (removes ? 1 : 0), size = leaf.size() - (to - from) + (added.empty() ? 0 : 1);
   const size_t bytes = leaf.keys(0, from).size() + added.size() + leaf.keys(to, leaf.size()).size();
   std::string& row = value_scratch();
-  if (size == 0 || size > kLeafKeys || bytes > kLeafBytes || !leaf.write_keys_with(from, to, added, row)) return false;
+  if (size == 0 || size > kLeafKeys || is_heavy_leaf(size, bytes) || !leaf.write_keys_with(from, to, added, row))
+    return false;
   rows_.put(node_row(kKeysPart, 0, entry.key), row);
   entry.count = size;
+  added_ += size - leaf.size();
   return true;
 }
 
@@ -204,7 +222,7 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
     path_.resize(std::min<size_t>(path_.size(), shape_.height - level + 1));  // their rows are written
     if (above > 0 && taken.size() == all && made.size() == 1) {
       const uint64_t more = made[0].count - child.count;
-      if (more == 0) return true;
+      if (more == 0 || !shape_.counted) return true;
       std::string& row = value_scratch();
       node.write_counts_with(above - 1, more, row);
       entry.count += more;
@@ -229,8 +247,7 @@ void CountedTree::store(size_t level, std::string_view name, std::span<const Ent
   for (;;) {
     size_t bytes = 0;
     for (const Entry& entry : entries) bytes += entry.key.size();
-    const bool heavy =
-        level == 0 ? bytes > kLeafBytes && entries.size() > 1 : bytes > kInnerBytes && entries.size() > 3;
+    const bool heavy = level == 0 ? is_heavy_leaf(entries.size(), bytes) : bytes > kInnerBytes && entries.size() > 3;
     if (heavy || entries.size() > (level == 0 ? kLeafKeys : kFanOut)) {
       entries = entries.subspan(lower.emplace_back(entries.first(entries.size() / 2)).size());
       continue;
@@ -249,7 +266,7 @@ void CountedTree::store(size_t level, std::string_view name, std::span<const Ent
 
 CountedTree::Entry CountedTree::put_node(size_t level, std::string_view name, std::span<const Entry> entries,
                                          const TreeNode& before) {
-  if (level > 0) {
+  if (level > 0 && shape_.counted) {
     std::string& row = value_scratch();
     TreeNode::write_counts(entries.size(), total_of(entries), row,
                            [&, sum = uint64_t{0}](size_t i) mutable { return sum += entries[i].count; });

@@ -22,6 +22,9 @@ class CountedTree {
   struct Shape {
     uint64_t keys = 0;
     uint8_t height = 0;  // The level of the root. Leaves have level 0.
+    // A tree without counts has no ranks, and most of its changes write one leaf alone. A tree with counts may lose
+    // them at any time: its rows of counts are ignored from then on.
+    bool counted = true;
   };
   // The names of its rows begin with `prefix`.
   CountedTree(Collection& rows, std::string prefix, Shape shape)
@@ -29,6 +32,7 @@ class CountedTree {
 
   Shape shape() const { return shape_; }
 
+  // These two, and a walk that skips keys, require counts.
   uint64_t rank(std::string_view key);  // Returns the number of lower keys.
   std::string key_at(uint64_t rank);    // Requires: `rank` is below the number of keys.
 
@@ -65,7 +69,8 @@ class CountedTree {
 
   Collection& rows_;
   const std::string prefix_;
-  Shape shape_;  // The shape of the written rows, without the toggles that wait.
+  Shape shape_;         // The shape of the written rows, without the toggles that wait.
+  uint64_t added_ = 0;  // The keys that write() has added to leaves so far, modulo 2^64.
   boost::container::small_vector<std::string, 2> toggled_;
   // The node of each level that was loaded last, until rows are written: a change mostly follows a walk.
   struct Loaded {

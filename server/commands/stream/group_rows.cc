@@ -7,6 +7,7 @@ namespace {
 constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i';
 constexpr uint64_t kDeliveriesAtFirst = 256;
 constexpr uint64_t kIndexedInOneStep = 256;
+constexpr uint8_t kWithoutCounts = 0x80;  // This bit is added to the height of an index.
 
 void put_pending(std::string& out, const Pending& pending) {
   put_varint(out, pending.count);
@@ -17,9 +18,13 @@ Pending get_pending(Decoder& in) { return {in.varint(), get_id(in), get_id(in)};
 
 void put_shape(std::string& out, CountedTree::Shape shape) {
   put_varint(out, shape.keys);
-  put_u8(out, shape.height);
+  put_u8(out, shape.height | (shape.counted ? 0 : kWithoutCounts));
 }
-CountedTree::Shape get_shape(Decoder& in) { return {in.varint(), in.u8()}; }
+CountedTree::Shape get_shape(Decoder& in) {
+  const uint64_t keys = in.varint();
+  const uint8_t height = in.u8();
+  return {keys, static_cast<uint8_t>(height & ~kWithoutCounts), (height & kWithoutCounts) == 0};
+}
 
 void put_optional(std::string& out, std::optional<uint64_t> number) { put_varint(out, number ? *number + 1 : 0); }
 std::optional<uint64_t> get_optional(Decoder& in) {
@@ -120,7 +125,10 @@ std::string Group::index_prefix(std::optional<std::string_view> consumer) const 
 
 IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pending& pending) {
   const std::string name = index_prefix(consumer);
-  return changed_indexes_.try_emplace(name, rows_, name, pending.index).first->second;
+  // No command asks for the rank of a pending id, but older builds check the counts.
+  CountedTree::Shape shape = pending.index;
+  shape.counted = shape.counted && rows_.call().ctx.rows.level < kManyNodesLevel;
+  return changed_indexes_.try_emplace(name, rows_, name, shape).first->second;
 }
 
 void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {

@@ -77,6 +77,70 @@ std::vector<std::function<Words()>> commands(Random& random, const std::string& 
   };
 }
 
+// The package is trained with these too. Each finds what fill() and fill_more() have left.
+std::vector<std::function<Words()>> further_commands(Random& random, const std::string& value) {
+  const auto below = [&random](uint64_t bound) { return digits(random.below(bound)); };
+  const auto line = [](Words words) { return [words] { return words; }; };
+  const auto on = [=](const char* name, const char* prefix, const Words& rest) {
+    return [=] {
+      Words words{name, prefix + below(kKeys)};
+      words.insert(words.end(), rest.begin(), rest.end());
+      return words;
+    };
+  };
+  const std::string document =
+      R"({"id":7,"name":"a \"b\"","tags":["x","y"],"size":{"n":1,"share":0.25},"text":")" + value + R"(","new":true})";
+  return {
+      on("SETEX", "key:", {"3600", value}),
+      on("EXPIRE", "key:", {"3600"}),
+      [=] {
+        Words words{"MGET"};
+        while (words.size() <= 10) words.push_back("key:" + below(kKeys));
+        return words;
+      },
+      [&random] {
+        return Words{"SCAN", std::to_string(random.below(uint64_t{1} << 46))};
+      },
+      on("HGET", "fields:", {"field"}),
+      [&random] {
+        return Words{"LINDEX", "list", std::to_string(random.below(kMembers))};
+      },
+      line({"SRANDMEMBER", "set"}),
+      line({"SPOP", "set"}),
+      [=] { return Words{"GEOSEARCH", "places", "FROMMEMBER", below(kKeys), "BYRADIUS", "5", "km"}; },
+      line({"XADD", "capped", "MAXLEN", "~", "1000", "*", "f", "xxx"}),
+      line({"XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", "queue", ">"}),
+      [&random] {
+        return Words{"XACK", "queue", "g", fmt::format("0-{}", 1 + random.below(kMembers))};
+      },
+      on("JSON.SET", "document:", {"$", document}),
+      on("JSON.GET", "filled:", {"$"}),
+      on("JSON.NUMINCRBY", "filled:", {"$.size.n", "1"}),
+      [=] {
+        return Words{"BF.ADD", "filter", below(kScores)};
+      },
+  };
+}
+
+void fill_more(CountedNodes& nodes, Random& random, const std::string& value) {
+  const auto for_keys = [&](const std::function<Words(const std::string&)>& make) {
+    uint64_t next = 0;
+    nodes.run(pipelines(kKeys / kDepth, [&] { return make(digits(next++)); }), kDepth);
+  };
+  for_keys([&](const std::string& number) { return Words{"HSET", "fields:" + number, "field", value}; });
+  for_keys([&](const std::string& number) {
+    return Words{"JSON.SET", "filled:" + number, "$", R"({"size":{"n":1,"share":0.25},"text":[")" + value + "\"]}"};
+  });
+  for_keys([&](const std::string& number) {
+    return Words{"GEOADD", "places", "10." + std::to_string(random.below(kScores)), "50." + number.substr(8), number};
+  });
+  nodes.run(std::array{test::request({"XGROUP", "CREATE", "queue", "g", "0", "MKSTREAM"})}, 1);
+  nodes.run(pipelines(2 * kMembers / kDepth, [] { return Words{"XADD", "queue", "0-*", "f", "xxx"}; }), kDepth);
+  const Words deliver{"XREADGROUP", "GROUP", "g", "c", "COUNT", std::to_string(kMembersAtOnce),
+                      "STREAMS",    "queue", ">"};
+  nodes.run(pipelines(kMembers / kMembersAtOnce / kDepth, [&] { return Words(deliver); }), kDepth);
+}
+
 // Collections are too large for their compact forms, and no read or pop comes back empty.
 void fill(CountedNodes& nodes, Random& random, const std::string& value) {
   uint64_t next = 0;
@@ -122,6 +186,14 @@ void train() {
       nodes.run(pipelines(kPipelines, draw), kDepth);
       for (size_t i = 0; i < kPipelines / 2; ++i) nodes.run(std::array{test::request(draw())}, 1);
     }
+    fill_more(nodes, random, value);
+    for (const auto& draw : further_commands(random, value)) nodes.run(pipelines(kPipelines / 2, draw), kDepth);
+    const auto transaction = [&] {
+      const std::string tag = "{" + digits(random.below(kKeys)) + "}";
+      return test::request({"MULTI"}) + test::request({"SET", tag + "a", value}) + test::request({"INCR", tag + "b"}) +
+             test::request({"HSET", tag + "c", "f", value}) + test::request({"EXEC"});
+    };
+    for (size_t i = 0; i < kPipelines; ++i) nodes.run(std::array{transaction() + transaction() + transaction()}, 15);
   }
 }
 }  // namespace

@@ -55,7 +55,8 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   upgraded.sink.rows.cold = true;
   SeededRandom random(pending);
   for (int step = 0; step < 600; ++step) {
-    upgraded.sink.rows.level = random.chance(0.2) ? kCostsLevel - 1 : kCostsLevel;  // as under a leader that lags
+    const uint32_t level = step < 300 ? kCostsLevel : kManyNodesLevel;  // The second drops the counts of indexes.
+    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
     upgraded.sink.rows.cool();
     upgraded.sink.rows.now = ++older.sink.rows.now;
     const std::string line = drawn_group_command(random, ids);
@@ -86,6 +87,19 @@ TEST_CASE("a consumer does not pay for the pending entries of others, also in a 
   CHECK(run_line(h, "XPENDING s g").starts_with("*4\r\n:5000\r\n"));
   run_line(h, "XGROUP DESTROY s g");
   CHECK(rows_of(h) == 1 + 5002);
+}
+
+TEST_CASE("an acknowledgement among many pending entries writes one leaf of each index, and a new score no meta row") {
+  SessionHarness h;
+  add_entries(h, 1, 20'000);
+  run_line(h, "XGROUP CREATE s g 0");
+  run_line(h, "XREADGROUP GROUP g me STREAMS s >");
+  CHECK(run_line(h, "XACK s g 12345") == ":1\r\n");
+  CHECK(h.sink.rows.effects() == 5);  // The others are the delivery, the group and the consumer.
+  for (int i = 0; i < 1000; ++i) run_line(h, fmt::format("ZADD z {} member:{:05}", 10 * i, i));
+  CHECK(run_line(h, "ZINCRBY z 1 member:00500") == test::bulk("5001"));
+  CHECK(h.sink.rows.effects() == 2);
+  CHECK(h.sink.rows.effect_bytes < 400);
 }
 
 TEST_CASE("the lag of a group is what it has still to read, however the stream is trimmed") {
