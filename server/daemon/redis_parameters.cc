@@ -283,6 +283,7 @@ std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
   }
   out["protected-mode"] = config.insecure ? "no" : "yes";
   out["logfile"] = config.log_file;
+  out["io-threads"] = std::to_string(1 + config.runtime.socket_threads);  // Redis counts its main thread too.
   return out;
 }
 

@@ -311,6 +311,7 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
     if (!error.empty()) return reject(error);
     if (stats != nullptr) stats->of(*sent.spec, nullptr).calls.add_owned();
   }
+  if (client_.transaction.open() && is_trace(*spec)) return reject(trace_objection(command, client_, sink_));
   if (sender_.prefixes().traces && stats != nullptr) [[unlikely]]
     stats->of(*look_up(parser_.argv()).spec, nullptr).calls.add_owned();
   last_command_ = spec;

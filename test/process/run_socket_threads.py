@@ -53,6 +53,7 @@ def spread(workspace):
     clients += [Client(node.client) for _ in range(4)]
     wait_for(lambda: of_threads(node, "connections") == [3, 3, 3], "new connections fill the gaps")
     expect(info(node.client)["io_threads_active"] == "1", "INFO")
+    expect(clients[-1]("CONFIG", "GET", "io-threads") == [b"io-threads", b"%d" % (THREADS + 1)], "CONFIG GET")
 
 
 def resets_and_kills(workspace, rounds):

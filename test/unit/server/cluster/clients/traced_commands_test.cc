@@ -14,6 +14,8 @@ TEST_CASE_METHOD(QuietRange, "no invalidation passes a reply that waits for the 
   ask(reader, {"HELLO", "3"});
   REQUIRE(ask(reader, {"CLIENT", "TRACKING", "ON"}) == "+OK\r\n");
   REQUIRE(ask(writer, {"SET", "k", "old"}) == "+OK\r\n");
+  CHECK(last_reply(writer, {{"MULTI"}, {"CAIRN.TRACE", "GET", "k"}}).starts_with("-ERR CAIRN.TRACE"));
+  REQUIRE(ask(writer, {"EXEC"}).starts_with("-EXECABORT"));
   cut_off(follower(1));  // The trace waits a second for this node.
   REQUIRE(last_reply(reader, {{"MULTI"}, {"GET", "k"}, {"INCR", "n"}}) == "+QUEUED\r\n");
   send(reader, {{"CAIRN.TRACE", "EXEC"}});
