@@ -21,8 +21,8 @@ constexpr uint64_t kPieceItems = 200;
 constexpr uint64_t kDeletedAtOnce = 10;
 constexpr uint64_t kItemBytes = 16;  // of a string
 constexpr uint64_t kFirstId = 1'000'000;
-constexpr auto kTypes =
-    std::to_array<std::string_view>({"string", "hash", "list", "set", "zset", "geo", "hll", "stream", "series"});
+constexpr auto kTypes = std::to_array<std::string_view>(
+    {"string", "hash", "list", "set", "zset", "geo", "hll", "stream", "series", "document", "filter"});
 
 // These rows come before those of the crossing test. '#' stands for the number of the first item, of one in the middle,
 // of one near the end, and of the last. '@' is the name of such an item, and '%' its id or time.
@@ -50,6 +50,9 @@ constexpr auto kSizedVocabulary = std::to_array<Vocable>({
     {"timeseries", "from-timestamp", "-|%middle|%near"},
     {"timeseries", "to-timestamp", "+|+|%middle"},
     {"timeseries", "retention", "0"},
+    {"json", "path", "$|$.list|$.list|$.list[-1]|$..*|$.list[1:3]|$.text|$.names|$.names.*|.list"},
+    {"json", "json-value", R"(1|"abc"|{"names":{"new":1}})"},
+    {"bf", "item", kNames},
     {"ZRANGE", "string", kByAnything},
     {"ZRANGESTORE", "string", kByAnything},
     {"", "member", kNames},
@@ -125,6 +128,15 @@ void GrowthKeys::fill(std::string_view type, const std::string& key, uint64_t fi
   if (type == "hash") add({"HSET", key}, [](uint64_t i) { return Words{name_of(i), "1"}; });
   if (type == "list") add({"RPUSH", key}, name);
   if (type == "set") add({"SADD", key}, name);
+  if (type == "filter") add({"BF.INSERT", key, "CAPACITY", std::to_string(4 * count), "ITEMS"}, name);
+  if (type == "document") {
+    std::string names;
+    for (uint64_t i = first; i < first + count; ++i)
+      names += fmt::format(R"({}"{}":1)", i == first ? "" : ",", name_of(i));
+    node_.require(
+        {"JSON.SET", key, "$", fmt::format(R"({{"list":[],"text":"{:x<{}}","names":{{{}}}}})", "", count, names)});
+    add({"JSON.ARRAPPEND", key, "$.list"}, [](uint64_t i) { return Words{std::to_string(i)}; });
+  }
   if (type == "hll") add({"PFADD", key}, name);
   if (type == "zset")
     add({"ZADD", key}, [&](uint64_t i) { return Words{equal_scores ? "0" : std::to_string(i), name_of(i)}; });
@@ -158,6 +170,9 @@ void GrowthKeys::delete_most() {
     for_each_piece({"EVAL", "for _, i in ipairs(ARGV) do redis.call('LSET', KEYS[1], i, 'gone') end", "1", list}, kKept,
                    items_ - kKept, [](uint64_t i) { return Words{std::to_string(i)}; });
     node_.require({"LREM", list, "0", "gone"});
+    node_.require({"JSON.DEL", key_of("document", number), "$.names.*"});
+    node_.require({"JSON.ARRTRIM", key_of("document", number), "$.list", "0", std::to_string(2 * kKept)});
+    node_.require({"JSON.SET", key_of("document", number), "$.text", R"("x")"});
     node_.require({"SET", key_of("string", number), std::string(2 * kKept * kItemBytes, 'x')});
   }
   deleting_ = true;

@@ -31,6 +31,7 @@ cairn_fuzz(collections_fuzz 2000 cairn_server_core SOURCES ${walks})
 cairn_fuzz(lua_fuzz 3000 cairn_server_core)
 cairn_fuzz(series_fuzz 3000 cairn_server_core)
 cairn_fuzz(search_fuzz 3000 cairn_server_core)
+cairn_fuzz(json_fuzz 5000 cairn_server_core)
 cairn_fuzz(acl_fuzz 3000 cairn_server_core)
 cairn_fuzz(rdb_fuzz 2000 cairn_server_core SOURCES transfer/rdb_source.cc transfer/piece.cc transfer/aof_source.cc
            transfer/propagated_forms.cc)

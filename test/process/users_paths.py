@@ -24,6 +24,8 @@ TYPES = {
     "geo": (["GEOADD", 13, 38, "m", 13, 38, MARK], ["ZRANGE", 0, -1, "WITHSCORES"]),
     "hyperloglog": (["PFADD", "x"], ["GET"]),
     "timeseries": (["TS.ADD", 1, NUMBER, "LABELS", "kind", "s", "mark", MARK], ["TS.RANGE", "-", "+"]),
+    "json": (["JSON.SET", "$", '{"m":["%s",1,true]}' % MARK], ["JSON.GET"]),
+    "bf": (["BF.ADD", MARK], ["DUMP"]),
 }
 # They read keys that they do not name, or the grammar does not reach their forms.
 UNNAMED = [["TS.MRANGE", "-", "+", "WITHLABELS", "FILTER", "kind=s"], ["TS.MREVRANGE", "-", "+", "FILTER", "kind=s"],
@@ -79,6 +81,8 @@ class Stage:
             return key_of(self.rng.choice(list(TYPES)) if group == "generic" else group, self.rng.choice(self.tags))
         if group == "timeseries" and "time" in name:
             return "-" if "from" in name else "+" if name.startswith("to") else 2
+        if group == "json" and (name == "path" or name.startswith("json-")):
+            return {"path": self.rng.choice(["$", "$..*"]), "json-string": '"m"'}.get(name, 2)
         if name in ("index1", "db", "destination-db"):
             return self.number
         return {"script": "return 1", "sha1": SHA, "function": "call", "index": "index" if group == "search" else None}.get(name)

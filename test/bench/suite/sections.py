@@ -1,7 +1,7 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, cache, collections, console, failover, indexes, job_queues, large_commands, larger_than_memory, memory,
+from .features import (any_keys, backups, cache, collections, console, documents, failover, indexes, job_queues, large_commands, larger_than_memory, memory,
                        messages, placement, scripts, security, series, sharding, socket_threads, transfer)
 from .results import ETCD
 from .run import Run
@@ -62,6 +62,8 @@ FEATURES = {
     "series-add": Section(series.add, rounds=5, seconds=1),
     "series-average": Section(series.average, rounds=15, keys=1_000_000),
     "remote-write": Section(series.remote_write, rounds=5, keys=10_000),
+    "documents": Section(documents.documents, rounds=5, seconds=0.5),
+    "bloom": Section(documents.bloom, rounds=5, seconds=0.5, keys=1_000_000),
     "scripts": Section(scripts.scripts, rounds=3),
     "endless-script": Section(scripts.endless_script, rounds=3),
     "fanout": Section(messages.fanout, rounds=3),

@@ -119,6 +119,15 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"timeseries", "label", "$label"},
     {"timeseries", "label-value", "a|b"},
     {"timeseries", "filter", "l0=a|l0=(a,b)|l0=(a,b)|l1!=b"},
+    {"JSON.SET", "json-value", R"({"a":1,"b":["x",2],"c":"abc","d":true}|$document|[1,{"a":[]}]|"abc"|7)"},
+    {"json", "json-value", R"(1|"abc"|null|[2,true]|{"a":{"b":null},"e":2}|{"b":null}|$document)"},
+    {"json", "json-number", "1|2|-3|0.5"},
+    {"json", "json-string", R"("z"|"0123456789012345678901234567890123456789")"},
+    {"json", "path", "$root|$root|$root.a|$root.b|$root.b|$root..*|$root.b[-1]|$root.b[1:3]|$root.b[?(@>1)]|.|.b|.c"},
+    {"bf", "item", "a|b|c|$serial|$serial|$serial"},
+    {"bf", "error-rate", "0.01|0.2|0.0001"},
+    {"bf", "capacity", "1|3|2000"},
+    {"bf", "expansion", "1|2|0"},
     {"search", "index", kIndexName},
     {"FT.TAGVALS", "field", "a|b"},
     {"", "member", kMembers},
@@ -153,6 +162,8 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"hyperloglog", "hll", "PFADD", ""},
     {"stream", "stream", "XADD", "XDEL"},
     {"timeseries", "series", "TS.MADD", "TS.DEL"},
+    {"json", "document", "JSON.ARRAPPEND", ""},
+    {"bf", "filter", "BF.MADD", ""},
 });
 
 const Family* family_of(std::string_view group) {
@@ -187,6 +198,9 @@ std::string CommandDraw::expand(std::string_view word) {
   if (word == "$id" || word == "$last-id") return fmt::format("{}-{}", 1000 + ++serial_, word == "$id" ? "*" : "0");
   if (word == "$time") return std::to_string((newest_sample_ += random_.below(3)) * kSampleStepMs);
   if (word == "$earlier-time") return std::to_string(random_.below(newest_sample_ + 1) * kSampleStepMs);
+  if (word.starts_with("$root")) return "$" + std::string(word.substr(5));
+  if (word == "$serial") return fmt::format("i{}", ++serial_);
+  if (word == "$document") return fmt::format(R"({{"a":{{"a":2.5}},"b":[1,2,"{:x<700}",[3]],"c":"","d":false}})", "");
   if (word == "$label") return fmt::format("l{}", ++serial_ % 3);
   if (word == "$pattern" || word == "$field-pattern") return key(word == "$pattern" ? "string*" : "hash*->a");
   if (word == "$key-prefix") return key("");
@@ -361,6 +375,15 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
     return commands;
   }
   if (family->add == "TS.MADD") return fill_series(key, holes);
+  if (family->add == "JSON.ARRAPPEND") {
+    commands.emplace_back(Words{"JSON.SET", key, "$", expand("$document")});
+    Words append{"JSON.ARRAPPEND", key, "$.b"};
+    for (uint64_t left = holes ? random_.between(30, 140) : 1; left > 0; --left) append.push_back(std::to_string(left));
+    commands.emplace_back(std::move(append));
+    if (holes) commands.emplace_back(Words{"JSON.DEL", key, "$.b[3:-2]"});
+    return commands;
+  }
+  if (family->add == "BF.MADD") commands.emplace_back(Words{"BF.RESERVE", key, "0.01", std::string(pick("4|5000"))});
   const bool stream = family->add == "XADD";
   const uint64_t count = holes || random_.chance(0.15) ? random_.between(30, stream ? 50 : 140) : random_.between(1, 7);
   const std::array<std::string, 6> first{"a", "b", "1", "c", "2", random_.chance(0.5) ? expand("$long") : "3"};
@@ -397,6 +420,8 @@ Commands CommandDraw::grow(std::string_view type, const std::string& key, uint64
   if (type == "zset") return {Command({"ZADD", key, "2", long_value()})};
   if (type == "stream") return {Command({"XADD", key, expand("$id"), "field", long_value()})};
   if (type == "TSDB-TYPE") return {Command({"TS.ADD", key, expand("$time"), "1"})};
+  if (type == "ReJSON-RL") return {Command({"JSON.MERGE", key, "$", R"({"grown":")" + long_value() + "\"}"})};
+  if (type == "MBbloom--") return {Command({"BF.ADD", key, long_value()})};
   if (type != "hash") return {};
   constexpr uint64_t kFieldsKept = 2;
   Words add{"HSET", key}, remove{"HDEL", key, "absent"};

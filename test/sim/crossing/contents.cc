@@ -12,6 +12,8 @@ std::vector<Words> reads_of(const std::string& key, std::string_view type) {
   if (type == "zset") return {{"ZRANGE", key, "0", "-1", "WITHSCORES"}, {"ZCARD", key}};
   if (type == "stream") return {{"XRANGE", key, "-", "+"}, {"XLEN", key}, {"XINFO", "STREAM", key, "FULL"}};
   if (type == "TSDB-TYPE") return {{"TS.RANGE", key, "-", "+", "LATEST"}, {"TS.INFO", key}};
+  if (type == "ReJSON-RL") return {{"JSON.GET", key}};
+  if (type == "MBbloom--") return {{"DUMP", key}, {"BF.MEXISTS", key, "a", "b", "c"}};
   if (type == "string" || type == "none") return {{"GET", key}};
   throw Violation(fmt::format("contents.cc cannot read a key of the type {}", type));
 }

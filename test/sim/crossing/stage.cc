@@ -49,6 +49,7 @@ server::NodeOptions Stage::subject_options() {
     replica.whole_bytes_max = random_.between(0, 40);
     replica.chunk_bytes = static_cast<uint32_t>(random_.between(10, 100));
     replica.block_samples_min = static_cast<uint32_t>(random_.between(1, 6));
+    replica.json_piece_bytes = 3 * replica.chunk_bytes / 2;
   }
   if (is_tiny("bulk")) {
     replica.work_here_max = random_.between(1, 120);
@@ -68,6 +69,7 @@ server::NodeOptions Stage::subject_options() {
     replica.applied_at_once_max = 0;
     replica.first_page_rows = random_.between(1, 3);
     replica.block_samples_min = 2;
+    replica.json_piece_bytes = 24;
     replica.origin_rows_max = static_cast<uint32_t>(random_.between(1, 8));
     options.store.scan_steps_max = random_.between(2, 30);
     options.store.due_rows_bytes = random_.between(500, 4000);
@@ -153,7 +155,7 @@ void Stage::open() {
     connect(0)->require(tenant);
     source->require(tenant);
   }
-  for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set", "timeseries"}) {
+  for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set", "timeseries", "json", "bf"}) {
     const std::string key = commands_.key("dumped");
     for (const Command& command : commands_.fill(group, key, false)) source->require(command.words());
     commands_.add_payload(source->require({"DUMP", key}).text);

@@ -65,11 +65,14 @@ TEST_CASE("PING, ECHO, SELECT, TIME, QUIT") {
 TEST_CASE("HELLO") {
   SessionHarness h;
   const std::string tail = bulk("id") + ":42\r\n" + bulk("mode") + bulk("cluster") + bulk("role") + bulk("master") +
-                           bulk("modules") + "*2\r\n";
+                           bulk("modules") + "*4\r\n";
   const auto modules = [](const std::string& map) {
     const std::string rest = bulk("path") + bulk("") + bulk("args") + "*0\r\n";
-    return map + bulk("name") + bulk("timeseries") + bulk("ver") + ":11206\r\n" + rest + map + bulk("name") +
-           bulk("search") + bulk("ver") + ":21005\r\n" + rest;
+    std::string all;
+    for (const auto& [name, version] :
+         {std::pair{"timeseries", "11206"}, {"search", "21005"}, {"ReJSON", "20809"}, {"bf", "20807"}})
+      all += map + bulk("name") + bulk(name) + bulk("ver") + ":" + version + "\r\n" + rest;
+    return all;
   };
   const std::string head = bulk("server") + bulk("redis") + bulk("version") + bulk("7.0.15") + bulk("proto");
   CHECK(h({"HELLO"}) == "*14\r\n" + head + ":2\r\n" + tail + modules("*8\r\n"));

@@ -130,13 +130,20 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
 }
 
 TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by it") {
-  const std::string rules = "+psync +debug|sleep +cluster|reset +@json +json.get +commandlog|get";
+  const std::string rules = "+psync +debug|sleep +cluster|reset +@topk +cf.add +commandlog|get";
   CHECK(joined(user_with(rules).words({})) == "off resetchannels -@all " + rules);
   CHECK(denied(rules, "CLUSTER INFO") == "command cluster|info");
-  CHECK(user_with("~* &* +@all -debug -acl|load -@bloom").unrestricted());
+  CHECK(user_with("~* &* +@all -debug -acl|load -@cuckoo").unrestricted());
   for (const std::string_view slip : {"-debugg", "-cluster|rest", "-ft.dropindx", "-@jsn", "+debug|", "-json.a b"})
     CHECK_FALSE(User().apply(Argv(&slip, 1), kBuildLevel).has_value());
   CHECK_FALSE(User().apply(words_in("-debug"), kSafetyLevel - 1).has_value());
+}
+
+TEST_CASE("a slip in the name of a JSON command is refused, unless a build without these commands has stored it") {
+  CHECK_FALSE(User().apply(words_in("-json.sett"), kBuildLevel).has_value());
+  for (const uint32_t level : {kDocumentsLevel - 1, kStoredRules})
+    CHECK(User().apply(words_in("-json.sett +json.get -bf.add"), level).has_value());
+  CHECK(denied("~* +@all -@json", "JSON.GET k") == "command json.get");
 }
 
 TEST_CASE("an absent index is unknown to who may run the command") {
