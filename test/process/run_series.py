@@ -172,6 +172,10 @@ class Draw:
     def range(self):
         key, reverse = self.key(), self.chance(0.4)
         words, query = self.query(key, reverse)
+        if query.buckets and self.chance(0.15):
+            names = [query.buckets.aggregator, *self.random.choices(AGGREGATORS, k=self.random.choice([1, 3]))]
+            words[words.index("AGGREGATION") + 1] = ",".join(names)
+            return ["TS.REVRANGE" if reverse else "TS.RANGE", key, *words], outcome(lambda: self.model.at(key).select_each(query, names))
         return ["TS.REVRANGE" if reverse else "TS.RANGE", key, *words], outcome(lambda: self.model.at(key).select(query))
 
     def info(self):
@@ -254,6 +258,45 @@ def model(workspace, rounds):
     print("  %d random commands equal" % commands, flush=True)
 
 
+def misspelt_options(workspace):
+    """Each option of each command is misspelt in each place among the others. Where a list may go on, a word is data."""
+    settings = ["RETENTION 99", "DUPLICATE_POLICY SUM", "CHUNK_SIZE 64", "IGNORE 1 2"]
+    making = settings + ["ENCODING GORILLA", "COMPRESSED", "UNCOMPRESSED"]
+    query = ["LATEST", "FILTER_BY_TS 1 2", "FILTER_BY_VALUE 0 9", "COUNT 5", "ALIGN 0", "AGGREGATION sum 10", "BUCKETTIMESTAMP +", "EMPTY"]
+    many = query + ["WITHLABELS", "EXCLUDEEMPTY", "FILTER a=b"]
+    tables = {"TS.CREATE {k}new": making, "TS.ALTER {k}s": settings, "TS.ADD {k}new 1 1": making + ["ON_DUPLICATE LAST"],
+              "TS.INCRBY {k}new 1": making + ["TIMESTAMP 1"], "TS.DECRBY {k}new 1": making + ["TIMESTAMP 1"], "TS.GET {k}s": ["LATEST"],
+              "TS.INFO {k}s": ["DEBUG"], "TS.CREATERULE {k}s {k}d": ["AGGREGATION sum 10 0", "SINCE 0"], "TS.RANGE {k}s - +": query,
+              "TS.REVRANGE {k}s - +": query, "TS.MRANGE - +": many, "TS.MREVRANGE - +": many, "TS.MGET": ["LATEST", "WITHLABELS", "FILTER a=b"]}
+    with Cluster(workspace.path, 1).start().nodes[0].client_connection() as client:
+        def send(*parts):
+            client.pipeline([("DEL", "{k}new", "{k}d"), ("TS.CREATE", "{k}d")])
+            return client(*" ".join(parts).split())
+
+        def expect_named(word, *parts):
+            reply = send(*parts)
+            expect(isinstance(reply, str) and "'%s'" % word in reply and client("EXISTS", "{k}new") == 0, "%s answers %s" % (parts, reply))
+        client("TS.ADD", "{k}s", 1, 1, "LABELS", "a", "b")
+        for head, options in tables.items():
+            lists = ["LABELS a b"] if "RETENTION 99" in options else ["SELECTED_LABELS a"] if "FILTER a=b" in options else []
+            for option in options + lists:
+                others = [one for one in options if one != option and (one, option) != ("WITHLABELS", "SELECTED_LABELS a")]
+                word, *values = option.split()
+                for at in range(len(others) + 1):
+                    expect(not isinstance(reply := send(head, *others[:at], option, *others[at:]), str), "%s with %s: %s" % (head, option, reply))
+                    expect_named(word[1:], head, *others[:at], word[1:], *values, *others[at:])
+        expect_named("GROPBY", "TS.MRANGE - + FILTER a=b GROPBY a REDUCE sum")
+        expect_named("REDUZE", "TS.MRANGE - + FILTER a=b GROUPBY a REDUZE sum")
+        expect_named("UNCOMPRESED", "TS.CREATE {k}new LABELS a b UNCOMPRESED")
+        send("TS.CREATE {k}new LABELS retention 5 a RETENTION TIMESTAMP x UNCOMPRESSED DUPLICATE_POLICY SUM")
+        for _ in range(2):
+            info = client("TS.INFO", "{k}new")
+            info = dict(zip(info[::2], info[1::2]))
+            expect([info[name] for name in (b"labels", b"retentionTime", b"chunkType", b"duplicatePolicy")] ==
+                   [[[b"retention", b"5"], [b"a", b"RETENTION"], [b"TIMESTAMP", b"x"]], 0, b"uncompressed", b"sum"], "behind LABELS: %s" % info)
+            client("RESTORE", "{k}new", 0, client("DUMP", "{k}new"), "REPLACE")
+
+
 def libraries(workspace):
     port = str(Cluster(workspace.sub("cluster")).start().ports()[1])
     environment = dict(os.environ, CAIRN_NODE_MODULES=node_modules())
@@ -267,6 +310,7 @@ def libraries(workspace):
 def main():
     runner = Runner(__doc__)
     runner.check("series_model", lambda workspace: model(workspace, runner.rounds(2, 40)))
+    runner.check("series_misspelt_options", misspelt_options)
     runner.check("series_libraries", libraries)
     runner.finish()
 

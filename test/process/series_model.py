@@ -3,7 +3,7 @@
 A command is a method of Model. It returns what Cairn has to answer, with floats for values, or raises Refused."""
 import math
 import statistics
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 END = 2**63 - 1
 NAN = math.nan
@@ -32,6 +32,10 @@ def numbers(samples):
     return [sample for sample in samples if not math.isnan(sample[1])]
 
 
+def on_line(points, time):
+    return next(v0 + (v1 - v0) * (time - t0) / (t1 - t0) for (t0, v0), (t1, v1) in zip(points, points[1:]) if t0 <= time <= t1)
+
+
 def mean_of_line(points, low, high):
     """None: the part has no length."""
     low, high = max(low, points[0][0]), min(high, points[-1][0])
@@ -54,21 +58,22 @@ class Buckets:
         return max(start, 0), start + self.ms
 
     def of(self, samples, low, high, empty=False):
-        """`samples` go beyond the interval, for the line of twa."""
+        """`samples` go beyond the interval, for the line of twa and for EMPTY."""
         seen = samples if self.aggregator in OF_ALL else numbers(samples)
         inside = {}
         for time, value in seen:
             if low <= time <= high:
                 inside.setdefault(self.bounds(time), []).append(value)
         order = list(inside)
-        if empty and order:
-            order = [order[0]] + [self.bounds(time) for time in range(order[0][1], order[-1][1], self.ms)]
-        results, before = [], NAN
+        if empty and seen and max(low, seen[0][0]) <= min(high, seen[-1][0]):
+            first = self.bounds(max(low, seen[0][0]))
+            order = [first] + [self.bounds(time) for time in range(first[1], min(high, seen[-1][0]) + 1, self.ms)]
+        results, before = [], next((value for time, value in reversed(seen) if time < low), NAN)
         for start, end in order:
             values = inside.get((start, end))
             if self.aggregator == "twa":
                 mean = mean_of_line(seen, max(start, low), min(end, high))
-                before = values[0] if mean is None else mean
+                before = mean if mean is not None else values[0] if values else on_line(seen, max(start, low))
             elif values:
                 before = (OF_NUMBERS | OF_ALL)[self.aggregator](values)
             elif self.aggregator != "last":
@@ -223,6 +228,12 @@ class Series:
         else:
             results = [sample for sample in samples if query.low <= sample[0] <= query.high]
         return (results[::-1] if query.reverse else results)[:query.count]
+
+    def select_each(self, query, aggregators):
+        """A result has a value for each aggregator."""
+        columns = [dict(self.select(replace(query, count=None, buckets=replace(query.buckets, aggregator=name)))) for name in aggregators]
+        times = sorted({time for column in columns for time in column}, reverse=query.reverse)[:query.count]
+        return [(time, *(float(column.get(time, OF_NOTHING.get(name, NAN))) for name, column in zip(aggregators, columns))) for time in times]
 
     def passes(self, text):
         name, _, values = text.partition("=")

@@ -6,6 +6,18 @@
 
 namespace cairn::server::series {
 namespace {
+// A mean whose sum overflows is computed from values that are scaled down by this factor. That changes only their
+// exponents, and leaves room for a weight of 2^64.
+constexpr double kMeanScale = 0x1p-128;
+
+Sample scaled_down(Sample sample) { return {sample.ms, sample.value * kMeanScale}; }
+
+// Rounding must not carry the mean of finite values beyond the largest one.
+double scaled_up(double mean) {
+  constexpr double kLargest = std::numeric_limits<double>::max();
+  return std::isfinite(mean) ? std::clamp(mean / kMeanScale, -kLargest, kLargest) : mean;
+}
+
 // The line through `a` and `b` has this value at `ms`.
 double on_line(Sample a, Sample b, uint64_t ms) {
   if (ms == a.ms) return a.value;
@@ -30,6 +42,11 @@ void Accumulator::add(std::span<const Sample> samples) {
   auto seen = static_cast<double>(count_);
   switch (aggregator_) {
     case Aggregator::kAvg:
+      for (const Sample& sample : samples) {
+        value += sample.value;
+        second += sample.value * kMeanScale;
+      }
+      break;
     case Aggregator::kSum:
       for (const Sample& sample : samples) value += sample.value;
       break;
@@ -70,7 +87,7 @@ double Accumulator::result() const {
   const auto count = static_cast<double>(count_);
   const auto sample_variance = [&] { return count_ == 1 ? 0 : second_ / (count - 1); };
   switch (aggregator_) {
-    case Aggregator::kAvg: return value_ / count;
+    case Aggregator::kAvg: return std::isfinite(value_) ? value_ / count : scaled_up(second_ / count);
     case Aggregator::kMax: return second_;
     case Aggregator::kRange: return second_ - value_;
     case Aggregator::kCount:
@@ -85,7 +102,7 @@ double Accumulator::result() const {
 
 SampleDownsampler::SampleDownsampler(const Query& query, uint64_t wanted_from_ms, Emit emit)
     : query_(query),
-      aggregator_(query.aggregator.value_or(Aggregator::kAvg)),
+      aggregator_(query.aggregators.at(0)),
       wanted_from_ms_(wanted_from_ms),
       emit_(std::move(emit)),
       left_(query.count),
@@ -99,7 +116,7 @@ bool SampleDownsampler::add(std::span<const Sample> samples) {
         beyond(samples.back()) ? std::span(samples.begin(), std::ranges::find_if(samples, beyond)) : samples;
     values_.add(inside);
     for (size_t i = 0; aggregator_ == Aggregator::kTwa && i < inside.size(); previous_ = inside[i++]) {
-      if (previous_) area_ += area_under(*previous_, inside[i], std::max(previous_->ms, line_from_ms_), inside[i].ms);
+      if (previous_) add_area(*previous_, inside[i], std::max(previous_->ms, line_from_ms_), inside[i].ms);
     }
     previous_ = inside.back();
     samples = samples.subspan(inside.size());
@@ -107,7 +124,19 @@ bool SampleDownsampler::add(std::span<const Sample> samples) {
   return left_ > 0;
 }
 
-void SampleDownsampler::finish(const std::optional<Sample>& behind) { close(behind); }
+void SampleDownsampler::finish(const std::optional<Sample>& behind) {
+  close(behind);
+  if (query_.empty && behind) fill(query_.to_ms + 1, *behind);
+}
+
+void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
+  if (!area_is_scaled_) {
+    const double sum = area_ + area_under(a, b, from_ms, to_ms);
+    area_is_scaled_ = !std::isfinite(sum);
+    area_ = area_is_scaled_ ? area_ * kMeanScale : sum;
+  }
+  if (area_is_scaled_) area_ += area_under(scaled_down(a), scaled_down(b), from_ms, to_ms);
+}
 
 void SampleDownsampler::begin(Sample first) {
   const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
@@ -117,33 +146,43 @@ void SampleDownsampler::begin(Sample first) {
   values_ = Accumulator(aggregator_);
   line_from_ms_ = previous_ ? std::max(next.start_ms, query_.from_ms) : first.ms;
   area_ = 0;
+  area_is_scaled_ = false;
 }
 
 void SampleDownsampler::close(const std::optional<Sample>& next) {
   if (!bucket_ || !previous_) return;
   if (aggregator_ != Aggregator::kTwa) return give(bucket_->start_ms, values_.result());
   const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
-  if (next) area_ += area_under(*previous_, *next, previous_->ms, to_ms);
-  give(bucket_->start_ms,
-       to_ms == line_from_ms_ ? previous_->value : area_ / static_cast<double>(to_ms - line_from_ms_));
+  if (next) add_area(*previous_, *next, previous_->ms, to_ms);
+  if (to_ms == line_from_ms_) return give(bucket_->start_ms, previous_->value);
+  const double mean = area_ / static_cast<double>(to_ms - line_from_ms_);
+  give(bucket_->start_ms, area_is_scaled_ ? scaled_up(mean) : mean);
 }
 
-// The buckets between the closed one and `to_ms` are counted before they are made.
-void SampleDownsampler::fill(uint64_t to_ms, Sample next) {
-  if (!bucket_ || !previous_) return;
-  uint64_t start_ms = std::max(bucket_->end_ms, wanted_from_ms_);
-  const uint64_t buckets = start_ms < to_ms ? std::min((to_ms - start_ms) / query_.bucket_ms, left_) : 0;
+// Gives the empty buckets between `previous_` and `next` that start before `until_ms`. They are counted before they are
+// made.
+void SampleDownsampler::fill(uint64_t until_ms, Sample next) {
+  if (!previous_) return;
+  const auto bucket_at = [&](uint64_t ms) { return bucket_of(ms, query_.bucket_ms, query_.align_ms); };
+  uint64_t start_ms = std::max(bucket_ ? bucket_->end_ms : bucket_at(query_.from_ms).start_ms, wanted_from_ms_);
+  if (start_ms >= until_ms) return;
+  const uint64_t buckets = std::min((until_ms - start_ms - 1) / query_.bucket_ms + 1, left_);
   if (buckets > empty_left_) {
     too_many_empty_ = true;
     left_ = 0;
     return;
   }
   empty_left_ -= buckets;
-  const bool zero = aggregator_ == Aggregator::kSum || aggregator_ == Aggregator::kCount || sees_nan(aggregator_);
-  double value = zero ? 0 : kNan;
-  if (aggregator_ == Aggregator::kLast) value = previous_->value;
-  for (; start_ms < to_ms && left_ > 0; start_ms += query_.bucket_ms) {
-    if (aggregator_ == Aggregator::kTwa) value = mean_on_line(*previous_, next, start_ms, start_ms + query_.bucket_ms);
+  double value = aggregator_ == Aggregator::kLast ? previous_->value : value_of_nothing(aggregator_);
+  // The bucket that starts at 0 may be shorter than the others.
+  for (uint64_t end_ms = bucket_at(start_ms).end_ms; start_ms < until_ms && left_ > 0;
+       start_ms = std::exchange(end_ms, end_ms + query_.bucket_ms)) {
+    if (aggregator_ == Aggregator::kTwa) {
+      const uint64_t from_ms = std::max(start_ms, query_.from_ms), to_ms = std::min(end_ms, query_.to_ms);
+      value = mean_on_line(*previous_, next, from_ms, to_ms);
+      if (!std::isfinite(value))
+        value = scaled_up(mean_on_line(scaled_down(*previous_), scaled_down(next), from_ms, to_ms));
+    }
     give(start_ms, value);
   }
 }

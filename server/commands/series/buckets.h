@@ -26,6 +26,11 @@ inline bool sees_nan(Aggregator aggregator) {
   return aggregator == Aggregator::kCountNan || aggregator == Aggregator::kCountAll;
 }
 
+// Returns the value of a bucket without samples, if it does not depend on the neighbours.
+inline double value_of_nothing(Aggregator aggregator) {
+  return aggregator == Aggregator::kSum || aggregator == Aggregator::kCount || sees_nan(aggregator) ? 0 : kNan;
+}
+
 // Aggregates the values of one bucket. It takes them one after another, so its result does not depend on how they are
 // cut into pieces.
 class Accumulator {
@@ -40,7 +45,7 @@ class Accumulator {
   Aggregator aggregator_;
   uint64_t count_ = 0;
   double value_ = 0;   // The sum, the mean, or the value that was picked. For kRange, the lowest value.
-  double second_ = 0;  // The sum of squared deviations. For kRange, the highest value.
+  double second_ = 0;  // The sum of squared deviations. For kRange, the highest value; for kAvg, a scaled sum.
 };
 
 // Takes the samples that pass a query's filters by rising time, and emits the query's buckets by rising time.
@@ -48,19 +53,21 @@ class SampleDownsampler {
  public:
   using Emit = std::function<bool(Sample)>;  // The callback returns false if it wants no more buckets.
 
-  // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this.
+  // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this,
+  // and has one aggregator.
   SampleDownsampler(const Query& query, uint64_t wanted_from_ms, Emit emit);
 
-  void lead_in(Sample before) { previous_ = before; }  // Gives twa the last sample before the query's interval.
-  bool add(std::span<const Sample> samples);           // False: no more samples are wanted.
-  // `behind` is the first sample after the query's interval, for twa.
+  // twa and EMPTY need the last sample before the query's interval, and the first one behind it.
+  void lead_in(Sample before) { previous_ = before; }
+  bool add(std::span<const Sample> samples);  // False: no more samples are wanted.
   void finish(const std::optional<Sample>& behind);
   bool too_many_empty() const { return too_many_empty_; }
 
  private:
   void begin(Sample first);
   void close(const std::optional<Sample>& next);
-  void fill(uint64_t to_ms, Sample next);
+  void fill(uint64_t until_ms, Sample next);
+  void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
   void give(uint64_t start_ms, double value);
 
   const Query& query_;
@@ -75,6 +82,7 @@ class SampleDownsampler {
   Accumulator values_;
   uint64_t line_from_ms_ = 0;  // For twa, `area_` is the area under the line from this time to `previous_`.
   double area_ = 0;
+  bool area_is_scaled_ = false;  // The area has overflowed, and is now computed from scaled values.
 };
 
 }  // namespace cairn::server::series

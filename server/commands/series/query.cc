@@ -11,85 +11,8 @@ namespace cairn::server::series {
 namespace {
 constexpr size_t kFilterTimesMax = 128;
 
-class QueryParser {
- public:
-  QueryParser(Argv words, Query& query) : words_(words), query_(query) {}
-
-  std::string_view parse() {
-    if (!parse_bound(take(), query_.from_ms)) return kWrongFrom;
-    if (!parse_bound(take(), query_.to_ms)) return kWrongTo;
-    while (!words_.empty()) {
-      if (const std::string_view error = option(take()); !error.empty()) return error;
-    }
-    if (needs_buckets_ && !query_.aggregator) return "ERR TSDB: ALIGN, BUCKETTIMESTAMP and EMPTY need AGGREGATION";
-    return {};
-  }
-
- private:
-  std::string_view take() {
-    const std::string_view word = words_.empty() ? "" : words_.front();
-    words_ = words_.subspan(words_.empty() ? 0 : 1);
-    return word;
-  }
-  static bool means_start(std::string_view word) { return word == "-" || equals_ignoring_case(word, "START"); }
-  static bool means_end(std::string_view word) { return word == "+" || equals_ignoring_case(word, "END"); }
-
-  std::string_view option(std::string_view word) {
-    const auto is = [&](std::string_view name) { return equals_ignoring_case(word, name); };
-    needs_buckets_ = needs_buckets_ || is("ALIGN") || is("BUCKETTIMESTAMP") || is("EMPTY");
-    query_.latest = query_.latest || is("LATEST");
-    query_.empty = query_.empty || is("EMPTY");
-    if (is("FILTER_BY_TS")) return times();
-    if (is("FILTER_BY_VALUE")) return values();
-    if (is("ALIGN")) return align(take());
-    if (is("BUCKETTIMESTAMP")) return stamp(take());
-    if (is("AGGREGATION")) {
-      const std::array both{take(), take()};
-      return parse_aggregation(both, query_.aggregator.emplace(), query_.bucket_ms);
-    }
-    if (is("COUNT") && (!parse_time(take(), query_.count) || query_.count == 0)) return "ERR TSDB: Invalid COUNT value";
-    return {};
-  }
-
-  std::string_view times() {
-    std::vector<uint64_t>& times = query_.only_times.emplace();
-    for (uint64_t ms = 0; !words_.empty() && parse_time(words_.front(), ms); take()) {
-      if (times.size() == kFilterTimesMax) return "ERR TSDB: FILTER_BY_TS takes at most 128 timestamps";
-      times.push_back(ms);
-    }
-    std::ranges::sort(times);
-    return times.empty() ? "ERR TSDB: FILTER_BY_TS one or more arguments are missing" : "";
-  }
-
-  std::string_view values() {
-    auto& [low, high] = query_.only_values.emplace();
-    const bool valid = parse_value(take(), low) && parse_value(take(), high) && !std::isnan(low) && !std::isnan(high);
-    return valid ? "" : "ERR TSDB: FILTER_BY_VALUE needs two numbers";
-  }
-
-  std::string_view align(std::string_view word) {
-    query_.align_ms = means_start(word) ? query_.from_ms : query_.to_ms;
-    const bool valid = means_start(word) || means_end(word) || parse_time(word, query_.align_ms);
-    return valid ? "" : "ERR TSDB: unknown ALIGN parameter";
-  }
-
-  std::string_view stamp(std::string_view word) {
-    if (means_start(word) || equals_ignoring_case(word, "LOW")) {
-      query_.stamp = Query::Stamp::kStart;
-    } else if (means_end(word) || equals_ignoring_case(word, "HIGH")) {
-      query_.stamp = Query::Stamp::kEnd;
-    } else if (word == "~" || equals_ignoring_case(word, "MID")) {
-      query_.stamp = Query::Stamp::kMiddle;
-    } else {
-      return "ERR TSDB: unknown BUCKETTIMESTAMP parameter";
-    }
-    return {};
-  }
-
-  Argv words_;
-  Query& query_;
-  bool needs_buckets_ = false;
-};
+bool means_start(std::string_view word) { return word == "-" || equals_ignoring_case(word, "START"); }
+bool means_end(std::string_view word) { return word == "+" || equals_ignoring_case(word, "END"); }
 
 // A reply of a million samples is made of these, so each is put together on the stack.
 class SampleText {
@@ -152,14 +75,90 @@ bool parse_bound(std::string_view text, uint64_t& ms) {
   return text == "-" || text == "+" || parse_time(text, ms);
 }
 
-std::string_view parse_aggregation(Argv words, Aggregator& aggregator, uint64_t& bucket_ms) {
-  const std::optional<Aggregator> named = aggregator_named(words[0]);
+std::string_view parse_aggregation(std::string_view name, std::string_view duration, Aggregator& aggregator,
+                                   uint64_t& bucket_ms) {
+  const std::optional<Aggregator> named = aggregator_named(name);
   if (!named) return "ERR TSDB: Unknown aggregation type";
   aggregator = *named;
-  return parse_time(words[1], bucket_ms) && bucket_ms > 0 ? "" : "ERR TSDB: bucketDuration must be greater than zero";
+  return parse_time(duration, bucket_ms) && bucket_ms > 0 ? "" : "ERR TSDB: bucketDuration must be greater than zero";
 }
 
-std::string_view parse_query(Argv words, Query& query) { return QueryParser(words, query).parse(); }
+std::string_view QueryParser::take_bounds(std::string_view from, std::string_view to) {
+  if (!parse_bound(from, query_.from_ms)) return kWrongFrom;
+  return parse_bound(to, query_.to_ms) ? "" : kWrongTo;
+}
+
+std::string_view QueryParser::take_option(OptionReader& options) {
+  needs_buckets_ = needs_buckets_ || options.is("ALIGN") || options.is("BUCKETTIMESTAMP") || options.is("EMPTY");
+  query_.latest = query_.latest || options.is("LATEST");
+  query_.empty = query_.empty || options.is("EMPTY");
+  if (options.is("FILTER_BY_TS")) return take_times(options);
+  if (options.is("ALIGN")) return take_alignment(options.value());
+  if (options.is("BUCKETTIMESTAMP")) return take_stamp(options.value());
+  if (options.is("AGGREGATION")) return take_aggregators(options.value(0), options.value(1));
+  if (options.is("COUNT") && (!parse_time(options.value(), query_.count) || query_.count == 0))
+    return "ERR TSDB: Invalid COUNT value";
+  if (!options.is("FILTER_BY_VALUE")) return {};
+  auto& [low, high] = query_.only_values.emplace();
+  const bool valid = parse_value(options.value(0), low) && parse_value(options.value(1), high);
+  return valid && !std::isnan(low) && !std::isnan(high) ? "" : "ERR TSDB: FILTER_BY_VALUE needs two numbers";
+}
+
+std::string_view QueryParser::finish() const {
+  return needs_buckets_ && query_.aggregators.empty() ? "ERR TSDB: ALIGN, BUCKETTIMESTAMP and EMPTY need AGGREGATION"
+                                                      : "";
+}
+
+std::string_view QueryParser::take_times(OptionReader& options) {
+  std::vector<uint64_t>& times = query_.only_times.emplace();
+  for (uint64_t ms = 0; !options.rest().empty() && parse_time(options.rest()[0], ms); options.take(1)) {
+    if (times.size() == kFilterTimesMax) return "ERR TSDB: FILTER_BY_TS takes at most 128 timestamps";
+    times.push_back(ms);
+  }
+  std::ranges::sort(times);
+  return times.empty() ? "ERR TSDB: FILTER_BY_TS one or more arguments are missing" : "";
+}
+
+std::string_view QueryParser::take_aggregators(std::string_view names, std::string_view duration) {
+  query_.aggregators.clear();
+  for (size_t at = 0; at <= names.size();) {
+    if (query_.aggregators.size() == kAggregatorsMax) return "ERR TSDB: a query takes at most 16 aggregators";
+    const size_t end = std::min(names.find(',', at), names.size());
+    const std::string_view error =
+        parse_aggregation(names.substr(at, end - at), duration, query_.aggregators.emplace_back(), query_.bucket_ms);
+    if (!error.empty()) return error;
+    at = end + 1;
+  }
+  return {};
+}
+
+std::string_view QueryParser::take_alignment(std::string_view word) {
+  query_.align_ms = means_start(word) ? query_.from_ms : query_.to_ms;
+  const bool valid = means_start(word) || means_end(word) || parse_time(word, query_.align_ms);
+  return valid ? "" : "ERR TSDB: unknown ALIGN parameter";
+}
+
+std::string_view QueryParser::take_stamp(std::string_view word) {
+  if (means_start(word) || equals_ignoring_case(word, "LOW")) {
+    query_.stamp = Query::Stamp::kStart;
+  } else if (means_end(word) || equals_ignoring_case(word, "HIGH")) {
+    query_.stamp = Query::Stamp::kEnd;
+  } else if (word == "~" || equals_ignoring_case(word, "MID")) {
+    query_.stamp = Query::Stamp::kMiddle;
+  } else {
+    return "ERR TSDB: unknown BUCKETTIMESTAMP parameter";
+  }
+  return {};
+}
+
+std::string parse_query(Argv words, Query& query) {
+  QueryParser parser(query);
+  OptionReader options(words.subspan(2), options_of(Syntax::kRange));
+  std::string_view error = parser.take_bounds(words[0], words[1]);
+  while (error.empty() && options.next()) error = parser.take_option(options);
+  if (!options.error().empty()) return error_of(options);
+  return std::string(error.empty() ? parser.finish() : error);
+}
 
 void write_value(RespWriter& reply, double value) {
   SampleText text;
@@ -174,6 +173,19 @@ void write_sample(RespWriter& reply, Sample sample) {
   text.add("\r\n");
   text.add_value(sample.value, reply.proto());
   reply.raw(text.view());
+}
+
+void write_results(RespWriter& reply, const Query& query, std::span<const Sample> results) {
+  const size_t values = query.values_per_result();
+  for (size_t at = 0; at + values <= results.size() && reply.has_room(0); at += values) {
+    if (values == 1) {
+      write_sample(reply, results[at]);
+      continue;
+    }
+    reply.array(1 + values);
+    reply.integer(static_cast<int64_t>(results[at].ms));
+    for (const Sample& sample : results.subspan(at, values)) write_value(reply, sample.value);
+  }
 }
 
 }  // namespace cairn::server::series

@@ -3,12 +3,15 @@
 
 #include <cstddef>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "server/commands/command.h"
 #include "server/commands/series/aggregator.h"
+#include "server/commands/series/option_table.h"
 
 namespace cairn::server::series {
 
@@ -22,22 +25,48 @@ struct Query {
   std::optional<std::vector<uint64_t>> only_times;       // The times of FILTER_BY_TS, sorted.
   std::optional<std::pair<double, double>> only_values;  // The bounds of FILTER_BY_VALUE.
   uint64_t count = ~uint64_t{0};
-  std::optional<Aggregator> aggregator;
+  std::vector<Aggregator> aggregators;  // With any of them the query gives buckets, and not samples.
   uint64_t bucket_ms = 0;
   uint64_t align_ms = 0;
   Stamp stamp = Stamp::kStart;
   bool empty = false;  // The option EMPTY: buckets without samples are reported too.
+
+  // A result is so many consecutive Samples with one time: one for each aggregator.
+  size_t values_per_result() const { return aggregators.empty() ? 1 : aggregators.size(); }
 };
 
-// `words` are from, to and the options; words that are no option are passed over. Returns the error; empty: none.
-std::string_view parse_query(Argv words, Query& query);
+inline constexpr size_t kAggregatorsMax = 16;  // The limit on the aggregators of one query.
+inline constexpr std::string_view kSeveralAggregators = "a query with several aggregators";
+
+// Fills a Query from the words of a command. Each function returns an error, or an empty text.
+class QueryParser {
+ public:
+  explicit QueryParser(Query& query) : query_(query) {}
+
+  std::string_view take_bounds(std::string_view from, std::string_view to);
+  std::string_view take_option(OptionReader& options);  // Requires: the reader is at an option of Syntax::kRange.
+  std::string_view finish() const;
+
+ private:
+  std::string_view take_times(OptionReader& options);
+  std::string_view take_aggregators(std::string_view names, std::string_view duration);
+  std::string_view take_alignment(std::string_view word);
+  std::string_view take_stamp(std::string_view word);
+
+  Query& query_;
+  bool needs_buckets_ = false;
+};
+
+// `words` are from, to and the options of TS.RANGE. Returns the error; empty: none.
+std::string parse_query(Argv words, Query& query);
 
 // The parsers return false if the text is no time from 0 to kTimeMax, or no value. NaN and the infinities are values.
 bool parse_time(std::string_view text, uint64_t& ms);
 bool parse_value(std::string_view text, double& value);
 bool parse_bound(std::string_view text, uint64_t& ms);  // Accepts a time, `-` or `+`.
-// Parses the option AGGREGATION. `words` begin with its two arguments. Returns the error, or an empty text.
-std::string_view parse_aggregation(Argv words, Aggregator& aggregator, uint64_t& bucket_ms);
+// Parses the two arguments of the option AGGREGATION, with one aggregator. Returns the error, or an empty text.
+std::string_view parse_aggregation(std::string_view name, std::string_view duration, Aggregator& aggregator,
+                                   uint64_t& bucket_ms);
 
 inline constexpr std::string_view kWrongFrom = "ERR TSDB: wrong fromTimestamp";
 inline constexpr std::string_view kWrongTo = "ERR TSDB: wrong toTimestamp";
@@ -46,5 +75,7 @@ inline constexpr std::string_view kWrongTo = "ERR TSDB: wrong toTimestamp";
 void write_value(RespWriter& reply, double value);
 // A sample is [integer, value]; the value is a simple string in RESP2, and a double in RESP3.
 void write_sample(RespWriter& reply, Sample sample);
+// Writes the results of a query, each as an array of its time and its values. It stops if the reply is too long.
+void write_results(RespWriter& reply, const Query& query, std::span<const Sample> results);
 
 }  // namespace cairn::server::series

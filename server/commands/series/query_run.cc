@@ -14,17 +14,18 @@ bool has_nan(std::span<const Sample> samples) {
   return found;
 }
 
+// Runs a query that has at most one aggregator.
 class QueryRun {
  public:
   QueryRun(const QuerySource& source, const Query& query)
       : source_(source),
         query_(query),
         call_(source.series.call()),
-        skips_nan_(query.aggregator && !sees_nan(*query.aggregator)) {}
+        skips_nan_(!query.aggregators.empty() && !sees_nan(query.aggregators[0])) {}
 
   void run(const Series::Pieces& visit) {
     if (query_.from_ms > query_.to_ms) return;
-    if (!query_.aggregator) return give_samples(visit);
+    if (query_.aggregators.empty()) return give_samples(visit);
     if (!query_.reverse) return give_buckets(query_.from_ms, 0, visit);
     // Buckets are always computed forwards, so that their sums are the same in both directions.
     Samples all;
@@ -109,13 +110,13 @@ class QueryRun {
       results.push_back(result);
       return results.size() < kResultsAtOnce || hand_over();
     });
-    const bool twa = query_.aggregator == Aggregator::kTwa;
-    if (const auto before = twa && from_ms > 0 ? nearest(0, from_ms - 1, End::kHigh) : std::nullopt)
+    const bool needs_neighbours = query_.empty || query_.aggregators[0] == Aggregator::kTwa;
+    if (const auto before = needs_neighbours && from_ms > 0 ? nearest(0, from_ms - 1, End::kHigh) : std::nullopt)
       buckets.lead_in(*before);
     bool open = true;
     scan_passing(from_ms, query_.to_ms, End::kLow,
                  [&](std::span<const Sample> piece) { return open = buckets.add(piece); });
-    if (open) buckets.finish(twa ? nearest(query_.to_ms + 1, kTimeMax, End::kLow) : std::nullopt);
+    if (open) buckets.finish(needs_neighbours ? nearest(query_.to_ms + 1, kTimeMax, End::kLow) : std::nullopt);
     if (buckets.too_many_empty())
       call_.refuse("ERR TSDB: EMPTY would make more than 5000000 buckets; use COUNT, larger buckets or less time");
     hand_over();
@@ -125,6 +126,7 @@ class QueryRun {
   std::pair<uint64_t, uint64_t> find_last_buckets() {
     std::pair<uint64_t, uint64_t> found{query_.from_ms, 0};
     if (query_.count > kTimeMax) return found;
+    if (query_.empty) return find_last_buckets_with_empty_ones();
     std::optional<uint64_t> start_ms;  // of the earliest wanted bucket so far
     uint64_t left = query_.count;
     scan_passing(query_.from_ms, query_.to_ms, End::kHigh, [&](std::span<const Sample> piece) {
@@ -136,13 +138,22 @@ class QueryRun {
         }
         start_ms = bucket_of(sample.ms, query_.bucket_ms, query_.align_ms).start_ms;
         --left;
-        if (!query_.empty) continue;
-        if (left > *start_ms / query_.bucket_ms) return false;  // all buckets are wanted
-        *start_ms -= std::exchange(left, 0) * query_.bucket_ms;
       }
       return true;
     });
     return found;
+  }
+
+  std::pair<uint64_t, uint64_t> find_last_buckets_with_empty_ones() {
+    std::optional<Sample> last = nearest(query_.to_ms + 1, kTimeMax, End::kLow);
+    if (!last) last = nearest(query_.from_ms, query_.to_ms, End::kHigh);
+    const uint64_t last_ms = last ? std::min(last->ms, query_.to_ms) : 0;
+    const uint64_t start_ms = bucket_of(last_ms, query_.bucket_ms, query_.align_ms).start_ms;
+    if (query_.count - 1 > start_ms / query_.bucket_ms) return {query_.from_ms, 0};  // All buckets are wanted.
+    const uint64_t wanted_from_ms = start_ms - (query_.count - 1) * query_.bucket_ms;
+    const std::optional<Sample> before =
+        wanted_from_ms > query_.from_ms ? nearest(query_.from_ms, wanted_from_ms - 1, End::kHigh) : std::nullopt;
+    return {before ? before->ms : query_.from_ms, wanted_from_ms};
   }
 
   const QuerySource& source_;
@@ -150,15 +161,46 @@ class QueryRun {
   Call& call_;
   const bool skips_nan_;
 };
+
+// Runs the query once for each aggregator, and joins the buckets. A bucket in which all samples are NaN exists only for
+// the aggregators that count those.
+void run_each_aggregator(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
+  Call& call = source.series.call();
+  std::vector<Samples> columns;
+  Query single = query;
+  for (const Aggregator aggregator : query.aggregators) {
+    single.aggregators = {aggregator};
+    QueryRun(source, single).run([&column = columns.emplace_back(), &call](std::span<const Sample> piece) {
+      column.insert(column.end(), piece.begin(), piece.end());
+      return call.hold(piece.size_bytes());
+    });
+  }
+  std::vector<std::span<const Sample>> rests(columns.begin(), columns.end());
+  Samples results;
+  for (uint64_t left = query.count; left > 0 && call.ok(); --left) {
+    std::optional<uint64_t> ms;
+    for (const std::span<const Sample> rest : rests) {
+      if (!rest.empty() && (!ms || (query.reverse ? rest[0].ms > *ms : rest[0].ms < *ms))) ms = rest[0].ms;
+    }
+    if (!ms) break;
+    for (size_t i = 0; i < rests.size(); ++i) {
+      const bool has_bucket = !rests[i].empty() && rests[i][0].ms == *ms;
+      results.push_back({*ms, has_bucket ? rests[i][0].value : value_of_nothing(query.aggregators[i])});
+      if (has_bucket) rests[i] = rests[i].subspan(1);
+    }
+    if (results.size() >= kResultsAtOnce && !visit(std::exchange(results, {}))) return;
+  }
+  if (!results.empty() && call.ok()) visit(results);
+}
 }  // namespace
 
 void run_query(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
-  QueryRun(source, query).run(visit);
+  query.aggregators.size() > 1 ? run_each_aggregator(source, query, visit) : QueryRun(source, query).run(visit);
 }
 
 std::optional<Sample> nearest_number(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
   Query numbers;
-  numbers.aggregator = Aggregator::kTwa;
+  numbers.aggregators = {Aggregator::kTwa};
   const QuerySource source{series};
   return QueryRun(source, numbers).nearest(from_ms, to_ms, from);
 }

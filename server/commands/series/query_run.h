@@ -11,7 +11,7 @@ struct QuerySource {
   std::optional<Sample> latest = {};  // This sample is taken as following the stored ones.
 };
 
-// `visit` gets the result in its order, in pieces.
+// `visit` gets the results in their order, in pieces. No piece ends within a result (Query::values_per_result).
 void run_query(const QuerySource& source, const Query& query, const Series::Pieces& visit);
 // The first sample from one end of an interval that is no NaN.
 std::optional<Sample> nearest_number(Series& series, uint64_t from_ms, uint64_t to_ms, End from);

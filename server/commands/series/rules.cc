@@ -96,7 +96,7 @@ void drop_ended_rules(Series& source) {
 // Computes the buckets that have the times from `first_ms` to `last_ms`.
 Samples compute_buckets(Series& source, const Rule& rule, uint64_t seen_ms, uint64_t first_ms, uint64_t last_ms) {
   Query query;
-  query.aggregator = rule.aggregator;
+  query.aggregators = {rule.aggregator};
   query.bucket_ms = rule.bucket_ms;
   query.align_ms = rule.align_ms;
   query.from_ms = rule.bucket(first_ms).start_ms;

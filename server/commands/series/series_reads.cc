@@ -9,19 +9,30 @@
 namespace cairn::server::series {
 namespace {
 
+// TS.GET and TS.INFO have one option each. Returns whether it is given, or nothing after answering an error.
+std::optional<bool> has_only_option(Call& call, Syntax syntax) {
+  OptionReader options(call.argv.subspan(2), options_of(syntax));
+  bool given = false;
+  while (options.next()) given = true;
+  if (options.error().empty()) return given;
+  call.reply.error(error_of(options));
+  return std::nullopt;
+}
+
 void answer_range(Call& call, bool reverse) {
   Query query;
   query.reverse = reverse;
-  if (const std::string_view error = parse_query(call.argv.subspan(2), query); !error.empty())
+  if (const std::string error = parse_query(call.argv.subspan(2), query); !error.empty())
     return call.reply.error(error);
+  if (query.aggregators.size() > 1 && !allows_option(call.ctx, kDocumentsLevel, kSeveralAggregators)) return;
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
   const size_t start = call.reply.size();
   size_t count = 0;
   const QuerySource source{series, series.visible_from_ms(), query.latest ? open_bucket_of(series) : std::nullopt};
   run_query(source, query, [&](std::span<const Sample> piece) {
-    for (const Sample& sample : piece) write_sample(call.reply, sample);
-    count += piece.size();
+    write_results(call.reply, query, piece);
+    count += piece.size() / query.values_per_result();
     if (!call.reply.has_room(0)) call.refuse(kReplyTooLong);
     return call.ok();
   });
@@ -164,11 +175,11 @@ class InfoReply {
 }  // namespace
 
 void run_get(Call& call) {
-  const bool latest = call.is(2, "LATEST");
-  if (call.argv.size() > (latest ? 3 : 2)) return call.reply.error("ERR TSDB: unknown option");
+  const std::optional<bool> latest = has_only_option(call, Syntax::kGet);
+  if (!latest) return;
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
-  std::optional<Sample> sample = latest ? open_bucket_of(series) : std::nullopt;
+  std::optional<Sample> sample = *latest ? open_bucket_of(series) : std::nullopt;
   if (!sample) sample = series.newest();
   sample ? write_sample(call.reply, *sample) : call.reply.array(0);
 }
@@ -177,10 +188,10 @@ void run_range(Call& call) { answer_range(call, false); }
 void run_revrange(Call& call) { answer_range(call, true); }
 
 void run_info(Call& call) {
-  const bool debug = call.is(2, "DEBUG");
-  if (call.argv.size() > (debug ? 3 : 2)) return call.reply.error("ERR TSDB: unknown option");
+  const std::optional<bool> debug = has_only_option(call, Syntax::kInfo);
+  if (!debug) return;
   Series series(call, call.argv[1]);
-  if (series.usable()) InfoReply(series).write(debug);
+  if (series.usable()) InfoReply(series).write(*debug);
 }
 
 }  // namespace cairn::server::series

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/assert.h"
 #include "base/key_place.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/series/series_commands.h"
@@ -20,16 +21,16 @@ std::optional<Enum> word_among(const std::array<std::string_view, kCount>& names
 // The options of TS.CREATE, and those that single commands have besides.
 class OptionWords {
  public:
-  enum class Of : uint8_t { kCreate, kAlter, kAdd, kIncrement };
-
-  OptionWords(Call& call, Of command) : call_(call), command_(command) {}
+  // The options begin at the argument `from`.
+  OptionWords(Call& call, Syntax command, size_t from)
+      : call_(call), command_(command), words_(call.argv.subspan(from), options_of(command)) {}
 
   // False: an error was answered.
-  bool parse(size_t from) {
-    for (at_ = from; at_ < call_.argv.size();) {
-      if (const std::string_view error = option(take()); !error.empty()) return call_.reject(error);
+  bool parse() {
+    while (words_.next()) {
+      if (const std::string_view error = option(); !error.empty()) return call_.reject(error);
     }
-    return true;
+    return words_.error().empty() || call_.reject(error_of(words_));
   }
   void create(Series& series) {
     Settings settings;
@@ -47,57 +48,66 @@ class OptionWords {
   std::string_view time = "*";
 
  private:
-  std::string_view word_at(size_t at) const { return at < call_.argv.size() ? call_.argv[at] : ""; }
-  std::string_view take() { return word_at(at_++); }
-
-  std::string_view option(std::string_view word) {
-    const auto is = [&](std::string_view name) { return equals_ignoring_case(word, name); };
-    if (is("LABELS")) return labels();
-    if (is("RETENTION")) return parse_time(take(), options.retention_ms) ? "" : "ERR TSDB: Couldn't parse RETENTION";
-    if (is("DUPLICATE_POLICY")) return policy(options.policy);
-    if (is("ON_DUPLICATE") && command_ == Of::kAdd) return policy(on_duplicate.emplace());
-    if (is("ENCODING")) return packing(take());
-    if (is("UNCOMPRESSED") || is("COMPRESSED")) return packing(word);
-    if (is("IGNORE")) {
-      const bool valid = parse_time(take(), options.ignore_ms) && parse_value(take(), options.ignore_value);
+  std::string_view option() {
+    if (words_.is("LABELS")) return labels();
+    if (words_.is("RETENTION"))
+      return parse_time(words_.value(), options.retention_ms) ? "" : "ERR TSDB: Couldn't parse RETENTION";
+    if (words_.is("DUPLICATE_POLICY")) return policy(options.policy);
+    if (words_.is("ON_DUPLICATE")) return policy(on_duplicate.emplace());
+    if (words_.is("ENCODING")) return packing(words_.value());
+    if (words_.is("COMPRESSED")) return packing("COMPRESSED");
+    if (words_.is("UNCOMPRESSED")) return packing("UNCOMPRESSED");
+    if (words_.is("IGNORE")) {
+      const bool valid =
+          parse_time(words_.value(0), options.ignore_ms) && parse_value(words_.value(1), options.ignore_value);
       return valid && options.ignore_value >= 0 ? "" : "ERR TSDB: IGNORE needs two numbers that are not negative";
     }
-    if (is("CHUNK_SIZE")) {
+    if (words_.is("CHUNK_SIZE")) {
       uint64_t& bytes = chunk_size_.emplace();
-      const bool valid = parse_time(take(), bytes) && is_chunk_size(bytes);
+      const bool valid = parse_time(words_.value(), bytes) && is_chunk_size(bytes);
       return valid ? "" : "ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]";
     }
-    if (!is("TIMESTAMP") || command_ != Of::kIncrement) return "ERR TSDB: unknown option";
-    time = take();
+    CAIRN_ASSERT(words_.is("TIMESTAMP"));
+    time = words_.value();
     return {};
   }
 
-  std::string_view policy(Policy& target) {
-    const auto named = word_among<Policy>(kPolicyNames, take());
+  std::string_view policy(Policy& target) const {
+    const auto named = word_among<Policy>(kPolicyNames, words_.value());
     target = named.value_or(target);
     return named ? "" : "ERR TSDB: Unknown DUPLICATE_POLICY";
   }
 
   std::string_view packing(std::string_view word) {
-    if (command_ == Of::kAlter) return "ERR TSDB: the ENCODING of a series cannot be changed";
+    if (command_ == Syntax::kAlter) return "ERR TSDB: the ENCODING of a series cannot be changed";
     const auto named = word_among<Packing>(kPackingNames, word);
     options.packing = named.value_or(options.packing);
     return named ? "" : "ERR TSDB: unknown ENCODING parameter";
   }
 
-  // Client libraries send these two options behind the labels.
+  // The labels end at the word of an option in upper case.
   bool labels_end() const {
+    if (words_.rest().empty()) return true;
+    const OptionSpec* option = words_.find(words_.rest()[0]);
+    if (option == nullptr || option->word != words_.rest()[0]) return false;
+    return call_.ctx.rows.level >= kDocumentsLevel || older_builds_see_option(words_.rest());
+  }
+
+  // Below kDocumentsLevel, all leaders must make the same labels of a command.
+  static bool older_builds_see_option(Argv words) {
     uint64_t ms = 0;
     double value = 0;
-    if (word_at(at_) == "IGNORE") return parse_time(word_at(at_ + 1), ms) && parse_value(word_at(at_ + 2), value);
-    return at_ >= call_.argv.size() || (command_ == Of::kAdd && word_at(at_) == "ON_DUPLICATE" &&
-                                        word_among<Policy>(kPolicyNames, word_at(at_ + 1)));
+    if (words[0] == "IGNORE") return words.size() > 2 && parse_time(words[1], ms) && parse_value(words[2], value);
+    return words[0] == "ON_DUPLICATE" && words.size() > 1 && word_among<Policy>(kPolicyNames, words[1]);
   }
 
   std::string_view labels() {
+    if (labels_) return "ERR TSDB: LABELS is given twice";
     Labels& labels = labels_.emplace();
     for (size_t bytes = 0; !labels_end();) {
-      const std::string_view name = take(), value = take();
+      if (words_.rest().size() == 1)
+        return call_.ctx.rows.keep("ERR TSDB: unknown option, or a label without a value: " + cited(words_.rest()[0]));
+      const std::string_view name = words_.take(1)[0], value = words_.take(1)[0];
       bytes += name.size() + value.size();
       if (labels.size() == kLabelsMax || bytes > kLabelsBytesMax)
         return "ERR TSDB: a series has at most 256 labels of 65536 bytes";
@@ -110,8 +120,8 @@ class OptionWords {
   }
 
   Call& call_;
-  const Of command_;
-  size_t at_ = 0;
+  const Syntax command_;
+  OptionReader words_;
   std::optional<uint64_t> chunk_size_;
   std::optional<Labels> labels_;
 };
@@ -152,9 +162,9 @@ bool find_or_create(Series& series, OptionWords& words) {
 }
 
 void increment(Call& call, bool down) {
-  OptionWords words(call, OptionWords::Of::kIncrement);
+  OptionWords words(call, Syntax::kIncrement, 3);
   Sample sample;
-  if (!words.parse(3)) return;
+  if (!words.parse()) return;
   const std::string_view error = parse_sample(call, words.time, call.argv[2], sample);
   if (!error.empty() || std::isnan(sample.value)) return call.reply.error(error.empty() ? kInvalidValue : error);
   Series series(call, call.argv[1]);
@@ -185,15 +195,27 @@ void add_triples(Series& series, Argv triples) {
   series.save();
 }
 
-// Returns the error; empty: none.
-std::string_view parse_rule(const Call& call, Rule& rule) {
-  const bool has_since = call.argv.size() == 9 && call.is(7, "SINCE");
-  if (!call.is(3, "AGGREGATION") || (call.argv.size() > 7 && !has_since)) return "ERR TSDB: Couldn't parse AGGREGATION";
-  const std::string_view error = parse_aggregation(call.argv.subspan(4), rule.aggregator, rule.bucket_ms);
-  if (!error.empty()) return error;
-  if (has_since && !parse_time(call.argv[8], rule.since_ms)) return "ERR TSDB: Couldn't parse SINCE";
-  if (call.argv.size() >= 7 && !parse_time(call.argv[6], rule.align_ms))
-    return "ERR TSDB: Couldn't parse alignTimestamp";
+// The time of the alignment has no word in front, and follows the arguments of AGGREGATION.
+std::string_view parse_rule_aggregation(OptionReader& options, Rule& rule) {
+  const std::string_view error = parse_aggregation(options.value(0), options.value(1), rule.aggregator, rule.bucket_ms);
+  const std::string_view next = options.rest().empty() ? "" : options.rest()[0];
+  if (!error.empty() || next.find_first_of("+-0123456789") != 0) return error;
+  return parse_time(options.take(1)[0], rule.align_ms) ? "" : "ERR TSDB: Couldn't parse alignTimestamp";
+}
+
+// Returns the error; empty: none. Without SINCE, the rule's `since_ms` is above every time.
+std::string parse_rule(const Call& call, Rule& rule) {
+  OptionReader options(call.argv.subspan(3), options_of(Syntax::kRule));
+  rule.since_ms = UINT64_MAX;
+  bool aggregates = false;
+  while (options.next()) {
+    if (options.is("SINCE") && !parse_time(options.value(), rule.since_ms)) return "ERR TSDB: Couldn't parse SINCE";
+    if (!options.is("AGGREGATION")) continue;
+    aggregates = true;
+    if (const std::string_view error = parse_rule_aggregation(options, rule); !error.empty()) return std::string(error);
+  }
+  if (!options.error().empty()) return error_of(options);
+  if (!aggregates) return "ERR TSDB: Couldn't parse AGGREGATION";
   if (call.argv[1] == call.argv[2]) return "ERR TSDB: the source key and destination key should be different";
   // A range of such a keyspace may be split between any two keys.
   if (is_ordered(call.ctx.keyspace)) return "ERR TSDB: an ordered keyspace has no rules";
@@ -203,8 +225,8 @@ std::string_view parse_rule(const Call& call, Rule& rule) {
 }  // namespace
 
 void run_create(Call& call) {
-  OptionWords words(call, OptionWords::Of::kCreate);
-  if (!words.parse(2)) return;
+  OptionWords words(call, Syntax::kCreate, 2);
+  if (!words.parse()) return;
   Series series(call, call.argv[1]);
   if (!call.ok()) return;
   if (series.exists()) return call.reply.error("ERR TSDB: key already exists");
@@ -216,9 +238,9 @@ void run_create(Call& call) {
 
 void run_alter(Call& call) {
   Series series(call, call.argv[1]);
-  OptionWords words(call, OptionWords::Of::kAlter);
+  OptionWords words(call, Syntax::kAlter, 2);
   words.options = series.head().options;
-  if (!call.ok() || !words.parse(2) || !series.usable()) return;
+  if (!call.ok() || !words.parse() || !series.usable()) return;
   change_options(series, words.options);
   if (words.names_settings()) words.apply(series.change_settings());
   series.save();
@@ -230,8 +252,8 @@ void run_add(Call& call) {
   Sample sample;
   if (const auto error = parse_sample(call, call.argv[2], call.argv[3], sample); !error.empty())
     return call.reply.error(error);
-  OptionWords words(call, OptionWords::Of::kAdd);
-  if (!words.parse(4)) return;
+  OptionWords words(call, Syntax::kAdd, 4);
+  if (!words.parse()) return;
   Series series(call, call.argv[1]);
   if (!find_or_create(series, words) ||
       !add_and_answer(series, sample, words.on_duplicate.value_or(series.head().options.policy)))
@@ -271,7 +293,7 @@ void run_del(Call& call) {
 void run_createrule(Call& call) {
   if (!may_share_rule(call.ctx, call.argv[1], call.argv[2])) return call.reply.error(kRuleApart);
   Rule rule;
-  if (const std::string_view error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
+  if (const std::string error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
   Series source(call, call.argv[1]), destination(call, call.argv[2]);
   if (!source.usable() || !destination.usable()) return;
   if (living_source(source)) return call.reply.error("ERR TSDB: the source key already has a source rule");
@@ -282,7 +304,7 @@ void run_createrule(Call& call) {
   if (rules.size() == kRulesMax) return call.reply.error("ERR TSDB: a series has at most 64 rules");
   const std::optional<Sample>& newest = source.head().newest;
   const uint64_t next_ms = newest ? newest->ms + 1 : 0;
-  rule.since_ms = call.argv.size() > 7 ? std::min(rule.since_ms, next_ms) : next_ms;
+  rule.since_ms = std::min(rule.since_ms, next_ms);
   // The source may have lost the samples that RETENTION hides, as after a restore. A closed bucket is left alone then.
   const uint64_t retained_ms = source.retained_from_ms(), cut_end_ms = rule.bucket(retained_ms).end_ms;
   if (rule.is_cut_at(retained_ms) && cut_end_ms < next_ms) rule.since_ms = cut_end_ms;

@@ -1,76 +1,100 @@
 #include "server/commands/series/search/search.h"
 
 #include <algorithm>
-#include <array>
 
 #include "server/commands/transaction.h"
 
 namespace cairn::server::series {
 namespace {
 constexpr size_t kSelectedLabelsMax = 50;
-constexpr std::array<std::string_view, 11> kOptionWords{"LATEST", "FILTER_BY_TS", "FILTER_BY_VALUE", "COUNT",
-                                                        "ALIGN",  "GROUPBY",      "AGGREGATION",     "BUCKETTIMESTAMP",
-                                                        "EMPTY",  "WITHLABELS",   "SELECTED_LABELS"};
 
-bool is_option_word(std::string_view word) {
-  return std::ranges::any_of(kOptionWords, [&](std::string_view option) { return equals_ignoring_case(word, option); });
-}
+// Parses the words behind the name of TS.MGET, TS.MRANGE or TS.MREVRANGE. Each function returns an error, or nothing.
+class SeriesSearchParser {
+ public:
+  SeriesSearchParser(Argv words, Search& search, ReplyShape& shape)
+      : search_(search),
+        shape_(shape),
+        bounds_(words.first(search.reading.kind == Reading::Kind::kSamples ? 2 : 0)),
+        options_(words.subspan(bounds_.size()), options_of(bounds_.empty() ? Syntax::kMultiGet : Syntax::kMultiRange)),
+        query_(shape.query) {}
 
-size_t place_of_word(Argv words, std::string_view upper) {
-  const auto found =
-      std::ranges::find_if(words, [&](std::string_view word) { return equals_ignoring_case(word, upper); });
-  return static_cast<size_t>(found - words.begin());
-}
-
-// `others` gets all words but the names behind SELECTED_LABELS.
-std::string_view parse_label_options(Argv options, ReplyShape& shape, std::vector<std::string_view>& others) {
-  for (size_t at = 0; at < options.size();) {
-    const std::string_view word = others.emplace_back(options[at++]);
-    if (equals_ignoring_case(word, "GROUPBY")) return "ERR TSDB: GROUPBY should always come after filter";
-    if (equals_ignoring_case(word, "WITHLABELS")) shape.with_labels = true;
-    if (!equals_ignoring_case(word, "SELECTED_LABELS")) continue;
-    shape.selected_labels.clear();
-    while (at < options.size() && !is_option_word(options[at])) shape.selected_labels.emplace_back(options[at++]);
-    if (shape.selected_labels.empty()) return "ERR TSDB: SELECTED_LABELS should have at least 1 parameter";
-    if (shape.selected_labels.size() > kSelectedLabelsMax) return "ERR TSDB: reached max size for SELECTED_LABELS";
+  std::string parse() {
+    search_.reading.query.assign(bounds_.begin(), bounds_.end());
+    std::string error(bounds_.empty() ? "" : query_.take_bounds(bounds_[0], bounds_[1]));
+    for (Argv before = options_.rest(); error.empty() && options_.next(); before = options_.rest())
+      error = take_option(before);
+    if (error.empty()) error = error_of(options_);
+    return error.empty() ? std::string(finish()) : error;
   }
-  const bool both = shape.with_labels && !shape.selected_labels.empty();
-  return both ? "ERR TSDB: cannot accept WITHLABELS and SELECTED_LABELS together" : "";
-}
 
-// `words` begin with GROUPBY.
-std::string_view parse_grouping(Argv words, ReplyShape& shape) {
-  if (words.size() != 4 || !equals_ignoring_case(words[2], "REDUCE"))
-    return "ERR TSDB: the command must end with GROUPBY label REDUCE reducer";
-  const std::optional<Aggregator> reducer = aggregator_named(words[3]);
-  if (!reducer || reducer == Aggregator::kFirst || reducer == Aggregator::kLast || reducer == Aggregator::kTwa)
-    return "ERR TSDB: invalid reducer type";
-  shape.grouping = {std::string(words[1]), *reducer};
-  return {};
-}
+ private:
+  // `words` begin with the option.
+  std::string take_option(Argv words) {
+    if (options_.is("GROUPBY")) return take_grouping();
+    if (options_.is("FILTER")) {
+      take_filters();
+    } else if (options_.is("SELECTED_LABELS")) {
+      return std::string(take_selected_labels());
+    } else if (options_.is("WITHLABELS")) {
+      shape_.with_labels = true;
+    } else if (options_.is("EXCLUDEEMPTY")) {
+      search_.reading.skips_empty = true;
+    } else {
+      const std::string_view error = query_.take_option(options_);
+      const Argv taken = words.first(words.size() - options_.rest().size());
+      if (!bounds_.empty()) search_.reading.query.insert(search_.reading.query.end(), taken.begin(), taken.end());
+      return std::string(error);
+    }
+    return {};
+  }
 
-// `words` are those behind the name of TS.MGET, or all but the name of TS.MRANGE.
-std::string_view parse_options_and_filters(Argv words, Search& search, ReplyShape& shape) {
-  Reading& reading = search.reading;
-  const bool ranges = reading.kind == Reading::Kind::kSamples;
-  std::vector<std::string_view> others(words.begin(), words.begin() + (ranges ? 2 : 0));
-  words = words.subspan(others.size());
-  const size_t filter_at = place_of_word(words, "FILTER");
-  if (filter_at == words.size()) return "ERR TSDB: missing FILTER argument";
-  std::string_view error = parse_label_options(words.first(filter_at), shape, others);
-  if (error.empty() && ranges) error = parse_query(others, shape.query);
-  const Argv rest = words.subspan(filter_at + 1);
-  const size_t group_at = ranges ? place_of_word(rest, "GROUPBY") : rest.size();
-  if (error.empty()) error = parse_filters(rest.first(group_at), search.matchers);
-  if (error.empty() && group_at < rest.size()) error = parse_grouping(rest.subspan(group_at), shape);
+  // Every filter has an equals sign, and no option has one.
+  void take_filters() {
+    has_filter_ = true;
+    while (!options_.rest().empty() && options_.rest()[0].contains('=')) filters_.push_back(options_.take(1)[0]);
+  }
 
-  shape.query.reverse = reading.reverse;
-  if (ranges) reading.query.assign(others.begin(), others.end());
-  reading.latest = place_of_word(others, "LATEST") < others.size();
-  reading.all_labels = shape.with_labels && !shape.grouping;
-  reading.labels = shape.grouping ? std::vector{shape.grouping->label} : shape.selected_labels;
-  return error;
-}
+  std::string_view take_selected_labels() {
+    shape_.selected_labels.clear();
+    while (!options_.rest().empty() && options_.find(options_.rest()[0]) == nullptr)
+      shape_.selected_labels.emplace_back(options_.take(1)[0]);
+    if (shape_.selected_labels.empty()) return "ERR TSDB: SELECTED_LABELS should have at least 1 parameter";
+    return shape_.selected_labels.size() > kSelectedLabelsMax ? "ERR TSDB: reached max size for SELECTED_LABELS" : "";
+  }
+
+  std::string take_grouping() {
+    if (!has_filter_) return "ERR TSDB: GROUPBY should always come after filter";
+    if (!equals_ignoring_case(options_.value(1), "REDUCE"))
+      return "ERR TSDB: GROUPBY label needs REDUCE behind it, and not " + cited(options_.value(1));
+    const std::optional<Aggregator> reducer = aggregator_named(options_.value(2));
+    if (!reducer || reducer == Aggregator::kFirst || reducer == Aggregator::kLast || reducer == Aggregator::kTwa)
+      return "ERR TSDB: invalid reducer type";
+    shape_.grouping = {std::string(options_.value(0)), *reducer};
+    return {};
+  }
+
+  std::string_view finish() {
+    if (!has_filter_) return "ERR TSDB: missing FILTER argument";
+    if (shape_.with_labels && !shape_.selected_labels.empty())
+      return "ERR TSDB: cannot accept WITHLABELS and SELECTED_LABELS together";
+    if (shape_.grouping && shape_.query.aggregators.size() > 1) return "ERR TSDB: GROUPBY takes only one aggregator";
+    Reading& reading = search_.reading;
+    shape_.query.reverse = reading.reverse;
+    reading.latest = shape_.query.latest;
+    reading.all_labels = shape_.with_labels && !shape_.grouping;
+    reading.labels = shape_.grouping ? std::vector{shape_.grouping->label} : shape_.selected_labels;
+    const std::string_view error = query_.finish();
+    return error.empty() ? parse_filters(filters_, search_.matchers) : error;
+  }
+
+  Search& search_;
+  ReplyShape& shape_;
+  const Argv bounds_;  // from and to; TS.MGET has none.
+  OptionReader options_;
+  QueryParser query_;
+  std::vector<std::string_view> filters_;
+  bool has_filter_ = false;
+};
 
 }  // namespace
 
@@ -94,15 +118,16 @@ std::optional<Reading> Reading::decode(std::string_view bytes) {
   return in.ok() && reading.kind <= Kind::kSamples && has_times ? std::optional(std::move(reading)) : std::nullopt;
 }
 
-std::string_view parse_search(Argv argv, Search& search, ReplyShape& shape) {
+std::string parse_search(Argv argv, Search& search, ReplyShape& shape) {
   size_t bytes = 0;
   for (const std::string_view word : argv) bytes += std::max<size_t>(word.size(), 1);
-  if (bytes > kSearchBytesMax) return kSearchTooLarge;
-  if (equals_ignoring_case(argv[0], "TS.QUERYINDEX")) return parse_filters(argv.subspan(1), search.matchers);
+  if (bytes > kSearchBytesMax) return std::string(kSearchTooLarge);
+  if (equals_ignoring_case(argv[0], "TS.QUERYINDEX"))
+    return std::string(parse_filters(argv.subspan(1), search.matchers));
   shape.kind = equals_ignoring_case(argv[0], "TS.MGET") ? Reading::Kind::kNewest : Reading::Kind::kSamples;
   search.reading.kind = shape.kind;
   search.reading.reverse = equals_ignoring_case(argv[0], "TS.MREVRANGE");
-  return parse_options_and_filters(argv.subspan(1), search, shape);
+  return SeriesSearchParser(argv.subspan(1), search, shape).parse();
 }
 
 }  // namespace cairn::server::series

@@ -44,6 +44,6 @@ struct ReplyShape {
 };
 
 // `argv` is one of kSearchCommands, with its arity. The result is the error; empty: there is none.
-std::string_view parse_search(Argv argv, Search& search, ReplyShape& shape);
+std::string parse_search(Argv argv, Search& search, ReplyShape& shape);
 
 }  // namespace cairn::server::series

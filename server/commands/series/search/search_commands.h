@@ -17,7 +17,7 @@ inline constexpr std::string_view kMultiRangeArguments =
     "[aggregation={[ALIGN align] AGGREGATION aggregator=(AVG|SUM|MIN|MAX|RANGE|COUNT|FIRST|LAST|std-p='STD.P'|"
     "std-s='STD.S'|var-p='VAR.P'|var-s='VAR.S'|TWA|COUNTNAN|COUNTALL) bucket-duration:int "
     "[BUCKETTIMESTAMP bucket-timestamp=(START|MID|END)] [EMPTY]}] [labels=(WITHLABELS|SELECTED_LABELS label...)] "
-    "FILTER filter... [groupby={GROUPBY label REDUCE reducer=(AVG|SUM|MIN|MAX|RANGE|COUNT|std-p='STD.P'|"
+    "[EXCLUDEEMPTY] FILTER filter... [groupby={GROUPBY label REDUCE reducer=(AVG|SUM|MIN|MAX|RANGE|COUNT|std-p='STD.P'|"
     "std-s='STD.S'|var-p='VAR.P'|var-s='VAR.S'|COUNTNAN|COUNTALL)}]";
 inline constexpr std::string_view kSearchDiffers =
     "Not one moment, and not in MULTI or scripts. [Queries](series-queries.md)";

@@ -58,9 +58,10 @@ class SearchReply {
     Samples samples;
     append_unpacked(samples, series.samples);
     if (newest) return samples.empty() ? reply_.array(0) : write_sample(reply_, samples[0]);
-    const std::optional<Aggregator> aggregator = shape_.query.aggregator;
-    if (resp3_) begin_list("aggregators", aggregator ? 1 : 0);
-    if (resp3_ && aggregator) reply_.bulk(to_string(*aggregator));
+    if (resp3_) {
+      begin_list("aggregators", shape_.query.aggregators.size());
+      for (const Aggregator aggregator : shape_.query.aggregators) reply_.bulk(to_string(aggregator));
+    }
     write_samples(samples);
   }
 
@@ -123,8 +124,8 @@ class SearchReply {
   }
 
   void write_samples(const Samples& samples) {
-    reply_.array(samples.size());
-    for (size_t i = 0; i < samples.size() && reply_.has_room(0); ++i) write_sample(reply_, samples[i]);
+    reply_.array(samples.size() / shape_.query.values_per_result());
+    write_results(reply_, shape_.query, samples);
   }
 
   const ReplyShape& shape_;

@@ -196,6 +196,24 @@ TEST_CASE("series: twa and EMPTY at their limits", "[series]") {
   CHECK(run("TS.REVRANGE s - + AGGREGATION sum 1 EMPTY COUNT 2") == "9223372036854775807 1 9223372036854775806 0");
 }
 
+TEST_CASE("series: EMPTY reaches to the ends of the interval if samples lie beyond them", "[series]") {
+  SeriesClient run;
+  run("TS.CREATE s");
+  run("TS.MADD s 10 20 s 90 24");
+  CHECK(run("TS.RANGE s 30 59 AGGREGATION last 10 EMPTY") == "30 20 40 20 50 20");
+  CHECK(run("TS.REVRANGE s 30 59 AGGREGATION twa 10 EMPTY COUNT 2") == "50 22.225 40 21.75");
+  CHECK(run("TS.RANGE s 0 39 AGGREGATION count,max 10 EMPTY") == "10 1 20 20 0 NaN 30 0 NaN");
+  CHECK(run("TS.RANGE s 91 200 AGGREGATION sum 10 EMPTY").empty());
+}
+
+TEST_CASE("series: the mean of finite samples is finite", "[series]") {
+  SeriesClient run;
+  run("TS.CREATE s");
+  run("TS.MADD s 0 1.5e308 s 2 1.5e308 s 8 1.5e308 s 10 -1.5e308 s 40 1.5e308");
+  CHECK(run("TS.RANGE s 0 2 AGGREGATION avg,twa,sum 10") == "0 1.5E308 1.5E308 Infinity");
+  CHECK(!run("TS.RANGE s - + AGGREGATION avg,twa 10 EMPTY").contains("Infinity"));
+}
+
 TEST_CASE("series: RETENTION frees blocks, and a time far ahead can be taken back", "[series]") {
   SeriesClient run(2);
   run("TS.CREATE s RETENTION 50");
@@ -318,7 +336,7 @@ TEST_CASE("series: it is a key like any other", "[series]") {
   }
   std::string foreign("\x07\x81\x4d\x20\xc1\xf9\x36\x0f\x10\x08");
   rdb::put_footer(foreign, 9);
-  CHECK(run.h({"RESTORE", "f", "0", foreign}).contains("RedisTimeSeries"));
+  CHECK(run.h({"RESTORE", "f", "0", foreign}).starts_with("-ERR Bad data format"));
   run.rows.now += 50;
   run("SET s text");
   CHECK(run("TS.ADD s 1 1") == "-ERR TSDB: the key is not a TSDB key");
