@@ -21,6 +21,7 @@ using protozero::pbf_writer;
 
 constexpr size_t kUnpackedBytesMax = size_t{32} << 20;
 constexpr size_t kSeriesMax = 100'000, kSamplesMax = 1'000'000, kQueriesMax = 16;  // of one request
+constexpr size_t kSymbolsMax = 1'000'000;
 
 // A field is known by its number and its type on the wire.
 constexpr uint32_t nested(uint32_t field) { return protozero::tag_and_type(field, pbf_wire_type::length_delimited); }
@@ -49,13 +50,17 @@ Result<T> decode_body(std::string_view body, Decode decode) {
 // A sender may name a series once for each of its samples. They all join one parcel.
 class WriteDecoder {
  public:
+  explicit WriteDecoder(WriteVersion version) : has_symbols_(version == WriteVersion::kTwo) {}
+
   Result<WriteRequest> decode(pbf_reader in) {
+    if (has_symbols_) CAIRN_TRY_VOID(take_symbols(in));
     while (in.next()) {
-      if (in.tag_and_type() != nested(1)) {
-        skip(in);
+      if (in.tag_and_type() != nested(has_symbols_ ? 5 : 1)) {
+        skip(in, !has_symbols_);
         continue;
       }
       take_series(in.get_message());
+      if (!fault_.empty()) return wrong(std::string(fault_));
       if (request_.samples > kSamplesMax || request_.sample_batches.size() > kSeriesMax)
         return wrong("a request takes at most 1000000 samples of 100000 series");
     }
@@ -66,21 +71,53 @@ class WriteDecoder {
  private:
   using LabelView = std::pair<std::string_view, std::string_view>;
 
-  void skip(pbf_reader& in) {
+  void skip(pbf_reader& in, bool counts) {
     in.skip();
-    ++request_.skipped;
+    if (counts) ++request_.skipped;
+  }
+
+  // The symbols may stand behind the series. A message of version 1 would look empty, so its field is refused.
+  Result<void> take_symbols(pbf_reader in) {
+    while (in.next()) {
+      if (in.tag() == 1) return wrong("the body is of version 1, and its Content-Type of version 2");
+      in.tag_and_type() == nested(4) ? symbols_.push_back(text_of(in)) : in.skip();
+      if (symbols_.size() > kSymbolsMax) return wrong("a request takes at most 1000000 symbols");
+    }
+    return {};
+  }
+
+  // The references name the name and the value of each label in turn.
+  void take_reference(uint64_t reference) {
+    if (reference >= symbols_.size()) return void(fault_ = "a label refers to a symbol that the request lacks");
+    const std::string_view symbol = symbols_[reference];
+    label_bytes_ += symbol.size();
+    if (label_bytes_ > kUnpackedBytesMax)
+      fault_ = "the labels of a request take at most 32 MiB when they are spelled out";
+    if (open_name_) add_label({*open_name_, symbol});
+    open_name_ = open_name_ ? std::nullopt : std::optional(symbol);
+  }
+
+  void add_label(const LabelView& label) {
+    if (!label.second.empty() && labels_.size() <= series::kLabelsMax) labels_.push_back(label);
   }
 
   void take_series(pbf_reader in) {
     labels_.clear();
     samples_.clear();
     while (in.next() && request_.samples <= kSamplesMax) {
-      switch (in.tag_and_type()) {
-        case nested(1): take_label(in.get_message()); break;
-        case nested(2): take_sample(in.get_message()); break;
-        default: skip(in);
+      const uint32_t field = in.tag_and_type();
+      if (field == nested(2)) {
+        take_sample(in.get_message());
+      } else if (!has_symbols_) {
+        field == nested(1) ? take_label(in.get_message()) : skip(in, true);
+      } else if (field == nested(1)) {
+        for (const uint64_t reference : in.get_packed_uint64()) take_reference(reference);
+      } else {
+        field == varint(1) ? take_reference(in.get_uint64()) : skip(in, field == nested(3) || field == nested(4));
       }
     }
+    if (open_name_ && fault_.empty()) fault_ = "a series has an odd number of references to symbols";
+    if (!fault_.empty()) return;
     if (samples_.empty()) return;
     if (const std::string_view error = pack_labels(); !error.empty())
       return request_.refusals.add(samples_.size(), error);
@@ -96,7 +133,7 @@ class WriteDecoder {
         default: in.skip();
       }
     }
-    if (!label.second.empty() && labels_.size() <= series::kLabelsMax) labels_.push_back(label);
+    add_label(label);
   }
 
   void take_sample(pbf_reader in) {
@@ -144,6 +181,11 @@ class WriteDecoder {
     return made;
   }
 
+  const bool has_symbols_;
+  std::vector<std::string_view> symbols_;
+  std::optional<std::string_view> open_name_;  // The name of the label whose value is the next reference.
+  size_t label_bytes_ = 0;                     // The bytes of all symbols that were referred to.
+  std::string_view fault_;                     // Why the whole request is refused.
   WriteRequest request_;
   std::unordered_map<std::string, size_t> places_;  // of the parcels, by key
   std::vector<LabelView> labels_;                   // These three are of the series that is being read.
@@ -245,8 +287,8 @@ Result<size_t> unpacked_bytes(std::string_view body) {
   return bytes;
 }
 
-Result<WriteRequest> decode_write(std::string_view body) {
-  return decode_body<WriteRequest>(body, [](const pbf_reader& in) { return WriteDecoder().decode(in); });
+Result<WriteRequest> decode_write(std::string_view body, WriteVersion version) {
+  return decode_body<WriteRequest>(body, [version](const pbf_reader& in) { return WriteDecoder(version).decode(in); });
 }
 
 Result<std::vector<series::Search>> decode_read(std::string_view body) {

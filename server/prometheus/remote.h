@@ -1,4 +1,4 @@
-// The bodies of Prometheus' remote write and read, version 1: protobuf in snappy's block format
+// The bodies of Prometheus' remote write, versions 1 and 2, and of its remote read: protobuf in snappy's block format
 // (docs/using/prometheus.md). Pure.
 #pragma once
 
@@ -20,10 +20,12 @@ Result<size_t> unpacked_bytes(std::string_view body);
 struct WriteRequest {
   std::vector<series::SampleBatch> sample_batches;  // one for each series, sorted by slot
   uint64_t samples = 0;                             // All samples, including the refused ones.
-  uint64_t skipped = 0;                             // exemplars, native histograms and metadata
+  uint64_t skipped = 0;                             // Exemplars and native histograms, and in version 1 metadata.
   series::Refusals refusals;                        // The refused samples, which are in no batch.
 };
-Result<WriteRequest> decode_write(std::string_view body);
+// In version 2 a request has each text once, and labels are pairs of indexes into those symbols.
+enum class WriteVersion : uint8_t { kOne, kTwo };
+Result<WriteRequest> decode_write(std::string_view body, WriteVersion version = WriteVersion::kOne);
 
 Result<std::vector<series::Search>> decode_read(std::string_view body);  // one for each query
 std::string encode_read(const std::vector<series::SamplePages>& results);

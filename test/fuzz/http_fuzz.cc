@@ -69,7 +69,9 @@ void request(const Router& router, const HttpGuard& guard, const HttpParser::val
 }
 
 void remote_body(std::string_view body) {
-  if (const auto write = prometheus::decode_write(body)) {
+  for (const auto version : {prometheus::WriteVersion::kOne, prometheus::WriteVersion::kTwo}) {
+    const auto write = prometheus::decode_write(body, version);
+    if (!write) continue;
     uint64_t samples = write->refusals.samples;
     for (const series::SampleBatch& sample_batch : write->sample_batches) {
       Decoder in(sample_batch.bytes);

@@ -8,6 +8,7 @@ import urllib.parse
 from cluster import expect, free_base, http_get, http_request, wait_for
 
 HEADERS = {"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"}
+VERSION_TWO = {"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v2.Request"}
 
 
 def varint(number):
@@ -39,6 +40,12 @@ def sample_of(time_ms, value):
 def write_request(series):
     """`series` has pairs of labels and samples, which are lists of pairs."""
     return snappy(b"".join(nested(1, labels_of(labels) + b"".join(sample_of(*s) for s in samples)) for labels, samples in series))
+
+
+def write_request_two(symbols, series):
+    """`series` has the references to the symbols, the samples, and further fields of each series."""
+    return snappy(b"".join(nested(4, symbol.encode()) for symbol in symbols) + b"".join(
+        nested(5, nested(1, b"".join(map(varint, references))) + b"".join(sample_of(*s) for s in samples) + more) for references, samples, more in series))
 
 
 def read_request(kind, name, value):

@@ -5,7 +5,7 @@ which a second one reads the same raw samples from Cairn alone. --full kills 20 
 import time
 
 from cluster import Cluster, Node, Runner, expect, free_base, metrics, wait_for
-from remote_storage import HEADERS, Prometheus, read_request, snappy, varint, write_request
+from remote_storage import HEADERS, VERSION_TWO, Prometheus, nested, read_request, snappy, varint, write_request, write_request_two
 from resp import Error
 from run_admin import TOKEN, ask, single
 
@@ -41,10 +41,26 @@ def requests(workspace):
         for body in (varint(4_000_000_000) + b"\0a", good[:-1], snappy(b"\x0a\x7f"), b""):
             post(PATH + route, body, 400)
         for headers, wanted in (({"Content-Type": "text/plain"}, 415), ({"Content-Encoding": "zstd"}, 415),
-                                ({"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v2.Request"}, 415),
+                                ({"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v3.Request"}, 415),
                                 ({"Origin": "http://other.example"}, 403), ({"Host": "other.example"}, 421)):
             post(PATH + route, good, wanted, headers)
     post("/v1/keyspaces/defualt/prometheus/write", good, 404)
+
+    def written_in_two(series, wanted, symbols=("", "__name__", "up", "job", "a,(b)", "RETENTION")):
+        headers = post(PATH + "write", write_request_two(symbols, series), wanted, VERSION_TWO).headers
+        return [headers.get("x-prometheus-remote-write-%s-written" % kind) for kind in ("samples", "histograms", "exemplars")]
+    metadata, histogram = nested(5, b"\x08\1"), nested(3, b"")
+    expect(written_in_two([((1, 2, 3, 4), [(4, 4.5), (5, 5.5)], metadata), ((5, 2), [(1, 1)], b"")], 204) == ["3", "0", "0"], "version 2")
+    expect(written_in_two([((3, 4, 1, 2), [(6, 6.5)], histogram)], 400) == ["1", "0", "0"], "a histogram is not lost in silence")
+    for references in ((1, 2, 3), (1, 6)):
+        written_in_two([((1, 2, 3, 4), [(7, 1)], b""), (references, [(7, 1)], b"")], 400)
+    written_in_two([((1, 2), [(7, 1)], b"")] * 600, 400, ("", "a", "x" * 60_000))
+    post(PATH + "write", good, 400, VERSION_TWO)
+    post(PATH + "read", good, 415, VERSION_TWO)
+    with node.client_connection() as client:
+        found = client("TS.MRANGE", "-", "+", "FILTER", 'job="a,(b)"')
+        expect([[time for time, _ in samples] for _, _, samples in found] == [[1, 2, 3, 4, 5, 6]], "both versions write one series: %s" % found)
+        expect(len(client("TS.QUERYINDEX", "RETENTION=up")) == 1, "a label may have the name of an option")
 
 
 def searches_from_disk(workspace):

@@ -18,7 +18,7 @@ constexpr std::string_view kProtobuf = "application/x-protobuf";
 constexpr size_t kRemoteWritesMax = 32, kRemoteReadsMax = 16;
 constexpr size_t kRemoteBytesMax = size_t{128} << 20;  // of unpacked bodies, for writes and for reads
 
-// The requests of one route that are under way. Only the admin thread adds to the figures.
+// The requests of one route that are under way. Only the admin thread admits a request.
 struct InFlight {
   std::atomic<size_t> requests = 0, bytes = 0;
 };
@@ -38,7 +38,12 @@ class RemoteCall {
     flight_->bytes -= bytes_;
   }
 
+  const AdminRequest& request() const { return call_->request; }
   std::string_view body() const { return call_->request.body; }
+  // A write of version 2 is larger when it is decoded than its body is.
+  void count_at_least(size_t bytes) {
+    if (bytes > bytes_) flight_->bytes += bytes - std::exchange(bytes_, bytes);
+  }
   void answer(AdminReply reply) const { done_(std::move(reply)); }
   void fail(const Error& error) const { answer(problem_of(error).reply()); }
   void in_background(Task work) const {
@@ -60,33 +65,53 @@ class RemoteCall {
   const CallPointer call_;
   const AdminDone done_;
   const std::shared_ptr<InFlight> flight_;
-  const size_t bytes_;
+  size_t bytes_;
 };
-using RemotePointer = std::shared_ptr<const RemoteCall>;
+using RemotePointer = std::shared_ptr<RemoteCall>;
 
-AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request,
+bool is_write_of_version_two(const AdminRequest& request) {
+  return ascii_lower(*request.header("content-type")).contains("io.prometheus.write.v2.request");
+}
+
+// Version 2 forbids a success unless all samples, histograms and exemplars are stored, and wants them counted.
+AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request, bool version_two,
                           series::Refusals refusals) {
   refusals.add(request.refusals.samples, request.refusals.why);
   metrics.stored.add(request.samples - refusals.samples);
   metrics.refused.add(refusals.samples);
   metrics.skipped.add(request.skipped);
-  if (refusals.samples == 0) return {204, "", ""};
-  return Problem{.status = 400,
-                 .detail = fmt::format("{} of {} samples were refused, and the others are stored: {}", refusals.samples,
-                                       request.samples, refusals.why)}
-      .reply();
+  std::string problem;
+  if (refusals.samples != 0) {
+    problem = fmt::format("{} of {} samples were refused, and the others are stored: {}", refusals.samples,
+                          request.samples, refusals.why);
+  } else if (version_two && request.skipped != 0) {
+    problem =
+        fmt::format("{} exemplars or native histograms were refused, and all samples are stored", request.skipped);
+  }
+  AdminReply reply = problem.empty() ? AdminReply{204, "", ""} : Problem{.status = 400, .detail = problem}.reply();
+  if (!version_two) return reply;
+  reply.headers.emplace_back("X-Prometheus-Remote-Write-Samples-Written",
+                             std::to_string(request.samples - refusals.samples));
+  reply.headers.emplace_back("X-Prometheus-Remote-Write-Histograms-Written", "0");
+  reply.headers.emplace_back("X-Prometheus-Remote-Write-Exemplars-Written", "0");
+  return reply;
 }
 
 void remote_write(const RemotePointer& call) {
-  auto decoded = prometheus::decode_write(call->body());
+  const bool version_two = is_write_of_version_two(call->request());
+  auto decoded = prometheus::decode_write(
+      call->body(), version_two ? prometheus::WriteVersion::kTwo : prometheus::WriteVersion::kOne);
   if (!decoded) return call->fail(decoded.error());
+  size_t decoded_bytes = 0;
+  for (const series::SampleBatch& sample_batch : decoded->sample_batches) decoded_bytes += sample_batch.bytes.size();
+  call->count_at_least(decoded_bytes);
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
-  call->with_keyspace({{"TS.ADD", "prom:", "0", "0"}, true}, [call, request](KeyspaceId keyspace) {
-    call->sources.node->series().store(keyspace, {request, &request->sample_batches},
-                                       [call, request](const Result<series::Refusals>& refusals) {
-                                         if (!refusals) return call->fail(refusals.error());
-                                         call->answer(reply_to_write(*call->sources.prometheus, *request, *refusals));
-                                       });
+  const auto stored = [call, request, version_two](const Result<series::Refusals>& refusals) {
+    if (!refusals) return call->fail(refusals.error());
+    call->answer(reply_to_write(*call->sources.prometheus, *request, version_two, *refusals));
+  };
+  call->with_keyspace({{"TS.ADD", "prom:", "0", "0"}, true}, [call, request, stored](KeyspaceId keyspace) {
+    call->sources.node->series().store(keyspace, {request, &request->sample_batches}, stored);
   });
 }
 
@@ -119,11 +144,13 @@ void remote_read(const RemotePointer& call) {
                       [call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
 }
 
-// A sender of version 2 or of zstd falls back after a 415.
-std::optional<Problem> refuse_format(const AdminRequest& request) {
+// A sender of a later version or of zstd falls back after a 415.
+std::optional<Problem> refuse_format(const AdminRequest& request, bool writes) {
   const std::string type = ascii_lower(*request.header("content-type"));
-  if (type.contains("proto=") && !type.contains("prometheus.writerequest") && !type.contains("prometheus.readrequest"))
-    return Problem{.status = 415, .detail = "only version 1 of the protocol is served"};
+  if (type.contains("proto=") && !type.contains("prometheus.writerequest") &&
+      !type.contains("prometheus.readrequest") && !(writes && is_write_of_version_two(request)))
+    return Problem{.status = 415,
+                   .detail = "only versions 1 and 2 of remote write, and version 1 of remote read, are served"};
   const std::string* encoding = request.header("content-encoding");
   if (encoding != nullptr && ascii_lower(*encoding) != "snappy")
     return Problem{.status = 415, .detail = "the Content-Encoding is not snappy"};
@@ -132,7 +159,7 @@ std::optional<Problem> refuse_format(const AdminRequest& request) {
 
 Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*work)(const RemotePointer&)) {
   return [&sources, requests_max, work, flight = std::make_shared<InFlight>()](CallPointer call, AdminDone done) {
-    if (const auto refused = refuse_format(call->request)) return done(refused->reply());
+    if (const auto refused = refuse_format(call->request, work == &remote_write)) return done(refused->reply());
     const Result<size_t> bytes = prometheus::unpacked_bytes(call->request.body);
     if (!bytes) return done(problem_of(bytes.error()).reply());
     if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax) {
@@ -141,7 +168,7 @@ Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*
       reply.headers.emplace_back("Retry-After", "1");
       return done(std::move(reply));
     }
-    const auto remote = std::make_shared<const RemoteCall>(sources, std::move(call), std::move(done), flight, *bytes);
+    const auto remote = std::make_shared<RemoteCall>(sources, std::move(call), std::move(done), flight, *bytes);
     remote->in_background([remote, work] { work(remote); });
   };
 }
