@@ -126,6 +126,19 @@ def bounds_huge_elements(workspace):
     expect(entries == [("1-1", 1, 2), ("2-1", 100, 150)], "the entries: %s" % entries)
 
 
+def shows_documents_and_filters(workspace):
+    browser, text = KeyBrowser(workspace), '{"a":"%s"}' % ("€" * 20_000)
+    browser.write(0, [("JSON.SET", "doc", "$", text), ("JSON.SET", "huge", "$", '"%s"' % ("x" * (5 << 20))), ("BF.RESERVE", "filter", 0.01, 300, "NONSCALING"),
+                      ("BF.MADD", "filter", "a", "b")])
+    expect("".join(item["value"]["text"] for item in browser.items(b"doc")) == text, "the pages of a document")
+    last = browser.pages("value", key="huge", cursor=str((4 << 20) - 1000))[-1]
+    value = last["items"][0]["value"]
+    expect(last["key"]["type"] == "json" and value["cut"] and last["items"][0]["offset"] + value["bytes"] == (5 << 20) + 2, "the last page: %.300s" % last)
+    page = browser.pages("value", key="filter")[0]
+    facts = {item["field"]["text"]: item["value"]["text"] for item in page["items"]}
+    expect((page["key"]["type"], page["key"]["length"], facts["Capacity"]) == ("bloom", 2, "300"), "the filter: %s" % page)
+
+
 def follows_the_rules(workspace):
     browser = KeyBrowser(workspace)
     sorted_number = browser.keyspace("sorted", sharding="range")
@@ -168,7 +181,8 @@ def needs_a_token_beside_a_password(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (lists_every_key_once, pages_every_type, bounds_huge_elements, follows_the_rules, needs_a_token_beside_a_password):
+    for check in (lists_every_key_once, pages_every_type, bounds_huge_elements, shows_documents_and_filters, follows_the_rules,
+                  needs_a_token_beside_a_password):
         runner.check("key_browser_" + check.__name__, check)
     runner.finish()
 

@@ -33,7 +33,8 @@ function sampleTime({ time }) {
   return Number.isNaN(date.getTime()) ? "–" : date.toISOString().replace("T", " ").replace("Z", "");
 }
 
-// For each type: what its length counts, where a page can begin, and its columns as [heading, content, is narrow].
+// For each type: what its length counts, what its rows are if they are something else, where a page can begin, and its
+// columns as [heading, content, is narrow]. A type without columns shows as text.
 const VALUE = ["Value", (item) => excerpt(item.value)],
   MEMBER = ["Member", (item) => excerpt(item.member)];
 const TYPES = new Map([
@@ -68,6 +69,8 @@ const TYPES = new Map([
       columns: [["Timestamp", (item) => item.time, true], ["UTC", sampleTime], VALUE],
     },
   ],
+  ["json", { counts: ["byte"], from: "offset" }],
+  ["bloom", { counts: ["item"], rows: ["fact"], columns: [["Fact", (item) => excerpt(item.field)], VALUE] }],
 ]);
 
 function itemsTable(items, columns) {
@@ -85,8 +88,10 @@ function showString({ offset, value }) {
   $("value").replaceChildren(
     hex ? make("pre", "hex", hexDump(encoded, offset)) : holding("pre", "", bytesElement(encoded, true)),
   );
-  $("value-status").textContent = value.bytes
-    ? `Bytes ${plain.format(offset)} to ${plain.format(offset + value.bytes - 1)}`
+  const shown = value.cut ? byteCount(encoded) : value.bytes,
+    rest = value.cut ? `; the last ${sizeText(value.bytes - shown)} are not shown` : "";
+  $("value-status").textContent = shown
+    ? `Bytes ${plain.format(offset)} to ${plain.format(offset + shown - 1)}${rest}`
     : "No bytes";
 }
 
@@ -114,10 +119,10 @@ function showValue() {
   $("value-from").placeholder = "Go to " + type.from;
   $("value-previous").disabled = open.cursors.length === 1;
   $("value-next").disabled = next === null;
-  if (key.type === "string") return showString(items[0]);
+  if (!type.columns) return showString(items[0]);
   $("value").replaceChildren(itemsTable(items, type.columns));
   $("value-status").textContent =
-    (whole ? "All " : "") + count(items.length, ...type.counts) + (whole ? "" : " on this page");
+    (whole ? "All " : "") + count(items.length, ...(type.rows ?? type.counts)) + (whole ? "" : " on this page");
 }
 
 function showInstead(text) {

@@ -16,18 +16,27 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::string_view kSeriesTypeName = "TSDB-TYPE";
+constexpr std::string_view kSeriesTypeName = "TSDB-TYPE", kDocumentTypeName = "ReJSON-RL",
+                           kFilterTypeName = "MBbloom--";
 constexpr std::string_view kTooLongToSend = "ERR the reply ";  // Both errors about replies beyond 256 MiB begin so.
 
-// None: the key has gone, or its type is that of a later version.
+std::string_view shown_type(std::string_view type) {
+  return type == kSeriesTypeName     ? "series"
+         : type == kDocumentTypeName ? "json"
+         : type == kFilterTypeName   ? "bloom"
+                                     : type;
+}
+
+// None: the key has gone, it is a JSON document, or its type is that of a later version.
 std::optional<KeyReader::Command> length_command_of(const KeyDescription& key) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kCommands{{{"string", "STRLEN"},
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 8> kCommands{{{"string", "STRLEN"},
                                                                                     {"hash", "HLEN"},
                                                                                     {"list", "LLEN"},
                                                                                     {"set", "SCARD"},
                                                                                     {"zset", "ZCARD"},
                                                                                     {"stream", "XLEN"},
-                                                                                    {kSeriesTypeName, "TS.INFO"}}};
+                                                                                    {kSeriesTypeName, "TS.INFO"},
+                                                                                    {kFilterTypeName, "BF.CARD"}}};
   for (const auto& [type, command] : kCommands) {
     if (type == key.type) return KeyReader::Command{std::string(command), key.key};
   }
@@ -160,7 +169,7 @@ void KeyReader::add_lengths(std::vector<KeyDescription> keys, std::function<void
 json KeyReader::json_of(const KeyDescription& key) const {
   const auto length_command = length_command_of(key);
   const auto range = sources_.node->directory().range_map().locate({keyspace_, sharding::key_slot(key.key)}, key.key);
-  json out = {{"type", key.type == kSeriesTypeName ? "series" : key.type},
+  json out = {{"type", shown_type(key.type)},
               {"ttl_ms", count_or_null(key.ttl_ms)},
               {"bytes", count_or_null(allows({"MEMORY", "USAGE", key.key}) ? key.bytes : std::nullopt)},
               {"length", count_or_null(length_command && allows(*length_command) ? key.length : std::nullopt)},

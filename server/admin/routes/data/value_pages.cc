@@ -91,6 +91,8 @@ KeyReader::Command ask_stream(const ValueQuestion& q) {
 KeyReader::Command ask_series(const ValueQuestion& q) {
   return {"TS.RANGE", q.key.key, std::to_string(q.at.first), "+", "COUNT", std::to_string(q.count + 1)};
 }
+KeyReader::Command ask_document(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
+KeyReader::Command ask_filter(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
 
 // ---- what each type makes of the reply ----
 
@@ -158,19 +160,42 @@ ValuePage page_of_series(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
+// The pages show as much of the text as was kept of the reply. If more follows, the last page is cut.
+ValuePage page_of_document(const ValueQuestion& q, const PartialReply& reply) {
+  ValuePage page;
+  const std::string_view kept = reply.cut ? whole_characters(reply.text, reply.text.size() - 1) : reply.text;
+  const std::string_view rest = kept.substr(std::min<uint64_t>(q.at.first, kept.size()));
+  const std::string_view part = whole_characters(rest, kStringPageBytes);
+  const uint64_t unkept = reply.cut ? static_cast<uint64_t>(reply.number) - kept.size() : 0;
+  if (part.size() < rest.size()) page.next = {q.at.first + part.size()};
+  page.items.push_back({{"offset", q.at.first}, {"value", excerpt_json(part, part.size() + (page.next ? 0 : unkept))}});
+  return page;
+}
+
+ValuePage page_of_filter(const ValueQuestion& /*q*/, const PartialReply& reply) {
+  ValuePage page;
+  for (size_t at = 0; at + 1 < reply.items.size(); at += 2) {
+    const std::string fact = reply[at + 1].type == ':' ? std::to_string(reply[at + 1].number) : "none";
+    page.items.push_back({{"field", element_json(reply[at])}, {"value", excerpt_json(fact, fact.size())}});
+  }
+  return page;
+}
+
 struct ValuePager {
   std::string_view type;  // As TYPE answers.
   KeyReader::Command (*ask)(const ValueQuestion&);
   ValuePage (*page)(const ValueQuestion&, const PartialReply&);
   uint64_t first_max = uint64_t{1} << 62;  // The highest ValuePosition::first that the command takes.
 };
-constexpr std::array<ValuePager, 7> kValuePagers{{{"string", ask_string, page_of_string},
+constexpr std::array<ValuePager, 9> kValuePagers{{{"string", ask_string, page_of_string},
                                                   {"list", ask_list, page_by_index},
                                                   {"zset", ask_sorted_set, page_by_index},
                                                   {"hash", ask_by_scan, page_by_scan, UINT64_MAX},
                                                   {"set", ask_by_scan, page_by_scan, UINT64_MAX},
                                                   {"stream", ask_stream, page_of_stream, UINT64_MAX},
-                                                  {"TSDB-TYPE", ask_series, page_of_series, INT64_MAX}}};
+                                                  {"TSDB-TYPE", ask_series, page_of_series, INT64_MAX},
+                                                  {"ReJSON-RL", ask_document, page_of_document},
+                                                  {"MBbloom--", ask_filter, page_of_filter}}};
 
 void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValuePage page) {
   reader.answer({{"key", reader.json_of(key)},
@@ -184,7 +209,7 @@ void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager&
   if (!reader->demand(command)) return;
   reader->read({command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
     const PartialReply& reply = replies[0];
-    if (reply.cut && question.count > 1) {
+    if (reply.cut && reply.type != '$' && question.count > 1) {
       question.count = (question.count + 3) / 4;
       return read_value_page(reader, pager, std::move(question));
     }
