@@ -7,6 +7,7 @@
 #include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
 #include "server/resp/reply_parser.h"
+#include "server/transfer/definitions.h"
 
 namespace cairn::server::backup {
 using transfer::Piece;
@@ -75,8 +76,8 @@ Result<void> RestoreSink::begin_series(uint64_t database, const Piece& piece) {
   series::Dumped begun = piece.value.series;
   if (!piece.last) begun.options = {begun.options.retention_ms, series::Policy::kLast, begun.options.packing};
   std::string payload(1, static_cast<char>(rdb::Type::kSeries));
-  series::dump_head(begun.options, begun.settings, payload);
-  rdb::put_footer(payload += begun.blocks, kRdbVersion);
+  series::put_dumped(begun, payload);
+  rdb::put_footer(payload, kRdbVersion);
   transfer::Request request;
   request.add({"RESTORE", piece.key.name, piece.last ? std::to_string(piece.key.expire_ms) : "0", payload, "ABSTTL",
                "REPLACE"});
@@ -113,11 +114,8 @@ Result<void> RestoreSink::make_rules() {
       const auto named = sources_.find({database, rule.destination});
       if (named == sources_.end() || named->second != source) continue;
       CAIRN_TRY(const std::string reply,
-                target_.call(database, {"TS.CREATERULE", source, rule.destination, "AGGREGATION",
-                                        to_string(rule.aggregator), std::to_string(rule.bucket_ms),
-                                        std::to_string(rule.align_ms), "SINCE", std::to_string(rule.since_ms)}));
-      // An earlier try has made it, or a key has expired.
-      if (reply.starts_with('-') && !reply.contains("already has a src rule") && !reply.contains("does not exist"))
+                target_.call(database, std::move(transfer::Request().add({}, transfer::rule_command(source, rule)))));
+      if (!transfer::is_defined(reply))
         return with_context(transfer::leaves_of(reply).error(), "the rule of " + transfer::shown(source));
     }
   }

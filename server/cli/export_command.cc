@@ -139,7 +139,12 @@ void add_export_command(CliTable& table) {
   std::vector<CliArgument> arguments{
       {"file", "FILE", "the RDB file; it is replaced only by a complete one", true},
       {"--from", "HOST:PORT,...", "client port of any node; the first one that answers is taken", true},
-      {"--for", "SERVER", "who is going to load it", true, false, {"redis-7.0", "redis-7.4", "redis-8", "valkey-9"}},
+      {"--for",
+       "SERVER",
+       "who is going to load it",
+       true,
+       false,
+       {"redis-7.0", "redis-7.4", "redis-8.0", "redis-8", "valkey-9", "valkey-9-json"}},
       {"--lossy", "", "leave out what that server cannot hold, and name it"}};
   add_client_access_arguments(arguments);
   table.push_back({"export", "write one moment of a running cluster into an RDB file", std::move(arguments), false,

@@ -44,6 +44,10 @@ std::optional<uint64_t> count_of(std::string_view text) {
 
 Result<transfer::Choices> choices_of(const CliInput& input, const transfer::TargetFacts& facts, Existing existing) {
   transfer::Choices choices{{}, existing, input.has("--skip-unsupported")};
+  choices.warn = [](const std::string& text) {
+    ProgressBar::erase();
+    fmt::print(stderr, "warning: {}\n", terminal_text(text));
+  };
   for (const std::string& rule : input.has("--db") ? input.given.at("--db") : std::vector<std::string>()) {
     const size_t equals = rule.find('=');
     const auto from = count_of(rule.substr(0, equals));

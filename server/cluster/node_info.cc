@@ -300,12 +300,17 @@ InfoSections Node::info_sections() const {
                    {"ranges_led", std::to_string(leading)},
                    {"durability", std::string(durability_name(state_.directory.keyspace().replication))},
                    {"keys_count_is", "exact"}};
+  std::string whole;
   for (const auto& [id, record] : state_.directory.keyspaces()) {
     if (id == kCursorKeyspace) continue;
+    if (is_default(id) ? state_.directory.whole() : record.sharding == Sharding::kWhole)
+      whole += fmt::format("{}{}", whole.empty() ? "" : ",", record.number);
     consensus.emplace_back(fmt::format("keyspace_{}", record.number),
                            fmt::format("name={},consensus={},durability={}", is_default(id) ? "default" : record.name,
                                        to_string(record.replication.protocol), durability_name(record.replication)));
   }
+  consensus.emplace_back("whole_keyspaces", std::move(whole));
+  consensus.emplace_back("cluster_level", std::to_string(state_.directory.level()));
   sections.push_back(fields("consensus", std::move(consensus)));
   return sections;
 }

@@ -304,13 +304,18 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
 void TransactionCommands::run_import(const Invocation& command) {
   const Argv argv = command.argv;
   if (argv.size() > kAppliedAt && equals_ignoring_case(argv[1], "APPLY")) return apply_imported(command);
-  if (argv.size() != 3 || !equals_ignoring_case(argv[1], "FLUSH")) return sender_.answer_own(command);
+  const bool of_index = argv.size() > 3 && equals_ignoring_case(argv[1], "INDEX");
+  if (!of_index && (argv.size() != 3 || !equals_ignoring_case(argv[1], "FLUSH"))) return sender_.answer_own(command);
   if (!sender_.run_alone(*command.spec, argv)) return;
   const auto& imports = sink_.hub().keyspaces.imports;
   const auto followed = imports.find(sender_.places().selection().keyspace);
   if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
   constexpr std::array<std::string_view, 1> kFlush{"FLUSHDB"};
-  sender_.send_everywhere(*find_command(kFlush[0]), kFlush);
+  if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush);
+  const Invocation change = look_up(argv.subspan(3));
+  if (!change.known() || !change.has_arity() || (change.flags() & (kOfIndexes | kWrite)) != (kOfIndexes | kWrite))
+    return sender_.answer_error("ERR INDEX takes only a command that changes an index");
+  sender_.send_everywhere(*change.spec, change.argv);
 }
 
 void TransactionCommands::apply_imported(const Invocation& sent) {

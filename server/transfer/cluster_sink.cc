@@ -4,8 +4,14 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/transfer/definitions.h"
 
 namespace cairn::server::transfer {
+namespace {
+bool goes_by_rpush(const Piece& piece) {
+  return piece.value.type == ValueType::kList || piece.value.type == ValueType::kJson;
+}
+}  // namespace
 
 std::vector<Request> commands_for(const Piece& piece) {
   const rdb::Value& value = piece.value;
@@ -15,6 +21,7 @@ std::vector<Request> commands_for(const Piece& piece) {
   size_t at = 0;
   switch (value.type) {
     case ValueType::kString: out.emplace_back().add({"SET", key}, value.items); break;
+    case ValueType::kJson:
     case ValueType::kList: out.emplace_back().add({"RPUSH", key}, value.items); break;
     case ValueType::kSet: out.emplace_back().add({"SADD", key}, value.items); break;
     case ValueType::kSortedSet:
@@ -36,9 +43,10 @@ std::vector<Request> commands_for(const Piece& piece) {
         out.emplace_back().add({"XADD", key, id.text()}, fields);
       }
       break;
-    case ValueType::kJson:
     case ValueType::kBloom:
-    case ValueType::kSeries: break;  // no source has any
+    case ValueType::kSeries:
+      out.emplace_back().add({"RESTORE", key, "0", rdb::addition_payload(value), "REPLACE"});
+      break;
   }
   return out;
 }
@@ -56,6 +64,11 @@ std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan) {
   for (const std::string& payload : rdb::stream_end_payloads(value, plan.piece_bytes))
     out.emplace_back().add({"RESTORE", key, "0", payload, "REPLACE"});
   return out;
+}
+
+std::vector<std::string> document_end_for(const Piece& last, std::string_view expire_ms) {
+  return {"RESTORE", last.key.name, std::string(expire_ms), rdb::document_end_payload(last.through()),
+          "ABSTTL",  "REPLACE"};
 }
 
 Result<void> ClusterSink::load_code() {
@@ -76,6 +89,14 @@ Result<void> ClusterSink::take(const Piece& piece) {
   CAIRN_TRY_VOID(target_.wait());  // so that the errors below are those of this key
   const Result<void> done = write_large(*database, piece);
   return done ? done : with_context(done.error(), piece.key.text());
+}
+
+Result<void> ClusterSink::take_definition(const Command& definition) {
+  if (!plan_.objection_to(definition).empty()) return {};  // The survey has named it.
+  CAIRN_TRY(const std::string reply,
+            target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
+  if (reply.contains("already exists")) plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
+  return plan_.judge_reply(definition, reply);
 }
 
 Result<void> ClusterSink::count_existing() {
@@ -147,14 +168,14 @@ Result<void> ClusterSink::write_elements(uint64_t database, const Piece& piece) 
   Request all{.commands = commands.size()};
   for (const Request& command : commands) all.bytes += command.bytes;
   CAIRN_TRY(const auto replies, once(database, all));
-  if (piece.value.type == ValueType::kList && (replies.empty() || replies[0] != std::to_string(piece.through())))
+  if (goes_by_rpush(piece) && (replies.empty() || replies[0] != std::to_string(piece.through())))
     return Error{ErrorCode::kInUse, "another client has changed it meanwhile"};
   return {};
 }
 
 // One element fills a whole command. Only RPUSH would do harm if it ran twice, so only that needs a token.
 Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands) {
-  if (piece.value.type == ValueType::kList) {
+  if (goes_by_rpush(piece)) {
     const std::string token = fmt::format("{}-{}", run_, ++tokens_);
     commands.front() = std::move(Request().add({"CAIRN.ONCE", token, "RPUSH", piece.key.name}, piece.value.items));
   }
@@ -169,6 +190,19 @@ Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece
   return {};
 }
 
+// The command goes outside a transaction, so that it may write more than one log entry holds. If it has run before, the
+// key is no list any more.
+Result<void> ClusterSink::end_document(uint64_t database, const Piece& last) {
+  Request request;
+  request.add({}, document_end_for(last, kUnfinished)).done = [](std::string_view reply,
+                                                                 bool repeated) -> Result<void> {
+    const bool had_run = repeated && reply.starts_with("-WRONGTYPE");
+    return reply.starts_with('-') && !had_run ? leaves_of(reply).error() : Result<void>();
+  };
+  CAIRN_TRY_VOID(target_.send(database, std::move(request)));
+  return target_.wait();
+}
+
 Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
   const Key& key = piece.key;
   if (piece.first()) {
@@ -177,6 +211,7 @@ Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
   if (!writes_large_) return {};
   CAIRN_TRY_VOID(write_elements(database, piece));
   if (!piece.last) return {};
+  if (piece.value.type == ValueType::kJson) CAIRN_TRY_VOID(end_document(database, piece));
   for (Request& command : stream_end_for(piece, plan_))
     CAIRN_TRY_VOID(once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
   Request end;

@@ -6,11 +6,13 @@
 namespace cairn::server::transfer {
 
 // Returns the commands that write one piece of a large key, one in each Request. The command with the elements comes
-// first. None of them sets the expiry of the key.
+// first. None of them sets the expiry of the key. The pieces of a JSON document make a list of the parts of its text.
 std::vector<Request> commands_for(const Piece& piece);
 // Returns the commands that follow the last piece of a large stream, one in each Request. They set the stream's
 // counters, and its consumer groups unless the plan has those.
 std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan);
+// Returns the command that turns the list of a large document's parts into the document, which then has this expiry.
+std::vector<std::string> document_end_for(const Piece& last, std::string_view expire_ms);
 
 // The second pass of an import without commands, and the writer of a restore. A small key goes as one pipelined
 // RESTORE. A large key goes piece by piece, and each piece waits for the one before. A piece is a transaction with a
@@ -29,6 +31,7 @@ class ClusterSink final : public Sink {
 
   Result<void> load_code();
   Result<void> take(const Piece& piece) override;
+  Result<void> take_definition(const Command& definition) override;
   const Counts& counts() const { return counts_; }  // The counts are complete only after Target::wait().
 
  private:
@@ -38,6 +41,7 @@ class ClusterSink final : public Sink {
   Result<void> write_large(uint64_t database, const Piece& piece);
   Result<void> write_elements(uint64_t database, const Piece& piece);
   Result<void> write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands);
+  Result<void> end_document(uint64_t database, const Piece& last);
   bool is_due(const Key& key) const { return !plan_.writes_due_keys && transfer::is_due(key.expire_ms, clock_); }
   Result<void> count_existing();
   Result<std::vector<std::string>> once(uint64_t database, const Request& commands);

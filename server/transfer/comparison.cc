@@ -3,10 +3,17 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 
+#include "base/ascii.h"
 #include "base/checksum.h"
+#include "server/commands/bloom/filter.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/hyperloglog/sketch.h"
+#include "server/commands/json/comparison.h"
+#include "server/commands/json/text_parser.h"
+#include "server/commands/series/codec/block.h"
+#include "server/commands/series/series_commands.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/resp/reply_parser.h"
 
@@ -62,6 +69,28 @@ std::optional<hll::Registers> registers_of(std::string_view value) {
   hll::Registers registers{};
   return hll::is_sketch(value) && hll::merge_into(registers, value) ? std::optional(registers) : std::nullopt;
 }
+
+// The order of members and the spelling of numbers and strings may differ.
+bool are_equal_documents(std::string_view one, std::string_view other) {
+  if (one == other) return true;
+  const Result<json::Parsed> left = json::parse_text(one), right = json::parse_text(other);
+  if (!left || !right) return false;
+  WorkBudget unlimited;
+  json::Source source(unlimited);
+  source.allow_for(left->bytes.size() + right->bytes.size());
+  return json::are_equal(source, left->value(), right->value()) && source.complete();
+}
+
+bool has_samples(std::string_view reply, const series::Samples& samples) {
+  const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
+  if (words.size() != 2 * samples.size()) return false;
+  for (size_t i = 0; i < samples.size(); ++i) {
+    double value = 0;
+    if (words[2 * i] != std::to_string(samples[i].ms) || !series::parse_value(words[2 * i + 1], value)) return false;
+    if (value != samples[i].value && !(std::isnan(value) && std::isnan(samples[i].value))) return false;
+  }
+  return true;
+}
 }  // namespace
 
 void Comparison::differs(uint64_t database, const std::string& key, std::string_view what) {
@@ -105,7 +134,7 @@ void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::strin
     if (subject->reported || is_right(reply)) return {};
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
-        !reply.starts_with("-ERR no such key"))
+        !reply.starts_with("-ERR no such key") && !reply.starts_with("-ERR TSDB: the key does not exist"))
       return with_context(leaves_of(reply).error(), key.text());
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;
@@ -133,8 +162,7 @@ Result<void> Comparison::take(const Piece& piece) {
   subject_->elements += piece.through() - piece.before -
                         static_cast<uint64_t>(std::ranges::count_if(piece.value.expiries,
                                                                     [&](uint64_t ms) { return ms != 0 && ms <= now; }));
-  const bool stream = piece.value.type == ValueType::kStream;
-  if (subject_->elements == 0 && !stream) return {};  // A hash without fields is no key.
+  if (subject_->elements == 0 && piece.value.type == ValueType::kHash) return {};  // A hash without fields is no key.
   if (first_to_count) {
     seen_.push_back(hash64(key.name, subject_->key.database));
     expect(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
@@ -174,10 +202,58 @@ void Comparison::compare_elements(const Piece& piece) {
       compare_entries(piece);
       if (piece.last) compare_groups(piece);
       return;
-    case ValueType::kJson:
+    case ValueType::kJson: return compare_document(piece);
     case ValueType::kBloom:
-    case ValueType::kSeries: return;  // no source has any
+      if (piece.last) compare_filter(piece);
+      return;
+    case ValueType::kSeries:
+      compare_samples(piece);
+      if (piece.last) compare_series_options(piece);
+      return;
   }
+}
+
+void Comparison::compare_document(const Piece& piece) {
+  subject_->text += piece.value.items[0];
+  if (!piece.last) return;
+  const auto is_equal = [subject = subject_](std::string_view reply) {
+    ReplyHead head;
+    return read_reply_head(reply, head) == ReplyState::kComplete && are_equal_documents(subject->text, head.text);
+  };
+  expect_that(is_equal, subject_->text.size(), "another value", std::move(Request().add({"JSON.GET", piece.key.name})));
+}
+
+void Comparison::compare_samples(const Piece& piece) {
+  constexpr size_t kSampleReplyBytes = 48;
+  series::Samples samples;
+  for (Decoder in(piece.value.series.blocks); !in.at_end();) (void)series::decode_block(in.bytes(), samples);
+  if (samples.empty()) return;
+  subject_->samples += samples.size();
+  Request request;
+  request.add({"TS.RANGE", piece.key.name, std::to_string(samples.front().ms), std::to_string(samples.back().ms),
+               "COUNT", std::to_string(samples.size() + 1)});
+  expect_that([samples](std::string_view reply) { return has_samples(reply, samples); },
+              kSampleReplyBytes * samples.size(), "other samples", std::move(request));
+}
+
+void Comparison::compare_series_options(const Piece& last) {
+  const series::Options& options = last.value.series.options;
+  const series::Labels& labels = last.value.series.settings.labels;
+  Reply info;
+  info.array(28).status("totalSamples").number(subject_->samples).any(6);
+  info.status("retentionTime").number(options.retention_ms).any(6);
+  info.status("duplicatePolicy").status(ascii_lower(series::kPolicyNames.at(static_cast<size_t>(options.policy))));
+  info.status("labels").array(labels.size());
+  for (const auto& [name, value] : labels) info.array(2).text(name).text(value);
+  expect(info, "another number of samples, or other options or labels", {"TS.INFO", last.key.name});
+}
+
+// Only a scan of another Cairn has a Bloom filter. No command shows its bits.
+void Comparison::compare_filter(const Piece& last) {
+  const bloom::Shape shape = bloom::Shape::decode(last.value.shape).value_or(bloom::Shape());
+  uint64_t items = 0;
+  for (const bloom::Layer& layer : shape.layers) items += layer.items;
+  expect(Reply().number(items), "another number of items", {"BF.CARD", last.key.name});
 }
 
 void Comparison::compare_string(const std::string& key, const std::string& value) {

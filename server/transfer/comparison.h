@@ -41,6 +41,10 @@ class Comparison final : public Sink {
   void compare_fields(const Piece& piece);
   void compare_entries(const Piece& piece);
   void compare_groups(const Piece& piece);
+  void compare_document(const Piece& piece);
+  void compare_samples(const Piece& piece);
+  void compare_series_options(const Piece& last);
+  void compare_filter(const Piece& last);
   // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
   // them; it differs from `database` under a prefix rule.
   Result<void> find_strangers(uint64_t database, uint64_t named_by);
@@ -52,6 +56,8 @@ class Comparison final : public Sink {
     uint64_t changes_ms = 0;
     bool reported = false;
     uint64_t elements = 0;  // The number of elements in the pieces so far, without expired fields.
+    uint64_t samples = 0;   // The number of samples in the pieces of a time series so far.
+    std::string text = {};  // The parts of a JSON document so far.
   };
 
   Target& target_;

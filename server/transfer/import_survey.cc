@@ -4,9 +4,13 @@
 
 #include "base/checksum.h"
 #include "server/commands/command.h"
+#include "server/commands/dump/module_parts.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/rows/level.h"
 #include "server/lua/vm/engine.h"
 #include "server/transfer/cluster_sink.h"
+#include "server/transfer/definitions.h"
+#include "sharding/slot.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -16,11 +20,19 @@ constexpr std::string_view kExistsAdvice =
 
 Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
 
+std::string needs_documents_level(std::string_view what) {
+  return fmt::format("{} for a cluster below level {}", what, kDocumentsLevel);
+}
+
 bool fits(const Piece& piece, const TargetFacts& facts) {
   size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
   for (const std::string& item : piece.value.items) {
     longest = std::max(longest, item.size());
     if (piece.whole.empty()) all += item.size() + kItemBytes;
+  }
+  if (piece.value.type == ValueType::kSeries) {  // Its labels and blocks are one argument.
+    longest = std::max(longest, rdb::addition_payload(piece.value).size());
+    if (piece.whole.empty()) all += longest;
   }
   if (longest > facts.argument_bytes) return false;
   const auto is_short = [&](const Request& command) { return command.bytes.size() <= facts.command_bytes; };
@@ -42,11 +54,37 @@ std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::str
   }
   if (longest > argument_bytes || all > command_bytes)
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
+  if (!takes_modules && (spec.categories & kAclJson) != 0) return needs_documents_level("a JSON document");
   if (!spec.name.starts_with("RESTORE") || words[3].empty()) return {};
   rdb::Input in(std::string_view{words[3]});
   const auto type = static_cast<rdb::Type>(in.u8());
-  if (type == rdb::Type::kModule) return std::string(kModuleData) + rdb::module_name(in.length());
+  if (type == rdb::Type::kModule) {
+    const std::string unreadable = rdb::unreadable_module(in.length());
+    return unreadable.empty() && !takes_modules ? needs_documents_level("data of a module") : unreadable;
+  }
   return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
+}
+
+std::string Plan::objection_to(const Command& definition) const {
+  const std::string what = definition_text(definition);
+  if (!takes_modules) return needs_documents_level(what);
+  if (!is_rule(definition)) return {};
+  const std::string &source = definition.words[1], &destination = definition.words[2];
+  if (left_out_keys.reason(definition.database, source) != nullptr ||
+      left_out_keys.reason(definition.database, destination) != nullptr)
+    return what + " with a key that is left out";
+  const bool apart = sharding::key_slot(source) != sharding::key_slot(destination);
+  return apart && !whole.contains(databases.at(definition.database))
+             ? what + " between two slots of a keyspace without the sharding whole"
+             : "";
+}
+
+Result<void> Plan::judge_reply(const Command& definition, std::string_view reply) const {
+  if (is_defined(reply)) return {};
+  const std::string why = with_context(leaves_of(reply).error(), definition_text(definition)).message;
+  if (!skips_unsupported) return refusal(why + ". --skip-unsupported leaves it out");
+  warn("left out: " + why);
+  return {};
 }
 
 bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
@@ -85,6 +123,9 @@ Result<void> ImportSurvey::take(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
   if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
+  const ValueType type = piece.value.type;
+  if (!facts_.takes_modules && (type == ValueType::kJson || type == ValueType::kBloom || type == ValueType::kSeries))
+    return unsupported(&key, needs_documents_level(fmt::format("data of the type {}", to_string(type))));
   if (!fits(piece, facts_)) {
     return unsupported(&key, fmt::format("an element above limits.value_max or limits.command_bytes in a {}",
                                          to_string(piece.value.type)));
@@ -114,7 +155,8 @@ Result<void> ImportSurvey::plan_groups(const Piece& last) {
 }
 
 Result<void> ImportSurvey::check(const Command& command, const ReplayAction& replay_action) {
-  if (replay_action.kind == ReplayAction::Kind::kUnknown) {
+  const bool too_early = replay_action.kind == ReplayAction::Kind::kIndex && !facts_.takes_modules;
+  if (replay_action.kind == ReplayAction::Kind::kUnknown || too_early) {
     if (!choices_.skip_unsupported)
       return refusal(command.text() + " is one that Cairn cannot take. --skip-unsupported leaves it out");
     warn("left out: the command " + shown(command.words[0]));
@@ -144,6 +186,13 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   if (replay_action.kind == ReplayAction::Kind::kSwap)
     std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
   return check(command, replay_action);
+}
+
+Result<void> ImportSurvey::take_definition(const Command& definition) {
+  if (facts_.takes_modules && !plan_.databases.contains(definition.database) && !is_rule(definition))
+    CAIRN_TRY_VOID(check_database(definition.database));
+  const std::string objection = plan_.objection_to(definition);
+  return objection.empty() ? Result<void>() : unsupported(nullptr, objection);
 }
 
 // A user who may not ask learns of none.
@@ -184,6 +233,7 @@ Result<void> ImportSurvey::check_database(uint64_t database) {
   const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
   plan_.databases[database] = number;
+  if (facts_.whole.contains(facts_.keyspaces.contains(number) ? number : 0)) plan_.whole.insert(number);
   for (const Rule& rule : rules_) {
     if (rule.from == number || (plan_.ruled.contains(rule.from) && plan_.ruled[rule.from] == number))
       plan_.ruled[rule.to] = number;

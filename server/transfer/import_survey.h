@@ -22,6 +22,7 @@ struct Choices {
   std::map<uint64_t, uint64_t> databases = {};
   Existing existing = Existing::kFail;
   bool skip_unsupported = false;
+  std::function<void(const std::string&)> warn = {};  // See Plan::warn.
 };
 
 // The result of the first pass: what the second pass, which writes or compares, must know beforehand.
@@ -54,12 +55,21 @@ struct Plan {
   bool skips_unsupported = false;
   // Keys are written even if they have expired by the writer's clock, because the source has decided what is expired.
   bool writes_due_keys = false;
+  bool takes_modules = true;  // See TargetFacts.
+  // The databases of the cluster in which a rule of a time series may join two slots.
+  std::set<uint64_t> whole;
+  // Tells the user of a definition that the second pass leaves out, or that the cluster has already.
+  std::function<void(const std::string&)> warn = [](const std::string&) {};
 
   // Returns the database of the cluster to which `key` goes, or null if the key is left out.
   const uint64_t* database_of(const Key& key) const;
   // Says which value in the command the cluster cannot store, as far as the arguments show. Empty: the cluster accepts
   // the command.
   std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
+  // Says why the cluster cannot take a definition, as far as that is known without asking. Empty: it may be sent.
+  std::string objection_to(const Command& definition) const;
+  // Takes the cluster's reply to a definition. A refusal is an error, unless the plan skips what is unsupported.
+  Result<void> judge_reply(const Command& definition, std::string_view reply) const;
 };
 
 // A large key has this expiry, the last millisecond but 41 of the year 9999, until its last piece is written.
@@ -86,10 +96,13 @@ class ImportSurvey final : public Sink {
     plan_.argument_bytes = facts.argument_bytes;
     plan_.command_bytes = facts.command_bytes;
     plan_.skips_unsupported = choices.skip_unsupported;
+    plan_.takes_modules = facts.takes_modules;
+    if (choices.warn) plan_.warn = choices.warn;
   }
 
   Result<void> take(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;
+  Result<void> take_definition(const Command& definition) override;
   void take_selected(uint64_t database) override { plan_.selected = database; }
   Result<void> take_code(Code kind, std::string_view text) override;
   Result<void> unsupported(const Key* key, const std::string& what) override;

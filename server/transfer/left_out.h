@@ -11,8 +11,7 @@
 
 namespace cairn::server::transfer {
 
-// A reason that begins with one of these names a type for which Cairn has no command.
-inline constexpr std::string_view kModuleData = "data of the module type ";
+// A reason that is this one, or begins with rdb::kModuleData, names a type that Cairn cannot take.
 inline constexpr std::string_view kRedisArray = "an array of Redis 8.8";
 
 // A set of keys, each with the reason why it is left out. Databases have the numbers that the source gives them.

@@ -17,7 +17,12 @@ std::string Command::text() const { return fmt::format("the command {} at byte {
 
 uint64_t Piece::through() const {
   if (value.type == ValueType::kStream) return before + value.entries.size();
-  return before + value.items.size() / (value.type == ValueType::kHash ? 2 : 1);
+  if (value.type == ValueType::kSeries) {
+    uint64_t blocks = before;
+    for (Decoder in(value.series.blocks); !in.at_end(); in.bytes()) ++blocks;
+    return blocks;
+  }
+  return before + value.items.size() / (value.type == ValueType::kHash || value.type == ValueType::kBloom ? 2 : 1);
 }
 
 }  // namespace cairn::server::transfer

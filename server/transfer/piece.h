@@ -33,7 +33,7 @@ struct Key {
 struct Piece {
   const Key& key;
   const rdb::Value& value;
-  uint64_t before = 0;          // The number of elements, fields or entries in the earlier pieces of the key.
+  uint64_t before = 0;          // The number of elements, fields, entries or blocks in the key's earlier pieces.
   bool last = true;             // Only the last piece of a stream has the stream's ids and consumer groups.
   std::string_view whole = {};  // If the key is small: its type and value as RESTORE takes them, without a footer.
   uint16_t version = 0;         // The RDB version in which `whole` is encoded.
@@ -60,6 +60,9 @@ class Sink {
   virtual ~Sink() = default;
   virtual Result<void> take(const Piece& piece) = 0;
   virtual Result<void> take_command(const Command& /*command*/) { return {}; }
+  // Gets an index, an alias or a rule of a time series that an RDB file defines, as the command that makes it. Indexes
+  // come before the keys, and rules behind them.
+  virtual Result<void> take_definition(const Command& /*definition*/) { return {}; }
   // Names the database in which the commands that a master sends after this file begin.
   virtual void take_selected(uint64_t /*database*/) {}
   virtual Result<void> take_code(Code /*kind*/, std::string_view /*text*/) { return {}; }

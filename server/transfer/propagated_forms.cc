@@ -1,6 +1,7 @@
 #include "server/transfer/propagated_forms.h"
 
 #include <algorithm>
+#include <array>
 
 #include "server/commands/command.h"
 #include "server/resp/number.h"
@@ -14,6 +15,8 @@ class PropagatedCommand {
 
   std::string_view rewrite() {
     if (is(0, "XADD") || is(0, "XTRIM")) return rewrite_stream_options();
+    if (is(0, "JSON.SET")) return drop_float_format();
+    rewrite_index_command();
     if (is(0, "HSETEX") || is(0, "HPEXPIREAT")) put_fields_last();
     const bool of_producers = is(0, "XCFGSET") || is(0, "XIDMPRECORD");
     if (of_producers || is(0, "PFDEBUG")) words_.clear();  // PFDEBUG changes the encoding, and no register.
@@ -53,6 +56,34 @@ class PropagatedCommand {
     if (idempotent && is(at, "*")) words_.clear();
     if (limit_at != 0 && !approximate) erase(limit_at, 2);
     return idempotent ? kLosesProducers : "";
+  }
+
+  // With FPHA, RedisJSON rounds the numbers of arrays to a shorter format.
+  std::string_view drop_float_format() {
+    for (size_t at = 4; at + 1 < words_.size(); ++at) {
+      if (!is(at, "FPHA")) continue;
+      erase(at, 2);
+      return "JSON.SET with FPHA keeps its numbers unrounded";
+    }
+    return {};
+  }
+
+  // The search module passes its commands on under names of their own, which may have an underscore in front. With
+  // _FORCEKEEPDOCS it says that the deletions of keys come as further commands.
+  void rewrite_index_command() {
+    constexpr auto kNames =
+        std::to_array<std::pair<std::string_view, std::string_view>>({{"FT._CREATEIFNX", "FT.CREATE"},
+                                                                      {"FT._ALTERIFNX", "FT.ALTER"},
+                                                                      {"FT._DROPIFX", "FT.DROP"},
+                                                                      {"FT._DROPINDEXIFX", "FT.DROPINDEX"},
+                                                                      {"FT._ALIASADDIFNX", "FT.ALIASADD"},
+                                                                      {"FT._ALIASDELIFX", "FT.ALIASDEL"}});
+    if (words_[0].starts_with("_FT.")) words_[0].erase(0, 1);
+    if (!words_[0].starts_with("FT.")) return;
+    for (const auto& [propagated, name] : kNames) {
+      if (is(0, propagated)) words_[0] = name;
+    }
+    if ((is(0, "FT.DROP") || is(0, "FT.DROPINDEX")) && is(2, "_FORCEKEEPDOCS")) words_ = {"FT.DROPINDEX", words_[1]};
   }
 
   // Redis 8.4 takes options behind the fields too.

@@ -3,10 +3,13 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <map>
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/transfer/aof_source.h"
+#include "server/transfer/definitions.h"
 #include "server/transfer/left_out.h"
+#include "server/transfer/module_indexes.h"
 #include "server/transfer/propagated_forms.h"
 
 namespace cairn::server::transfer {
@@ -57,6 +60,7 @@ class RdbReader {
       if (in_.ok()) read_record(first);
     }
     if (in_.ok()) read_checksum();
+    define_rules();
     if (commands_follow()) return read_appended();
     if (in_.ok()) read_end();
     if (in_.ok() || !outcome_) return outcome_;
@@ -126,7 +130,7 @@ class RdbReader {
       case kNote: return read_note();
       case rdb::kLibrary: return pass_code(Code::kLibrary, in_.text());
       case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_early_library(in_));
-      case kModuleNotes: return pass_over(nullptr, skip_module());
+      case kModuleNotes: return read_module_notes();
       case kKeyNotes: return skip_key_notes();
       default: return read_key(static_cast<rdb::Type>(first));
     }
@@ -152,9 +156,7 @@ class RdbReader {
     const uint64_t long_texts = in_.long_texts();
     key_.name = in_.text();
     in_key_ = in_.ok();
-    if (type == rdb::Type::kModule) {
-      pass_over(&key_, skip_module());
-    } else if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
+    if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
       skip_array();
       pass_over(&key_, std::string(kRedisArray));
     } else {
@@ -174,31 +176,58 @@ class RdbReader {
     in_.keep(static_cast<char>(type), piece_bytes_);
     const rdb::Value last =
         rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
-    const std::string_view whole = in_.kept();
+    std::string_view whole = in_.kept();
+    if (!last.unsupported.empty()) return pass_over(&key_, last.unsupported);
     if (in_.long_texts() != long_texts) {
       const bool inside = last.type != ValueType::kString;
       return pass_over(&key_,
                        "a string of more than 32 MiB" + (inside ? fmt::format(" in a {}", to_string(last.type)) : ""));
     }
-    if (!in_.ok() || (last.items.empty() && last.type != ValueType::kStream)) return;  // Redis drops an empty key too
+    if (!in_.ok() || last.is_empty()) return;  // Redis drops an empty key too
+    std::string own_form(1, static_cast<char>(rdb::Type::kSeries));
+    if (last.type == ValueType::kSeries) {
+      note_rules(last.series.settings);
+      series::put_dumped(last.series, own_form);  // The chunks of RedisTimeSeries have unused room.
+      whole = own_form;
+    }
     if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
     if (last.had_producers) sink_.warn(kLosesProducers);
     pass(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
   }
 
-  std::string skip_module() {
-    const std::string name = rdb::module_name(in_.length());
-    skip_marked_parts();
-    return std::string(kModuleData) + name;
+  void note_rules(const series::Settings& settings) {
+    if (settings.source) sources_[{key_.database, key_.name}] = *settings.source;
+    for (const series::Rule& rule : settings.rules)
+      rules_.push_back({key_.database, rule_command(key_.name, rule), key_.offset});
   }
 
-  void skip_marked_parts() {
-    enum : uint8_t { kSigned = 1, kUnsigned, kFloat, kDouble, kText };
-    while (const uint64_t mark = in_.length()) {
-      if (mark == kSigned || mark == kUnsigned) in_.length();
-      if (mark == kFloat || mark == kDouble) in_.skip(mark == kFloat ? 4 : 8);
-      if (mark == kText) in_.text();
-      in_.need(mark <= kText);
+  // A rule holds only if its destination names its source.
+  void define_rules() {
+    for (const Command& rule : rules_) {
+      const auto source = sources_.find({rule.database, rule.words[2]});
+      if (in_.ok() && source != sources_.end() && source->second == rule.words[1]) pass(sink_.take_definition(rule));
+    }
+  }
+
+  void read_module_notes() {
+    constexpr std::string_view kDictionariesModule = "scdtype00";  // The search module saves it even if it is empty.
+    const uint64_t id = in_.length();
+    const std::string name = rdb::module_name(id);
+    rdb::ModuleParts parts(in_);
+    parts.number();  // whether the notes stand before or behind the keys
+    if (name == kIndexesModule) return read_indexes(parts, id & rdb::kModuleVersionMask);
+    const bool empty = name == kDictionariesModule && (parts.next() == rdb::kModuleEnd || parts.number() == 0);
+    if (!parts.finish() || !empty) pass_over(nullptr, std::string(rdb::kModuleData) + name);
+  }
+
+  // The search module indexes only database 0.
+  void read_indexes(rdb::ModuleParts& parts, uint64_t version) {
+    std::optional<ModuleIndexes> indexes = read_module_indexes(parts, version);
+    if (!indexes) return pass_over(nullptr, fmt::format("indexes in version {} of their format", version));
+    for (const std::string& index : indexes->with_synonyms)
+      pass_over(nullptr, "the synonyms of the index " + shown(index));
+    for (std::vector<std::string>& words : indexes->commands) {
+      if (in_.ok()) pass(sink_.take_definition({0, std::move(words), key_.offset}));
     }
   }
 
@@ -207,7 +236,7 @@ class RdbReader {
              "Valkey has saved it while slots were arriving. Save it again afterwards");
     for (uint64_t left = in_.length(); left > 0 && in_.ok(); --left) {
       in_.skip(4);  // whose they are
-      skip_marked_parts();
+      rdb::ModuleParts(in_).finish();
     }
     pass_over(nullptr, "a module's notes on a key");
   }
@@ -232,6 +261,9 @@ class RdbReader {
   Key key_;
   bool in_key_ = false, is_base_ = false;
   Result<void> outcome_;  // of the sink
+  std::vector<Command> rules_;
+  // Maps the database and the name of each destination of a rule to the source that it names.
+  std::map<std::pair<uint64_t, std::string>, std::string> sources_;
 };
 
 }  // namespace

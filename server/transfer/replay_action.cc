@@ -9,6 +9,10 @@ std::optional<uint64_t> database_named(std::string_view word) {
   int64_t number = -1;
   return parse_integer(word, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
 }
+
+bool deletes_indexed_keys(const CommandSpec& spec, Argv argv) {
+  return spec.name == "FT.DROP" ? argv.size() == 2 : spec.name == "FT.DROPINDEX" && argv.size() > 2;
+}
 }  // namespace
 
 ReplayAction replay_action_of(const Command& command) {
@@ -22,6 +26,10 @@ ReplayAction replay_action_of(const Command& command) {
     return from && database_named(to) ? ReplayAction{kind, &spec, *from, database_named(to)} : ReplayAction();
   };
   const auto has = [&](CommandFlag flag) { return (found.flags() & flag) != 0; };
+  // The filters of RedisBloom cannot move, and a filter that is made of later commands alone would forget items.
+  if ((spec.categories & kAclBloom) != 0) return {};
+  if (has(kOfIndexes) && has(kWrite))
+    return deletes_indexed_keys(spec, argv) ? ReplayAction() : ReplayAction{kIndex, &spec, command.database};
   if (spec.session == SessionCommand::kPing || spec.place == CommandPlace::kHome) return {kNothing};
   if (has(kChangesCode)) return {kCode, &spec};
   if (found.subcommand != nullptr && (found.subcommand->categories & kAclScripting) != 0) return {kNothing, &spec};

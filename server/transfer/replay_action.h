@@ -19,6 +19,7 @@ struct ReplayAction {
     kFlushAll,
     // The kinds from here on concern the database of the command.
     kFlush,
+    kIndex,  // The command changes an index or an alias, and no key.
     kSwap,   // SWAPDB exchanges `database` and `other`.
     kMove,   // MOVE takes a key to the database `other`.
     kCopy,   // COPY writes a key into the database `other`.

@@ -96,10 +96,11 @@ class RowReader final : Sink {
       if (!call.ok() || !series.found()) return Error{ErrorCode::kCorruption, key.text() + " cannot be read"};
       rdb::Value value;
       value.type = ValueType::kSeries;
-      value.series = {series.head().options, series.settings(), std::string_view(bytes).substr(blocks_at)};
+      value.series = {series.head().options, series.settings(), bytes.substr(blocks_at)};
       const bool whole = before == 0 && !from_ms;
-      CAIRN_TRY_VOID(sink_.take({key, value, before, !from_ms, whole ? std::string_view(bytes) : "", 9}));
-      for (Decoder blocks(value.series.blocks); !blocks.at_end(); blocks.bytes()) ++before;
+      const Piece piece{key, value, before, !from_ms, whole ? std::string_view(bytes) : "", 9};
+      CAIRN_TRY_VOID(sink_.take(piece));
+      before = piece.through();
     }
     return {};
   }

@@ -4,6 +4,7 @@
 #include <functional>
 #include <initializer_list>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -56,6 +57,9 @@ struct TargetFacts {
     bool convergent = false;
   };
   std::map<uint64_t, Keyspace> keyspaces = {};
+  std::set<uint64_t> whole = {};  // The numbers of the keyspaces with the sharding `whole`.
+  // The cluster has kDocumentsLevel, from which on an import takes data of modules.
+  bool takes_modules = true;
 
   static Result<TargetFacts> of(Target& target);
   size_t piece_bytes() const;

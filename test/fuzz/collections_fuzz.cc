@@ -16,12 +16,17 @@ constexpr size_t kBytesMax = 1u << 20;  // of a reply or of effects; each comman
 
 std::vector<Words> commands_of(std::string_view input) {
   std::vector<Words> commands;
+  Words last;
   const size_t gap = input.find("\n\n");
   if (gap != std::string_view::npos) {
     std::string payload(input.substr(gap + 2));
     put_u16(payload, 10);
     put_u64(payload, server::rdb::checksum(payload));
     commands.push_back({"RESTORE", "{c}a", "0", payload});
+    // These payloads build on what the key holds, so they also follow the other commands.
+    const auto first = static_cast<uint8_t>(payload[0]);
+    if (first == server::rdb::kAddition || first == server::rdb::kDocumentEnd)
+      last = {"RESTORE", "{c}a", "0", payload, "REPLACE"};
   }
   for (const auto line : std::views::split(input.substr(0, gap), '\n')) {
     Words words;
@@ -33,6 +38,7 @@ std::vector<Words> commands_of(std::string_view input) {
                                             spec->name == "SET" || spec->name == "COPY");
     if (wanted && !slow) commands.push_back(std::move(words));
   }
+  if (!last.empty()) commands.insert(commands.end(), {last, {"DUMP", "{c}a"}});
   return commands;
 }
 }  // namespace

@@ -6,9 +6,16 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process"))
+import module_records as records  # noqa: E402
 from collection_grammar import TEMPLATES, Grammar  # noqa: E402
 from differential import Client, start_redis  # noqa: E402
 from run_collections import ask  # noqa: E402
+
+values = records.small_values()
+values |= {"more-" + name: b"\xcb" + values[name] for name in ("filter", "compressed")}
+for name, value in values.items():
+    Path(sys.argv[1], "module-" + name).write_bytes(b"JSON.GET {c}a\nBF.ADD {c}a x\nTS.ADD {c}a 5 1\n\n" + value)
+Path(sys.argv[1], "module-document-end").write_bytes(b'RPUSH {c}a {"a":[1, 2]}\n\n\xcc\2')
 
 server, port, directory = start_redis("redis-server")
 try:

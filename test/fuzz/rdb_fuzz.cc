@@ -5,6 +5,8 @@
 #include <cstdint>
 
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/json/text_parser.h"
+#include "server/commands/series/codec/block.h"
 #include "server/transfer/rdb_source.h"
 #include "test/fuzz/check.h"
 
@@ -19,11 +21,27 @@ struct Collector final : transfer::Sink {
       return rdb::read_value(bytes, version, [](size_t) { return true; }).has_value();
     };
     check(piece.last || piece.through() > piece.before, "an empty piece");
-    check(piece.whole.empty() || restores(piece.whole, piece.version), "RESTORE refuses a small key");
+    const ValueType type = piece.value.type;
+    check(piece.whole.empty() || type == ValueType::kSeries || restores(piece.whole, piece.version),
+          "RESTORE refuses a small key");
+    if (type == ValueType::kBloom) {
+      const std::string addition = rdb::addition_payload(piece.value);
+      check(restores(rdb::check_footer(addition)->body.substr(1), 9), "RESTORE refuses blocks of a filter");
+    }
+    for (Decoder in(piece.value.series.blocks); !in.at_end();) {
+      series::Samples samples;
+      check(series::decode_block(in.bytes(), samples), "a block of a series is damaged");
+    }
     const std::string groups = rdb::groups_payload(piece.value.groups);
     check(restores(rdb::check_footer(groups)->body, 11), "RESTORE refuses the groups of a stream");
-    for (const std::string& item : piece.value.items) seen += fmt::format("{}:{}", item.size(), item);
-    if (piece.last) seen += fmt::format("{} has {}\n", piece.key.text(), piece.through());
+    // The pieces of a document end anywhere in its text.
+    if (piece.first()) key_seen.clear();
+    key_seen += piece.value.series.blocks;
+    for (const std::string& item : piece.value.items)
+      key_seen += type == ValueType::kJson ? item : fmt::format("{}:{}", item.size(), item);
+    if (!piece.last) return {};
+    check(type != ValueType::kJson || json::parse_text(key_seen).has_value(), "the parts of a document are no JSON");
+    seen += fmt::format("{} has {} {}\n", piece.key.text(), type == ValueType::kJson ? 1 : piece.through(), key_seen);
     return {};
   }
   Result<void> take_command(const transfer::Command& command) override {
@@ -31,7 +49,8 @@ struct Collector final : transfer::Sink {
     seen += command.text();
     return {};
   }
-  std::string seen;
+  Result<void> take_definition(const transfer::Command& definition) override { return take_command(definition); }
+  std::string seen, key_seen;  // A key counts only if its last piece has come.
 };
 
 std::optional<std::string> read_in_steps(std::string_view file, size_t read_bytes, size_t piece_bytes) {

@@ -6,9 +6,15 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process"))
+import module_records as records  # noqa: E402
 from collection_grammar import TEMPLATES, Grammar  # noqa: E402
 from differential import Client, start_redis  # noqa: E402
 from run_collections import ask  # noqa: E402
+
+for name, value in records.small_values().items():
+    Path(sys.argv[1], "module-" + name).write_bytes(records.rdb_file(records.record("k", value)))
+fields = [records.field(kind.lower(), kind, 0x21, "$.a") for kind in ("TEXT", "TAG", "NUMERIC", "VECTOR", "GEOSHAPE")]
+Path(sys.argv[1], "module-indexes").write_bytes(records.rdb_file(records.indexes(records.index("i", fields, "p:", "JSON", ["the"], ["j"]))))
 
 server, port, directory = start_redis("redis-server")
 try:

@@ -183,6 +183,11 @@ class Restoration {
   }
 
   Result<void> check_all() {
+    if (saved_.level() >= kDocumentsLevel && live_.level() < kDocumentsLevel) {
+      return objection(
+          "the backup may have JSON documents and Bloom filters, and the cluster takes those from level {} on",
+          kDocumentsLevel);
+    }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
       if (const auto live = live_.keyspace_named(name)) {

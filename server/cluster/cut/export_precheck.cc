@@ -28,13 +28,18 @@ void ExportPrecheck::add(const sharding::RangeDescriptor& range, const KeyPage& 
 }
 
 uint64_t ExportPrecheck::keys_left_out() const {
-  return odd_.contains(OddKind::kSeries) ? odd_.at(OddKind::kSeries).count : 0;
+  const auto count = [&](OddKind kind) { return odd_.contains(kind) ? odd_.at(kind).count : 0; };
+  return count(OddKind::kSeries) + count(OddKind::kBloomFilter) + (dialect_.documents ? 0 : count(OddKind::kDocument));
 }
 
 std::vector<std::string> ExportPrecheck::losses(const Directory& directory) const {
   std::vector<std::string> lines;
   for (const auto& [kind, tally] : odd_) {
     if (kind == OddKind::kSeries) lines.push_back(counted(tally.count, "time series", "time series", tally.first));
+    if (kind == OddKind::kDocument && !dialect_.documents)
+      lines.push_back(counted(tally.count, "JSON document", "JSON documents", tally.first));
+    if (kind == OddKind::kBloomFilter)
+      lines.push_back(counted(tally.count, "Bloom filter", "Bloom filters", tally.first));
     if (kind == OddKind::kSiblings)
       lines.push_back("the older siblings of " + counted(tally.count, "string", "strings", tally.first));
     if (kind == OddKind::kExpiringFields && dialect_.field_expiries == rdb::Dialect::FieldExpiries::kNone)
@@ -65,6 +70,8 @@ std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const
                                   sharding::quoted(rule.prefix), keyspace.number));
     }
   }
+  if (dialect_.documents && odd_.contains(OddKind::kDocument))
+    lines.emplace_back("the server that loads the file needs a module for JSON");
   if (highest_number_ >= kDatabases)
     lines.push_back(fmt::format("the server that loads the file needs `databases {}`", highest_number_ + 1));
   return lines;

@@ -134,6 +134,12 @@ class PageReader {
     return out;
   }
 
+  // A backup counts its keys, and has a record for all but series. An export has only what its server can load.
+  bool is_in_file(ValueType type) const {
+    if (type == ValueType::kJson) return page_request_.counts || form_.dialect.documents;
+    return type == ValueType::kBloom ? page_request_.counts : type != ValueType::kSeries;
+  }
+
   // False: the page is full.
   Result<bool> add_keys(const PageRows& metas) {
     std::string name;
@@ -156,7 +162,7 @@ class PageReader {
     // The first pages of a long stream only count its nodes, and have no byte of its record.
     const bool begun = is_inside() && inside_.stage != rdb::DumpPlace::Stage::kCounting;
     const bool is_series = meta.type() == ValueType::kSeries;
-    const bool has_record = !is_series && !page_request_.survey && !page_request_.only_counts;
+    const bool has_record = is_in_file(meta.type()) && !page_request_.survey && !page_request_.only_counts;
     Call call(ctx_, {});
     record_.clear();
     const bool complete = make_record(call, name, meta);
@@ -200,7 +206,9 @@ class PageReader {
   // Makes the next part of the key's record, if the request needs it. False: more parts follow.
   bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
     if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
-    if (!page_request_.survey) return rdb::dump_value(call, name, form_, inside_, record_);
+    if (!page_request_.survey) return !is_in_file(meta.type()) || rdb::dump_value(call, name, form_, inside_, record_);
+    if (meta.type() == ValueType::kJson) page_.odd.push_back({Odd::Kind::kDocument, number_of(ctx_), name});
+    if (meta.type() == ValueType::kBloom) page_.odd.push_back({Odd::Kind::kBloomFilter, number_of(ctx_), name});
     if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
       const auto ahead = FieldExpiries(ctx_, key).look_ahead();
       if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});

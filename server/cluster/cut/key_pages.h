@@ -48,6 +48,9 @@ struct KeyPage {
       kExpiringFields,  // A hash with fields that expire. Only the first pass of an export reports this kind.
       kSiblings,        // A string with concurrent values. Its record has only the newest one.
       kUnreadable,      // A key whose rows are damaged, and which has no record.
+      // Only the first pass of an export reports the next two kinds.
+      kDocument,     // A JSON document, which has a record if the dialect has documents.
+      kBloomFilter,  // A Bloom filter, which has a record only in a backup.
     };
     Kind kind = Kind::kSeries;
     uint64_t database = 0;

@@ -20,11 +20,13 @@ namespace {
 using Expiries = Dialect::FieldExpiries;
 using Stage = DumpPlace::Stage;
 
-constexpr Dialect kDialects[] = {{},
+constexpr Dialect kDialects[] = {{.documents = true},
                                  {"redis-7.0", Expiries::kNone},
                                  {"redis-7.4", Expiries::kRedis, true},
-                                 {"redis-8", Expiries::kRedis, true, true},
-                                 {"valkey-9", Expiries::kValkey, true, true}};
+                                 {"redis-8.0", Expiries::kRedis, true, false, true},
+                                 {"redis-8", Expiries::kRedis, true, true, true},
+                                 {"valkey-9", Expiries::kValkey, true, true},
+                                 {"valkey-9-json", Expiries::kValkey, true, true, true}};
 
 // The nodes of a stream. Each entry names its own fields.
 class StreamNodes {
@@ -113,14 +115,22 @@ class Dump {
     call_.take(key.visit_text([&](std::string_view piece) { out_ += piece; }));
   }
 
+  // Each part prints the whole text again. So a part is as large as the largest string, and there are at most six.
   void document() {
     json::Document document(call_, name_);
     const std::string text = document.status() ? json::text_of(document, document.root()) : "";
-    if (!document.status()) return call_.refuse(kCorruptRow);
-    put_length(begin(Type::kModule), module_id(json::kTypeName, kJsonAsText));
-    put_length(out_, kModuleText);
-    put_string(out_, text);
-    put_length(out_, kModuleEnd);
+    if (!document.status() || place_.number > text.size()) return call_.refuse(kCorruptRow);
+    if (!begun()) {
+      put_length(begin(Type::kModule), module_id(json::kTypeName, kJsonAsText));
+      put_length(out_, kModuleText);
+      put_length(out_, text.size());
+    }
+    const std::string_view part =
+        std::string_view(text).substr(place_.number, std::max<size_t>(form_.bytes_max, kStringBytesMax));
+    out_ += part;
+    place_.number += part.size();
+    stopped_ = place_.number < text.size();
+    if (!stopped_) put_length(out_, kModuleEnd);
   }
 
   void bloom_filter() {

@@ -18,6 +18,7 @@ struct Dialect {
   FieldExpiries field_expiries = FieldExpiries::kRedis;
   bool active_times = false;        // The format has the time at which each consumer was last active.
   bool short_back_lengths = false;  // see back_length_bytes()
+  bool documents = false;           // The server has a module for JSON documents.
 
   // Returns the header of a file, with the oldest RDB version that can hold its data.
   std::string head(bool has_field_expiries) const;
@@ -34,7 +35,8 @@ struct DumpForm {
 struct DumpPlace {
   enum class Stage : uint8_t { kStart, kItems, kCounting, kGroup, kPending, kConsumer, kHeld };
   Stage stage = Stage::kStart;
-  // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry.
+  // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry. In a JSON
+  // document, the bytes of its text that are written.
   uint64_t number = 0;
   uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump goes on.
   std::string name = {};          // The name of the next item or consumer.

@@ -42,7 +42,9 @@ enum class Type : uint8_t {
   kSeries = 200,  // Only Cairn has this type and the next.
   kBloom = 202,
 };
-inline constexpr uint8_t kStreamEnd = 201;  // Only Cairn has this first byte of a payload. See stream_end_payloads().
+// Only Cairn has these first bytes of a payload. See stream_end_payloads(), addition_payload() and
+// document_end_payload().
+inline constexpr uint8_t kStreamEnd = 201, kAddition = 203, kDocumentEnd = 204;
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kValkeyVersions = 80;  // RDB versions from this one on are Valkey's.
 inline constexpr uint8_t kLibrary = 245;         // This byte stands in front of each library in FUNCTION DUMP.
@@ -68,7 +70,8 @@ uint64_t module_id(std::string_view name, uint64_t version);
 inline constexpr uint64_t kModuleVersionMask = 0x3FF;
 // A mark stands before each part of a module's value, and kModuleEnd behind the last.
 enum ModuleMark : uint8_t { kModuleEnd, kModuleSigned, kModuleUnsigned, kModuleFloat, kModuleDouble, kModuleText };
-inline constexpr uint64_t kJsonAsText = 3;  // In this version of its module, a document is one string of JSON text.
+// In these versions of its module, a document is one string of JSON text, or of CBOR.
+inline constexpr uint64_t kJsonAsText = 3, kJsonAsCbor = 4;
 
 // put_packed() appends one item of a listpack, and listpack() wraps the items.
 void put_packed(std::string& items, std::string_view bytes, bool shortest = false);

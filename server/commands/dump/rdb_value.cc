@@ -7,14 +7,22 @@
 #include <cmath>
 #include <unordered_set>
 
+#include "server/commands/bloom/filter.h"
+#include "server/commands/dump/cbor.h"
+#include "server/commands/dump/module_series.h"
 #include "server/commands/dump/packed.h"
 #include "server/commands/hash/hash_view.h"
+#include "server/commands/json/printer.h"
+#include "server/commands/json/text_parser.h"
+#include "server/commands/series/codec/block.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/resp/number.h"
+#include "server/resp/reply_limit.h"
 
 namespace cairn::server::rdb {
 namespace {
 constexpr std::string_view kOfModule = "the value belongs to a module, and Cairn loads none";
+constexpr std::string_view kMalformedFilter = "the Bloom filter is malformed";
 
 // The first fault fails the input, which ends every loop.
 class ValueReader {
@@ -59,6 +67,7 @@ class ValueReader {
     };
     Value next;
     next.type = value_.type;
+    next.shape = value_.shape;
     move_last(value_.items, next.items, items);
     move_last(value_.scores, next.scores, 1);
     move_last(value_.expiries, next.expiries, 1);
@@ -148,17 +157,81 @@ class ValueReader {
   }
 
   void read_module() {
-    if (!need(length() == module_id(to_string(ValueType::kJson), kJsonAsText), kOfModule)) return;
-    need(length() == kModuleText);
-    as(ValueType::kJson).add(text());
-    need(length() == kModuleEnd);
+    const uint64_t id = length(), version = id & kModuleVersionMask;
+    ModuleParts parts(in_, admit_);
+    value_.unsupported = unreadable_module(id);
+    if (!value_.unsupported.empty()) return void(parts.finish());
+    if (module_name(id) == to_string(ValueType::kJson)) return as(ValueType::kJson).read_document(parts, version);
+    as(ValueType::kSeries);
+    value_.unsupported =
+        read_module_series(parts, version, value_.series, [&](auto block) { return add_block(block); });
+  }
+
+  // The text of a document may be six times as long as its stored form.
+  void read_document(ModuleParts& parts, uint64_t version) {
+    const size_t text_bytes_max = std::exchange(in_.text_bytes_max, std::max(in_.text_bytes_max, kReplyBytesMax));
+    std::string bytes = parts.text();
+    in_.text_bytes_max = text_bytes_max;
+    if (!parts.finish()) {
+      value_.unsupported =
+          lacks_text() ? "a JSON document of more than 256 MiB" : "a JSON document in an unknown layout";
+      return;
+    }
+    Result<json::Parsed> parsed = version == kJsonAsText ? json::parse_text(bytes) : parse_cbor(bytes);
+    if (parsed && parsed->bytes.size() > json::kDocumentBytesMax)
+      parsed = Error{.message = std::string(json::kTooLarge)};
+    if (!parsed) {
+      const std::string& error = parsed.error().message;
+      value_.unsupported = fmt::format("a JSON document that is refused ({})", error.substr(error.find(' ') + 1));
+    } else if (cutting_.take) {
+      cut_text(version == kJsonAsText ? std::move(bytes) : text_of(*parsed));
+    } else {
+      value_.document = std::move(*parsed);
+    }
+  }
+
+  static std::string text_of(const json::Parsed& document) {
+    WorkBudget unlimited;
+    json::Source source(unlimited);
+    source.allow_for(document.bytes.size());
+    return json::text_of(source, document.value());
+  }
+
+  void cut_text(std::string_view text) {
+    for (; text.size() > cutting_.piece_bytes && in_.ok(); text.remove_prefix(cutting_.piece_bytes)) {
+      value_.items.assign(1, std::string(text.substr(0, cutting_.piece_bytes)));
+      need(cutting_.take(value_));
+    }
+    value_.items.assign(1, std::string(text));
+  }
+
+  // A few bytes can stand for thousands of samples, so a piece counts them with their size in memory.
+  bool add_block(std::span<const series::Sample> samples) {
+    if (piece_bytes_ != 0 && piece_bytes_ + samples.size_bytes() > cutting_.piece_bytes) {
+      need(cutting_.take(value_));
+      value_.series.blocks.clear();
+      piece_bytes_ = 0;
+    }
+    std::string block;
+    series::append_block(block, samples, series::Codec::kDecimal);
+    put_bytes(value_.series.blocks, block);
+    piece_bytes_ += samples.size_bytes();
+    return need(piece_bytes_ / sizeof(series::Sample) <= series::kDumpedSamplesMax,
+                "the series has more than 100000000 samples");
   }
 
   void read_bloom_filter() {
-    add({});
-    add(text());
-    end_element(2);
-    repeat([&] { read_element(2); });
+    value_.shape = text();
+    const std::optional<bloom::Shape> shape = bloom::Shape::decode(value_.shape);
+    if (!need(shape.has_value(), kMalformedFilter)) return;
+    std::string previous;
+    repeat([&] {
+      const std::string name = text(), block = text();
+      need(name > previous && shape->has_row(name, block), kMalformedFilter);
+      add(previous = name);
+      add(block);
+      end_element(2);
+    });
   }
 
   void read_list_node() {
@@ -339,9 +412,10 @@ std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t ve
   Input in(bytes);
   const auto type = static_cast<Type>(in.u8());
   Value value = ValueReader(in, version, admit, {}).read(type);
+  in.need(value.unsupported.empty(), value.unsupported.empty() ? "" : "Cairn cannot take " + value.unsupported);
   in.need(in.long_texts() == 0, "a string has more than 33554432 bytes");
   in.need(in.at_end(), "more bytes follow the value");
-  in.need(!value.items.empty() || value.type == ValueType::kStream, "the collection is empty");
+  in.need(!value.is_empty(), "the collection is empty");
   in.need(!value.miscounted, "the length of the stream does not fit its entries");
   if (in.ok()) return value;
   return std::unexpected(in.fault().empty() ? "the payload ends inside the value" : in.fault());
@@ -416,6 +490,28 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
   }
   end_part();
   return payloads;
+}
+
+std::string addition_payload(const Value& piece) {
+  std::string out(1, static_cast<char>(kAddition));
+  if (piece.type == ValueType::kSeries) {
+    put_u8(out, static_cast<uint8_t>(Type::kSeries));
+    series::put_dumped(piece.series, out);
+  } else {
+    put_u8(out, static_cast<uint8_t>(Type::kBloom));
+    put_string(out, piece.shape);
+    put_length(out, piece.items.size() / 2);
+    for (const std::string& item : piece.items) put_string(out, item);
+  }
+  put_footer(out, 9);
+  return out;
+}
+
+std::string document_end_payload(uint64_t parts) {
+  std::string out(1, static_cast<char>(kDocumentEnd));
+  put_length(out, parts);
+  put_footer(out, 9);
+  return out;
 }
 
 std::string read_early_library(Input& in) {

@@ -9,6 +9,7 @@
 
 #include "server/commands/dump/rdb.h"
 #include "server/commands/dump/rdb_input.h"
+#include "server/commands/json/builder.h"
 #include "server/commands/series/payload.h"
 #include "server/commands/stream/group_rows.h"
 
@@ -23,8 +24,8 @@ struct StreamGroup {
 
 struct Value {
   ValueType type = ValueType::kString;
-  // For hashes and streams, fields and values alternate here. A JSON document has one item, its text. For a Bloom
-  // filter the names and values of its rows alternate, and the first row has no name and holds the bloom::Shape.
+  // For hashes and streams, fields and values alternate here, and for a Bloom filter the names and values of its
+  // blocks. A piece of a JSON document has one item, which is the next part of its text.
   std::vector<std::string> items;
   std::vector<double> scores;  // For a sorted set, the score of each item.
   // For a hash, the expiry of each field, with 0 for none. It may be empty if no field has one.
@@ -38,7 +39,18 @@ struct Value {
   bool had_producers = false;  // The stream had producers of XADD IDMP, which are dropped.
   std::map<std::string, StreamGroup> groups;
 
-  series::Dumped series;  // For a time series, what series::check_dumped() has read.
+  series::Dumped series;  // Each piece of a time series has all its options and settings, and some of its blocks.
+  std::string shape;      // Each piece of a Bloom filter has its encoded bloom::Shape.
+  json::Parsed document;  // read_value() gives a JSON document in this form, and not as text.
+
+  // What the value is, if it is well-formed RDB that Cairn cannot hold. Only the last piece tells that.
+  std::string unsupported;
+
+  // Whether the value is a collection without elements, which is no key.
+  bool is_empty() const {
+    return items.empty() && type != ValueType::kStream && type != ValueType::kSeries && type != ValueType::kBloom &&
+           type != ValueType::kJson;
+  }
 };
 
 // `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. The error tells users what is wrong with them,
@@ -62,6 +74,12 @@ std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
 // The ids, counters and groups of a stream as payloads of about `bytes_max` each; at least one. RESTORE adds each of
 // them to the stream that has the entries, or makes an empty one. They may come in any order, and more than once.
 std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max);
+
+// Returns a piece of a time series or a Bloom filter as a payload. RESTORE adds its blocks to the key, or makes the
+// key. Such payloads may come more than once. Those of a series come in the order of time.
+std::string addition_payload(const Value& piece);
+// Returns the payload that makes a JSON document of a list whose elements are so many parts of its text.
+std::string document_end_payload(uint64_t parts);
 
 // The record type under which Redis 7.0 wrote libraries before its release. read_early_library() returns the text in
 // today's form.

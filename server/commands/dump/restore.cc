@@ -1,5 +1,4 @@
 // RESTORE.
-#include "server/commands/bloom/filter.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/generic/value_commands.h"
@@ -53,7 +52,32 @@ std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
   return value;
 }
 
-bool is_stream_end(std::string_view payload) { return payload.starts_with(static_cast<char>(rdb::kStreamEnd)); }
+bool begins_with(std::string_view payload, uint8_t first) { return payload.starts_with(static_cast<char>(first)); }
+
+// Reads the list whose elements are the parts of a document's text.
+std::optional<rdb::Value> join_document(Call& call, std::string_view end) {
+  rdb::Input in(end);
+  const uint64_t parts = in.length();
+  List list(call, call.argv[1]);
+  if (!list.usable()) return std::nullopt;
+  if (!in.ok() || !in.at_end() || parts == 0 || parts != list.size()) {
+    call.reject("ERR Bad data format: the key is no list with the parts of this document");
+    return std::nullopt;
+  }
+  std::string text;
+  list.walk_from({}, [&](std::string_view /*row*/, std::string_view part) {
+    if (text.size() + part.size() > kReplyBytesMax) call.refuse(json::kTooLarge);
+    if (call.ok()) text += part;
+    return call.hold(part.size());
+  });
+  Result<json::Parsed> parsed = call.ok() ? json::value_argument(call, text) : Error{};
+  if (!parsed && call.ok()) call.reject(parsed.error().message);
+  if (!parsed) return std::nullopt;
+  rdb::Value value;
+  value.type = ValueType::kJson;
+  value.document = std::move(*parsed);
+  return value;
+}
 
 // Without a value the command ends.
 std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
@@ -64,19 +88,23 @@ std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
     call.reject("ERR DUMP payload version or checksum are wrong");
     return std::nullopt;
   }
-  if (checked->body.starts_with(static_cast<char>(rdb::Type::kSeries)))
-    return read_series(call, checked->body.substr(1));
-  if (is_of_redis_time_series(checked->body)) {
-    call.reject("ERR Cairn cannot read payloads of RedisTimeSeries; copy the samples with TS.RANGE and TS.MADD");
+  if (begins_with(checked->body, rdb::kDocumentEnd)) return join_document(call, checked->body.substr(1));
+  const bool marked = begins_with(checked->body, rdb::kStreamEnd) || begins_with(checked->body, rdb::kAddition);
+  const std::string_view body = checked->body.substr(marked ? 1 : 0);
+  if (body.starts_with(static_cast<char>(rdb::Type::kSeries))) return read_series(call, body.substr(1));
+  // The size of such a payload does not tell how many samples it has.
+  if (is_of_redis_time_series(body) && !call.expect(WorkBudget::kBackground)) return std::nullopt;
+  auto value = rdb::read_value(body, checked->version, [&](size_t bytes) {
+    return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
+  });
+  if (!value) {
+    call.reject("ERR Bad data format: " + value.error());
     return std::nullopt;
   }
-  auto value =
-      rdb::read_value(checked->body.substr(is_stream_end(payload) ? 1 : 0), checked->version, [&](size_t bytes) {
-        return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
-      });
-  if (value) return std::move(*value);
-  call.reject("ERR Bad data format: " + value.error());
-  return std::nullopt;
+  if (value->type != ValueType::kSeries) return std::move(*value);
+  std::string own_form;
+  series::put_dumped(value->series, own_form);
+  return read_series(call, own_form);
 }
 
 void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
@@ -136,29 +164,41 @@ void extend_stream(Call& call, const rdb::Value& value) {
   call.reply.ok();
 }
 
-// The old value has gone already, so only a refusal can end these two.
+// The old value has gone already. A document that is too large in its pieces ends in a refusal, which brings it back.
 void restore_document(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   json::Document document(call, call.argv[1]);
   document.set_expiry(expire_ms);
-  const Result<json::Parsed> parsed = json::value_argument(call, value.items[0]);
-  const Result<void> stored = parsed ? document.replace(*parsed, {}) : parsed.error();
+  const Result<void> stored = document.replace(value.document, {});
   if (!stored) call.refuse(call.ctx.rows.keep(stored.error().message));
 }
 
 void restore_bloom_filter(Call& call, const rdb::Value& value, uint64_t expire_ms) {
-  constexpr std::string_view kMalformed = "ERR Bad data format: the Bloom filter is malformed";
-  const std::optional<bloom::Shape> shape = bloom::Shape::decode(value.items[1]);
-  if (!shape) return call.refuse(kMalformed);
   Collection rows(call, call.argv[1], Encoding::kBloom);
-  rows.count = value.items.size() / 2;
+  rows.count = 1 + value.items.size() / 2;
   rows.expire_ms = expire_ms;
   rows.reserve(rows.count);
-  for (size_t i = 2; i < value.items.size(); i += 2) {
-    const std::string &name = value.items[i], &block = value.items[i + 1];
-    if (name <= value.items[i - 2] || !shape->has_row(name, block)) return call.refuse(kMalformed);
-    rows.put(name, block);
-  }
-  rows.save(value.items[1]);
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.put(value.items[i], value.items[i + 1]);
+  rows.save(value.shape);
+}
+
+// False: the command ends.
+bool extend_bloom_filter(Call& call, const rdb::Value& value) {
+  Collection rows(call, call.argv[1], Encoding::kBloom);
+  if (!rows.usable()) return false;
+  if (rows.header() != value.shape) return call.reject("ERR Bad data format: the blocks are of another Bloom filter");
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.count += rows.get(value.items[i]) ? 0 : 1;
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.put(value.items[i], value.items[i + 1]);
+  rows.save(value.shape);
+  return call.ok();
+}
+
+// The key exists, and keeps its expiry.
+void add_blocks(Call& call, const rdb::Value& value) {
+  const bool added = value.type == ValueType::kSeries ? series::extend_series(call, call.argv[1], value.series)
+                                                      : extend_bloom_filter(call, value);
+  if (!added) return;
+  notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
+  call.reply.ok();
 }
 
 // The key is absent.
@@ -208,9 +248,13 @@ void run_restore(Call& call) {
   if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
   const auto value = read_payload(call, call.argv[3]);
   if (!value) return;
-  const bool of_documents_level = value->type == ValueType::kJson || value->type == ValueType::kBloom;
+  const bool adds = begins_with(call.argv[3], rdb::kAddition);
+  const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
   if (of_documents_level && !allows_option(call.ctx, kDocumentsLevel, "the type of this payload")) return;
-  if (is_stream_end(call.argv[3])) return extend_stream(call, *value);
+  if (begins_with(call.argv[3], rdb::kStreamEnd)) return extend_stream(call, *value);
+  if (adds && value->type != ValueType::kSeries && value->type != ValueType::kBloom)
+    return call.reply.error("ERR Bad data format: only a time series and a Bloom filter take more blocks");
+  if (adds && key.found()) return add_blocks(call, *value);
   const uint64_t now = call.ctx.rows.now_ms();
   const uint64_t expire_ms =
       std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);

@@ -5,9 +5,6 @@
 namespace cairn::server::series {
 namespace {
 constexpr uint8_t kPayloadFormat = 1;
-constexpr size_t kDumpedBlockSamples = 1024;
-// A few bytes can stand for thousands of samples, so the size of a payload does not bound the work.
-constexpr uint64_t kDumpedSamplesMax = 100'000'000;
 constexpr std::string_view kTooManyDumped = "ERR TSDB: DUMP and RESTORE take at most 100000000 samples";
 constexpr std::string_view kBadPayload = "ERR Bad data format";
 
@@ -76,6 +73,11 @@ std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t byt
   return next_ms;
 }
 
+void put_dumped(const Dumped& dumped, std::string& out) {
+  dump_head(dumped.options, dumped.settings, out);
+  out += dumped.blocks;
+}
+
 std::optional<Dumped> check_dumped(Call& call, std::string_view bytes) {
   Dumped dumped;
   Decoder in(bytes);
@@ -104,6 +106,20 @@ void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint
     }
   }
   series.save();
+}
+
+bool extend_series(Call& call, std::string_view key, const Dumped& dumped) {
+  Series series(call, key);
+  if (!series.usable()) return false;
+  if (series.head().has_rules) return call.reject("ERR TSDB: RESTORE adds no samples to a series that has rules");
+  Samples samples;
+  for (Decoder in(dumped.blocks); !in.at_end() && call.ok() && decode_block(in.bytes(), samples); samples.clear()) {
+    for (const Sample& sample : samples) {
+      if (call.ok() && series.refusal_of(sample.ms).empty()) series.put(sample, Policy::kLast);
+    }
+  }
+  series.save();
+  return call.ok();
 }
 
 }  // namespace cairn::server::series

@@ -5,6 +5,10 @@
 
 namespace cairn::server::series {
 
+inline constexpr size_t kDumpedBlockSamples = 1024;
+// A few bytes can stand for thousands of samples, so the size of a payload does not bound the work.
+inline constexpr uint64_t kDumpedSamplesMax = 100'000'000;
+
 // Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
 void dump_series(Call& call, std::string_view key, std::string& out);
 // dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops after `bytes_max` of output,
@@ -16,11 +20,14 @@ std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t byt
 struct Dumped {
   Options options;
   Settings settings;
-  std::string_view blocks;  // This view points into the payload.
+  std::string blocks;  // Each block has its length in front.
 };
+void put_dumped(const Dumped& dumped, std::string& out);  // Appends what dump_series() would, so without rules.
 // Decodes every block. Without a value the command ends, and an error was answered unless the call has failed.
 std::optional<Dumped> check_dumped(Call& call, std::string_view bytes);
 // Requires: the key is absent. Samples that the keyspace's retention would hide are left out.
 void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms);
+// Adds the samples to a series without rules, and replaces those of the same times. False: the command ends.
+bool extend_series(Call& call, std::string_view key, const Dumped& dumped);
 
 }  // namespace cairn::server::series

@@ -122,6 +122,11 @@ Result<std::string> ImportProgress::look(uint64_t database, std::string_view com
   return words.empty() ? std::string() : std::move(words[0]);
 }
 
+Result<std::string> ImportProgress::change_index(uint64_t database, std::span<const std::string> words) {
+  CAIRN_TRY_VOID(attach(database));
+  return target_->call(database, std::move(Request().add({"CAIRN.IMPORT", "INDEX", id_}, words)));
+}
+
 // Under another id the rows of the slots count as empty, and commands that are still on their way are refused.
 Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
   std::string id = fmt::format("{}@{}", run, passed);

@@ -48,6 +48,8 @@ class ImportProgress {
                      std::function<std::string()> what);
   // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
   Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);
+  // Runs a command that changes an index or an alias, and returns its reply. It has no position, and may run twice.
+  Result<std::string> change_index(uint64_t database, std::span<const std::string> words);
   // Empties one database, or all that are assigned to this import if `database` has no value.
   Result<void> flush(std::optional<uint64_t> database, uint64_t position);
   Result<void> begin_again();

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/ascii.h"
+#include "server/commands/dump/module_parts.h"
 #include "server/commands/keys.h"
 
 namespace cairn::server::transfer {
@@ -65,6 +66,7 @@ class Omission {
   Words run(const std::string& objection) {
     forget_vanished_foreign_keys();
     if (is_one_of(spec_.name, {"DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ"})) return pass_on();
+    if (deletes_document() && (is_left_out(words_[1]) || !objection.empty())) return forget_document();
     if (is_one_of(spec_.name, {"RENAME", "RENAMENX", "COPY"}) && (!objection.empty() || is_left_out(words_[1])))
       return hand_on_reason(objection);
     if (!objection.empty()) return leave_out_written_keys(objection);
@@ -77,14 +79,24 @@ class Omission {
  private:
   bool is_left_out(std::string_view key) const { return left_out_.reason(database_, key) != nullptr; }
 
+  bool deletes_document() const {
+    return is_one_of(spec_.name, {"JSON.DEL", "JSON.FORGET"}) &&
+           (words_.size() == 2 || words_[2] == "$" || words_[2] == ".");
+  }
+  Words forget_document() {
+    left_out_.remove(database_, words_[1]);
+    return {"DEL", words_[1]};
+  }
+
   bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }  // They make a string of it.
 
   // The source would have refused a command for hashes on an array. So the array has gone with its last element.
   void forget_vanished_foreign_keys() {
-    if ((spec_.categories & (kAclKeyspace | kAclScripting | kAclTimeSeries)) != 0 || reads_by_pattern(spec_)) return;
+    constexpr uint64_t kOfAnyOrModuleType = kAclKeyspace | kAclScripting | kAclTimeSeries | kAclJson;
+    if ((spec_.categories & kOfAnyOrModuleType) != 0 || reads_by_pattern(spec_)) return;
     for (const KeyUse& use : uses_) {
       const std::string* reason = left_out_.reason(database_, use.key);
-      if (use.reads && reason != nullptr && (reason->starts_with(kModuleData) || *reason == kRedisArray) &&
+      if (use.reads && reason != nullptr && (reason->starts_with(rdb::kModuleData) || *reason == kRedisArray) &&
           !sets_any_type())
         left_out_.remove(database_, use.key);
     }
@@ -164,7 +176,7 @@ std::string foreign_type_of(std::string_view command) {
                                                                                           {"tdigest.", "TDIS-TYPE"},
                                                                                           {"vadd", "vectorset"}});
   for (const auto& [prefix, type] : kModules) {
-    if (command.starts_with(prefix)) return std::string(kModuleData).append(type);
+    if (command.starts_with(prefix)) return std::string(rdb::kModuleData).append(type);
   }
   return is_one_of(command, {"ARSET", "ARMSET", "ARINSERT", "ARRING"}) ? std::string(kRedisArray) : "";
 }
@@ -176,17 +188,12 @@ Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const Command
   return Omission(left_out, database, spec, std::move(words)).run(objection);
 }
 
-void note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
+Words note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
   const std::string name = ascii_lower(words[0]), type = foreign_type_of(name);
-  if (type.empty() || words.size() < 2) return;
-  if (name == "json.del" || name == "json.forget") {
-    if (words.size() == 2 || words[2] == "$" || words[2] == ".") left_out.remove(database, words[1]);
-    return;
-  }
-  const size_t step = name == "json.mset" ? 3 : words.size();
-  for (size_t at = 1; at < words.size(); at += step) {
-    if (left_out.reason(database, words[at]) == nullptr) left_out.add(database, words[at], type);
-  }
+  if (type.empty() || words.size() < 2 || left_out.reason(database, words[1]) != nullptr) return {};
+  const bool of_document = name.starts_with("json.");
+  left_out.add(database, words[1], of_document ? "a JSON document that was changed by " + shown(words[0]) : type);
+  return of_document ? Words{"DEL", words[1]} : Words();
 }
 
 }  // namespace cairn::server::transfer

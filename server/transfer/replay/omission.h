@@ -25,6 +25,7 @@ Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const Command
                          const std::string& objection);
 
 // Notes the key of a command that Cairn lacks, if the command belongs to a known module or to the arrays of Redis.
-void note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words);
+// Returns the command that deletes the key if the cluster may have it, and otherwise no words.
+Words note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words);
 
 }  // namespace cairn::server::transfer

@@ -2,9 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "server/commands/dump/rdb.h"
+#include "server/commands/dump/rdb_value.h"
 #include "server/commands/keys.h"
 #include "server/transfer/cluster_sink.h"
+#include "server/transfer/definitions.h"
 
 namespace cairn::server::transfer {
 
@@ -35,8 +36,28 @@ Result<void> Replay::take(const Piece& piece) {
     CAIRN_TRY_VOID(put({"RESTORE", key.name, "0", groups->second}));
   for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
   for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
+  if (piece.last && piece.value.type == ValueType::kJson)
+    return put(document_end_for(piece, std::to_string(key.expire_ms)));
   if (!piece.last || key.expire_ms == 0) return {};
   return put({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
+}
+
+Result<void> Replay::take_definition(const Command& definition) {
+  // The survey has named what is left out, unless a later SWAPDB gives the keys of a rule to another keyspace.
+  if (const std::string objection = plan_.objection_to(definition); !objection.empty())
+    return plan_.skips_unsupported ? Result<void>() : Error{ErrorCode::kUnsupported, "Cairn cannot take " + objection};
+  if (!is_rule(definition)) return change_index(definition, position_++);
+  CAIRN_TRY_VOID(target_.wait());  // The destination may lie in another slot.
+  CAIRN_TRY_VOID(send(definition.database, definition.words[1], position_++, definition.words,
+                      [text = definition_text(definition)] { return text; }));
+  return target_.wait();
+}
+
+// Indexes have no slot. A repetition of a sequence of these commands ends where the first run did.
+Result<void> Replay::change_index(const Command& command, uint64_t position) {
+  if (following_.has_passed(position) || !plan_.takes_modules) return {};
+  CAIRN_TRY(const std::string reply, following_.change_index(place_of(command.database), command.words));
+  return plan_.judge_reply(command, reply);
 }
 
 Result<void> Replay::take_command(const Command& command) {
@@ -46,9 +67,12 @@ Result<void> Replay::take_command(const Command& command) {
 Result<void> Replay::apply(const Command& command, const ReplayAction& replay_action, uint64_t position) {
   const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
   switch (replay_action.kind) {
-    case ReplayAction::Kind::kUnknown:  // The survey has let it pass.
-      note_foreign_command(left_out_, command.database, command.words);
-      break;
+    case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
+      const Words deletion = note_foreign_command(left_out_, command.database, command.words);
+      if (deletion.empty() || !plan_.databases.contains(command.database)) break;
+      return send(command.database, deletion[1], position, deletion, what);
+    }
+    case ReplayAction::Kind::kIndex: return change_index(command, position);
     case ReplayAction::Kind::kNothing: break;
     case ReplayAction::Kind::kCode: return load_code(command);
     case ReplayAction::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);

@@ -32,6 +32,7 @@ class Replay final : public Sink {
         refused_(std::move(refused)) {}
 
   Result<void> take(const Piece& piece) override;
+  Result<void> take_definition(const Command& definition) override;
   // Ignores commands beyond the number that the first pass over the source has seen.
   Result<void> take_command(const Command& command) override;
   Result<void> apply(const Command& command, const ReplayAction& replay_action, uint64_t position);
@@ -45,6 +46,7 @@ class Replay final : public Sink {
   Result<void> split(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
   Result<void> carry(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
   Result<void> load_code(const Command& command);
+  Result<void> change_index(const Command& command, uint64_t position);
   uint64_t& place_of(uint64_t database);
 
   Target& target_;

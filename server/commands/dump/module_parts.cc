@@ -1,0 +1,62 @@
+#include "server/commands/dump/module_parts.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+
+#include "server/commands/dump/module_series.h"
+
+namespace cairn::server::rdb {
+
+std::string unreadable_module(uint64_t id) {
+  const std::string name = module_name(id);
+  const uint64_t version = id & kModuleVersionMask;
+  const bool json = name == to_string(ValueType::kJson), series = name == to_string(ValueType::kSeries);
+  if (json && (version == kJsonAsText || version == kJsonAsCbor)) return {};
+  if (series && version >= kSeriesVersionMin && version <= kSeriesVersionMax) return {};
+  return fmt::format("{}{}{}", kModuleData, name, json || series ? fmt::format(" in version {}", version) : "");
+}
+
+void ModuleParts::read_mark() {
+  const uint64_t mark = in_.length();
+  mark_ = in_.need(mark <= kModuleText) ? static_cast<ModuleMark>(mark) : kModuleEnd;
+}
+
+uint64_t ModuleParts::number() {
+  if (!need(mark_ == kModuleSigned || mark_ == kModuleUnsigned)) return 0;
+  const uint64_t value = in_.length();
+  read_mark();
+  return value;
+}
+
+double ModuleParts::real() {
+  if (!need(mark_ == kModuleDouble)) return 0;
+  const auto value = std::bit_cast<double>(in_.u64());
+  read_mark();
+  return value;
+}
+
+std::string ModuleParts::text() {
+  if (!need(mark_ == kModuleText)) return {};
+  const uint64_t long_texts = in_.long_texts();
+  std::string value = in_.text(admit_);
+  read_mark();
+  need(in_.long_texts() == long_texts);
+  return value;
+}
+
+void ModuleParts::skip() {
+  if (mark_ == kModuleEnd) return void(need(false));
+  if (mark_ == kModuleSigned || mark_ == kModuleUnsigned) in_.length();
+  if (mark_ == kModuleFloat || mark_ == kModuleDouble) in_.skip(mark_ == kModuleFloat ? sizeof(float) : sizeof(double));
+  if (mark_ == kModuleText) in_.text(admit_);
+  read_mark();
+}
+
+bool ModuleParts::finish() {
+  need(mark_ == kModuleEnd);
+  while (mark_ != kModuleEnd) skip();
+  return ok();
+}
+
+}  // namespace cairn::server::rdb
