@@ -115,7 +115,7 @@ Result<void> RestoreSink::make_rules() {
       if (named == sources_.end() || named->second != source) continue;
       CAIRN_TRY(const std::string reply,
                 target_.call(database, std::move(transfer::Request().add({}, transfer::rule_command(source, rule)))));
-      if (!transfer::is_defined(reply))
+      if (!transfer::is_defined("TS.CREATERULE", reply))
         return with_context(transfer::leaves_of(reply).error(), "the rule of " + transfer::shown(source));
     }
   }

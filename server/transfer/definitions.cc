@@ -32,12 +32,15 @@ std::string definition_text(const Command& definition) {
   return fmt::format("{} {}", what, shown(words[1]));
 }
 
-bool is_defined(std::string_view reply) {
-  constexpr auto kHarmless = std::to_array<std::string_view>(
-      {"already has a src rule", "already exists", "does not exist", "unknown index name", "duplicate field"});
+bool is_defined(std::string_view name, std::string_view reply) {
   if (!reply.starts_with('-')) return true;
-  const std::string error = ascii_lower(reply);
-  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return error.contains(text); });
+  const std::string command = ascii_lower(name), error = ascii_lower(reply);
+  if (command == "ts.createrule") return error.contains("already has a src rule") || error.contains("does not exist");
+  if (command == "ft.create") return error.contains("index already exists");
+  constexpr auto kHarmless =
+      std::to_array<std::string_view>({"unknown index name", "alias already exists", "alias does not exist"});
+  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return error.contains(text); }) ||
+         (command == "ft.alter" && error.contains("duplicate field"));
 }
 
 }  // namespace cairn::server::transfer

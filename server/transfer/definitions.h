@@ -19,8 +19,8 @@ inline bool is_rule(const Command& definition) { return definition.words[0] == "
 // Names what the command defines, for a message.
 std::string definition_text(const Command& definition);
 
-// Whether the reply to such a command means that nothing is left to do. An earlier try may have run it, a key of the
-// rule may have expired, and the index may have been dropped or left out.
-bool is_defined(std::string_view reply);
+// Whether the reply to the command of this name means that nothing is left to do. An earlier try may have run it, a key
+// of the rule may have expired, and the index may have been dropped or left out.
+bool is_defined(std::string_view name, std::string_view reply);
 
 }  // namespace cairn::server::transfer

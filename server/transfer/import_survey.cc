@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/ascii.h"
 #include "base/checksum.h"
 #include "server/commands/command.h"
 #include "server/commands/dump/module_parts.h"
@@ -80,7 +81,7 @@ std::string Plan::objection_to(const Command& definition) const {
 }
 
 Result<void> Plan::judge_reply(const Command& definition, std::string_view reply) const {
-  if (is_defined(reply)) return {};
+  if (is_defined(definition.words[0], reply)) return {};
   const std::string why = with_context(leaves_of(reply).error(), definition_text(definition)).message;
   if (!skips_unsupported) return refusal(why + ". --skip-unsupported leaves it out");
   warn("left out: " + why);
@@ -160,7 +161,9 @@ Result<void> ImportSurvey::check(const Command& command, const ReplayAction& rep
     if (!choices_.skip_unsupported)
       return refusal(command.text() + " is one that Cairn cannot take. --skip-unsupported leaves it out");
     warn("left out: the command " + shown(command.words[0]));
-    return {};
+    // The import deletes a document that such a command has changed.
+    const bool deletes = ascii_lower(command.words[0]).starts_with("json.");
+    return deletes && !plan_.databases.contains(command.database) ? check_database(command.database) : Result<void>();
   }
   const bool has_keys = replay_action.kind > ReplayAction::Kind::kSwap;
   const std::string objection =

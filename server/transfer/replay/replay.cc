@@ -69,7 +69,7 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
   switch (replay_action.kind) {
     case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
       const Words deletion = note_foreign_command(left_out_, command.database, command.words);
-      if (deletion.empty() || !plan_.databases.contains(command.database)) break;
+      if (deletion.empty()) break;
       return send(command.database, deletion[1], position, deletion, what);
     }
     case ReplayAction::Kind::kIndex: return change_index(command, position);
