@@ -2,13 +2,16 @@
 """JSON documents, Bloom filters, time series and indexes on their way in and out: RESTORE, imports, exports and backups.
 
 No Redis with modules takes part. Their records come from module_records.py. CAIRND_RELEASED may name the program of a release."""
+import contextlib
 import json
 import math
 import random
+import socketserver
+import threading
 from pathlib import Path
 
 import module_records as records
-from cluster import BINARY, Cluster, Runner, expect
+from cluster import BINARY, Cluster, Runner, expect, free_base
 from command_line import cairnd
 from module_records import Typed, cbor, document, field, index, indexes, payload, rdb_file, record, series
 from resp import Error, encode
@@ -128,16 +131,38 @@ def import_of_a_file(workspace):
     expect(all(line in said for line in wanted) and "'small'" not in said, said)
 
 
-def import_of_commands(workspace):
+@contextlib.contextmanager
+def master(copy, stream):
+    """Yields the port of a server that sends a replica this full copy and these commands, and takes no further writes."""
+    class Connection(socketserver.StreamRequestHandler):
+        def handle(self):
+            info = b"role:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % len(stream)
+            replies = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info), b"PSYNC": b"+FULLRESYNC history 0\r\n$%d\r\n%s%s" % (len(copy), copy, stream)}
+            with contextlib.suppress(ConnectionError):
+                while head := self.rfile.readline():
+                    words = [(self.rfile.readline(), self.rfile.readline().strip())[1] for _ in range(int(head[1:]))]
+                    self.wfile.write(b"" if b"ACK" in words else replies.get(words[0], b"+OK\r\n"))
+    socketserver.TCPServer.allow_reuse_address = True
+    with socketserver.ThreadingTCPServer(("127.0.0.1", free_base()), Connection) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield server.server_address[1]
+        finally:
+            server.shutdown()
+
+
+def import_of_commands(workspace, live):
     node, samples = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0], random_samples(7000)
-    head = module_file(samples)[:-9] + record("filter", records.value("MBbloom--", 4, [1])) + record("odd", document("1", 2)) + b"\xff" + bytes(8)
-    file = written(workspace, head + commands(
+    copy = module_file(samples)[:-9] + record("filter", records.value("MBbloom--", 4, [1])) + record("odd", document("1", 2)) + b"\xff" + bytes(8)
+    stream = commands(
         'JSON.SET a $ {"n":1} FPHA FP32', "JSON.NUMINCRBY a $.n 2", "JSON.MSET b $ [] c $ 5", "JSON.ARRAPPEND b $ 1", "JSON.NUMPOWBY c $ 2",
         "JSON.SET odd $.x 1", "JSON.DEL odd", "JSON.SET odd $ 7", "BF.ADD filter x", "BF.RESERVE new 0.01 100", "BF.ADD new x",
         "FT._CREATEIFNX later SCHEMA city TAG", "_FT._CREATEIFNX gone SCHEMA city TAG", "FT._DROPINDEXIFX gone _FORCEKEEPDOCS",
-        "FT._CREATEIFNX shapes SCHEMA area GEOSHAPE"))
-    cairnd("import", to(node), file, code=1, says="holds data of the module type MBbloom--")
-    said = cairnd("import", to(node), file, "--skip-unsupported")
+        "FT._CREATEIFNX shapes SCHEMA area GEOSHAPE")
+    with master(copy, stream) as port:
+        origin = ["--from=redis://127.0.0.1:%d" % port, "--switch", "--pause=0"] if live else [written(workspace, copy + stream)]
+        cairnd("import", to(node), *origin, code=1, says="holds data of the module type MBbloom--", cwd=workspace.sub("refused"))
+        said = cairnd("import", to(node), *origin, "--skip-unsupported", cwd=workspace.path)
     wanted = ("MBbloom--: 'filter', 'new'", "changed by 'JSON.NUMPOWBY': 'c'", "left out: the index 'shapes'", "3 keys left out")
     expect(all(line in said for line in wanted), said)
     with node.client_connection() as client:
@@ -189,6 +214,17 @@ def exports(workspace):
         expect(json.loads(client("JSON.GET", "large")) == LARGE and client("PEXPIRETIME", "large") == LATER, "the way back")
 
 
+def scan_of_another_cairn(workspace):
+    old, new = (Cluster(workspace.sub(name), 1, settings).start().nodes[0] for name, settings in (("old", FEW_RANGES), ("new", SMALL_PIECES)))
+    origin = "--from=redis://127.0.0.1:%d" % old.client
+    with old.client_connection() as there, new.client_connection() as here:
+        run_all(there, [("JSON.SET", "large", "$", json.dumps(LARGE)), ("BF.RESERVE", "wide", 0.01, 10**6), ("BF.MADD", "wide", *range(500))])
+        cairnd("import", to(new), origin, "--scan", says="imported 2 keys", cwd=workspace.path)
+        expect(all(here("DUMP", key) == there("DUMP", key) for key in ("large", "wide")), "the copies")
+        here("BF.ADD", "wide", "more")
+    cairnd("verify", to(new), origin, code=1, says="'wide': another number of items\ncompared 2 keys: 1 difference", cwd=workspace.path)
+
+
 def backups(workspace, largest):
     """The largest document has almost 32 MiB, six times as much as text, and rows that no transaction holds."""
     store, key, part = workspace.sub("store"), "long name " * (200 if largest else 1), json.dumps("\1" * (2**20 - 2048 if largest else 10_000))
@@ -232,8 +268,10 @@ def below_the_level(workspace, released):
 
 def main():
     runner = Runner(__doc__)
-    for check in (payloads, import_of_a_file, import_of_commands, what_is_left_out, exports):
+    for check in (payloads, import_of_a_file, what_is_left_out, exports, scan_of_another_cairn):
         runner.check("modules_" + check.__name__, check)
+    runner.check("modules_append_only_file", lambda workspace: import_of_commands(workspace, False))
+    runner.check("modules_running_server", lambda workspace: import_of_commands(workspace, True))
     runner.check("modules_backups", lambda workspace: backups(workspace, False))
     if runner.arguments.full:
         runner.check("modules_largest_backup", lambda workspace: backups(workspace, True))
