@@ -224,7 +224,8 @@ def browses_keys(workspace):
         client.pipeline([*(("SET", "shop:item:%d" % n, n) for n in range(250)), ("SET", "bank:1", "hidden"),
                          ("SET", b"shop:\xff/%", b"\x00\xfe" * 9000, "EX", 9000), ("HSET", "shop:" + MARKUP, MARKUP, "\u202e" + MARKUP),
                          ("RPUSH", "shop:list", *range(120), "x" * 9000), ("SADD", "shop:set", "pear"), ("ZADD", "shop:zset", 1.5, "plum"),
-                         ("XADD", "shop:stream", "7-1", "fruit", "fig"), ("TS.ADD", "shop:series", 1700000000000, 21.5)])
+                         ("XADD", "shop:stream", "7-1", "fruit", "fig"), ("TS.ADD", "shop:series", 1700000000000, 21.5),
+                         ("JSON.SET", "shop:json", "$", '{"fruit": "lime"}'), ("BF.ADD", "shop:bloom", "kiwi")])
     browser = Browser(workspace.path)
 
     def listed():
@@ -256,7 +257,8 @@ def browses_keys(workspace):
         shows(browser, "#keys-note", "Your rules hide 1 key")
         browser.value("location.hash = 'keys/default/bank/bank:1'")
         shows(browser, "#value", "must allow")
-        for name, wanted in (("set", "pear"), ("zset", "1.5"), ("stream", "fruit fig"), ("series", "2023-11-14 22:13:20")):
+        for name, wanted in (("set", "pear"), ("zset", "1.5"), ("stream", "fruit fig"), ("series", "2023-11-14 22:13:20"),
+                             ("json", '{"fruit":"lime"}'), ("bloom", "Capacity")):
             open_key("shop:" + name, "#value", wanted)
         open_key("shop:" + MARKUP, "#value", "\\xe2\\x80\\xae" + MARKUP)
         expect(browser.value("document.querySelector('main img')") is None, "keys and values stay text")
