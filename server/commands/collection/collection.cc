@@ -227,9 +227,7 @@ void Collection::save(std::string_view header) {
     set_version(call_.ctx.rows.next_version(key_prefix()));
     call_.ctx.rows.move_bulk(before, row_key({}));
   }
-  // A new score or an acknowledgement leaves the meta row as it is. Indexes rely on the meta rows of other types.
-  const bool may_stay = encoding_ == Encoding::kSortedSet || encoding_ == Encoding::kStream;
-  if (may_stay && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
+  if (may_keep_meta_row && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
       meta_->expire_ms == expire_ms && header == header_ && outgrown == (meta_->payload[kCollectionNumbersBytes] != 0))
     return;
   if (exists()) meta_->version = 0;  // The stored row is no longer the one that was read.

@@ -96,6 +96,9 @@ class Collection {
 
   uint64_t count = 0;     // The number of elements. The code of each type keeps it current.
   bool outgrown = false;  // Redis would have given up its compact encoding for this collection.
+  // With this, save() does not write a meta row that would be as it is. Blocked clients wake only at a write of that
+  // row, so the change must be none that they wait for.
+  bool may_keep_meta_row = false;
   uint64_t expire_ms = 0;
   bool existed = false;  // The key existed before the command, with any type. Otherwise save() sends the event `new`.
 

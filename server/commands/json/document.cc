@@ -53,8 +53,10 @@ Source::PieceState Document::read_piece(uint64_t id, std::string_view& bytes) {
 Result<Matches> Document::find(std::span<const Step> steps, size_t most) {
   constexpr uint64_t kStepsOfMatch = 8;
   Matches matches;
+  size_t place_numbers = 0;
   const auto take = [&](const Value& value, const Place& place) {
-    if (matches.size() == kMatchesMax) fail("ERR the path names more than 1000000 values");
+    place_numbers += place.size();
+    if (matches.size() == kMatchesMax || place_numbers > kPlaceNumbersMax) fail(kTooManyMatches);
     matches.push_back({value, place});
     return spend(kStepsOfMatch + place.size()) && matches.size() < most;
   };

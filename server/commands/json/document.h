@@ -10,7 +10,10 @@
 namespace cairn::server::json {
 
 inline constexpr std::string_view kTypeName = to_string(ValueType::kJson);
-inline constexpr size_t kMatchesMax = 1'000'000;  // The limit on the values that a command keeps in memory.
+inline constexpr size_t kMatchesMax = 1'000'000;        // The limit on the values that a command keeps in memory.
+inline constexpr size_t kPlaceNumbersMax = 16'000'000;  // The limit on the numbers of all their places together.
+inline constexpr std::string_view kTooManyMatches =
+    "ERR a command takes at most 1000000 values of a document, whose depths add up to at most 16000000";
 
 struct Match {
   Value value;

@@ -77,7 +77,9 @@ Result<void> run_arrindex(Call& call) {
     const auto end = static_cast<uint64_t>(stop == 0 ? count : clamped_index(stop, target.value, count));
     int64_t found = -1;
     for (Items items(target.document, target.value, first); found < 0 && items.next() && items.index < end;) {
-      if (are_equal(target.document, items.value, wanted)) found = static_cast<int64_t>(items.index);
+      // Unlike a filter, this command tells 1 from 1.0.
+      if (items.value.kind == wanted.kind && are_equal(target.document, items.value, wanted))
+        found = static_cast<int64_t>(items.index);
     }
     call.reply.integer(found);
     return {};

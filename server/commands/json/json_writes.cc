@@ -58,7 +58,7 @@ class Merger {
       unmatched.emplace(items.name, items.value);
     for (Items items(document_, target); !unmatched.empty() && items.next();) {
       const auto member = unmatched.extract(items.name);
-      if (member.empty()) continue;
+      if (member.empty() || !count_edit(place)) continue;
       Edit removal = Edit::within(place, items.index, 1);
       member.mapped().kind == Kind::kNull ? edits_.push_back(std::move(removal))
                                           : merge(items.value, removal.place, member.mapped());
@@ -70,11 +70,16 @@ class Merger {
       put_without_nulls(document_, items.value, added);
       ++count;
     }
-    if (count > 0) edits_.push_back(Edit::within(place, target.count, 0, count, keep(std::move(added))));
-    if (edits_.size() > kMatchesMax) document_.fail("ERR the patch changes more than 1000000 values");
+    if (count > 0 && count_edit(place))
+      edits_.push_back(Edit::within(place, target.count, 0, count, keep(std::move(added))));
   }
 
  private:
+  bool count_edit(const Place& container) {
+    place_numbers_ += container.size() + 1;
+    if (edits_.size() >= kMatchesMax || place_numbers_ > kPlaceNumbersMax) document_.fail(kTooManyMatches);
+    return !document_.stopped();
+  }
   std::string_view keep(std::string bytes) {
     kept_bytes_ += bytes.size();
     if (kept_bytes_ > kDocumentBytesMax) document_.fail(kTooLarge);
@@ -83,16 +88,17 @@ class Merger {
 
   Document& document_;
   std::vector<Edit>& edits_;
-  size_t kept_bytes_ = 0;
+  size_t kept_bytes_ = 0, place_numbers_ = 0;
 };
 
 // Plans a new member for a path that names nothing. False: its object does not exist.
 Result<bool> plan_new_member(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
   const std::span<const Step> steps = assignment.path.steps;
   if (!std::ranges::all_of(steps, &Step::finds_one_at_most)) return refusal("ERR wrong static path");
-  if (steps.back().kind == Step::Kind::kIndexes) return refusal("ERR array index out of range");
   CAIRN_TRY(const Matches parents, document.find(steps.first(steps.size() - 1)));
-  if (parents.empty() || parents[0].value.kind != Kind::kObject) return false;
+  if (parents.empty()) return false;
+  if (steps.back().kind == Step::Kind::kIndexes) return refusal("ERR array index out of range");
+  if (parents[0].value.kind != Kind::kObject) return false;
   std::string member;
   put_bytes(member, steps.back().names[0]);
   member += assignment.value.bytes;
@@ -217,9 +223,15 @@ Result<void> run_del(Call& call) {
   }
   CAIRN_TRY(Matches matches, document.find(path.steps));
   keep_outermost(matches);
+  call.count(matches.size());
+  // As in Redis 8, the key goes with the last item of its root.
+  const auto is_item_of_root = [](const Match& match) { return match.place.size() == 2; };
+  if (!matches.empty() && matches.size() == document.root().count && std::ranges::all_of(matches, is_item_of_root)) {
+    document.erase("json.del");
+    return {};
+  }
   std::vector<Edit> edits;
   for (Match& match : matches) edits.push_back({std::move(match.place), 1});
-  call.count(edits.size());
   return document.edit(std::move(edits), "json.del");
 }
 

@@ -12,6 +12,20 @@
 namespace cairn::server::json {
 namespace {
 
+constexpr uint64_t kStepsOfInstruction = 8;
+
+// RE2 expands each class of Unicode, and folds the case of each range letter by letter if a flag asks for that.
+uint64_t steps_to_compile(std::string_view pattern) {
+  constexpr uint64_t kStepsOfPattern = 400, kStepsOfUnicodeClass = 20'000, kStepsOfFoldedRange = 4'000;
+  const bool has_flags = pattern.contains("(?");
+  uint64_t steps = kStepsOfPattern + kStepsOfInstruction * pattern.size();
+  for (; !pattern.empty(); pattern.remove_prefix(1)) {
+    if (pattern.starts_with("\\p") || pattern.starts_with("\\P")) steps += kStepsOfUnicodeClass;
+    if (has_flags && pattern.starts_with('-')) steps += kStepsOfFoldedRange;
+  }
+  return steps;
+}
+
 class Matcher {
  public:
   Matcher(Source& source, const Value& root) : source_(source), root_(root) {}
@@ -147,9 +161,10 @@ class Matcher {
 
   const RE2* compile(std::string_view pattern) {
     constexpr size_t kPatternsKept = 16;
-    constexpr uint64_t kStepsOfPattern = 400, kStepsOfInstruction = 8;
+    constexpr size_t kPatternBytesMax = 1024;
     if (const auto known = patterns_.find(pattern); known != patterns_.end()) return known->second.get();
-    if (!source_.spend(kStepsOfPattern + kStepsOfInstruction * pattern.size())) return nullptr;
+    if (pattern.size() > kPatternBytesMax) source_.fail("ERR a pattern may have 1024 bytes");
+    if (source_.stopped() || !source_.spend(steps_to_compile(pattern))) return nullptr;
     RE2::Options options;
     options.set_log_errors(false);
     options.set_max_mem(int64_t{1} << 20);

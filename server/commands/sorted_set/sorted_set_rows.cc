@@ -145,6 +145,7 @@ void SortedSet::erase_ranks(Slice ranks) {
 void SortedSet::save() {
   if (size() > 0) order.write();
   if (size() > 0 && order.shape().keys != size()) rows.call().refuse(kCorruptRow);
+  rows.may_keep_meta_row = true;
   rows.save(std::string(1, static_cast<char>(order.shape().height)));
 }
 

@@ -209,6 +209,7 @@ void run_xack(Call& call) {
     if (const auto delivery = named.group.delivery(id)) named.group.acknowledge(*delivery);
   }
   call.count(before - named.group.pending().count);
+  named.stream.rows.may_keep_meta_row = true;
   if (before != named.group.pending().count) named.save();
 }
 

@@ -96,6 +96,8 @@ TEST_CASE("an acknowledgement among many pending entries writes one leaf of each
   run_line(h, "XREADGROUP GROUP g me STREAMS s >");
   CHECK(run_line(h, "XACK s g 12345") == ":1\r\n");
   CHECK(h.sink.rows.effects() == 5);  // The others are the delivery, the group and the consumer.
+  run_line(h, "XGROUP SETID s g 0");
+  CHECK(h.sink.rows.effects() == 2);  // The write of the meta row wakes the blocked readers.
   for (int i = 0; i < 1000; ++i) run_line(h, fmt::format("ZADD z {} member:{:05}", 10 * i, i));
   CHECK(run_line(h, "ZINCRBY z 1 member:00500") == test::bulk("5001"));
   CHECK(h.sink.rows.effects() == 2);

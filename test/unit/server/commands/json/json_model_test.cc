@@ -229,6 +229,9 @@ class Model {
       items.erase(items.begin() + static_cast<ptrdiff_t>(location.back()));
     }
     expect({"JSON.DEL", "d", path_}, integer_reply(std::ssize(going)));
+    if (going.empty() || !root_.items.empty()) return;
+    REQUIRE(test::rows_of(h_) == 0);
+    set_root();
   }
 
   void clear() {

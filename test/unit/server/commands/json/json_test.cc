@@ -83,8 +83,10 @@ TEST_CASE("JSON.SET and JSON.GET answer in both syntaxes of paths") {
     GET d -> -WRONGTYPE...
     JSON.MGET d s none $.j -> *3 [2] nil nil
     JSON.MGET d .no -> *1 nil
-    JSON.DEL d $.* -> :2
-    JSON.FORGET d -> :1
+    COPY d e -> :1
+    JSON.FORGET e -> :1
+    JSON.DEL d $.k -> :1
+    JSON.DEL d $.* -> :1
     JSON.DEL d -> :0
     DBSIZE -> :1
   )");
@@ -138,6 +140,7 @@ TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
     JSON.ARRLEN d .s -> -WRONGTYPE wrong type of path value - expected array but found string
     JSON.ARRLEN d .a more -> -ERR unknown argument 'more'
     JSON.ARRINDEX d .a {"y":2,"x":1} -> :1
+    JSON.ARRINDEX d .a 1.0 -> :-1
     JSON.ARRINDEX d .a 7 0 -1 -> :-1
     JSON.ARRINSERT d .s 0 1 -> -ERR Path '.s' does not exist or not an array
     JSON.ARRPOP d .a -> 7
@@ -180,6 +183,7 @@ TEST_CASE("JSON.MSET changes all its keys or none") {
     JSON.MSET a $ {} b -> -ERR wrong number of arguments for 'json.mset' command
     DBSIZE -> :0
     JSON.MSET a $ {} b $ [1] a $.x 2 -> +OK
+    JSON.MSET c $ {} c $.x[1] 2 -> nil
     JSON.MGET a b . -> *2 {"x":2} [1]
   )");
 }
@@ -198,6 +202,12 @@ TEST_CASE("a document is refused beyond its depth, its size and the work of a pa
   CHECK(h({"JSON.GET", "d", "$[?" + repeated("!", 5000) + "@]"}).contains("at most 32 parentheses"));
   CHECK(h({"JSON.GET", "d", "$" + repeated(".a", 40'000)}) == "-ERR a path may have 65536 bytes\r\n");
   CHECK(h({"JSON.GET", "d"}) == test::bulk(nested(128)));
+  REQUIRE(h({"JSON.SET", "d", "$", repeated("[", 127) + repeated("0,", 130'000) + "0" + repeated("]", 127)}) ==
+          "+OK\r\n");
+  CHECK(h({"JSON.ARRLEN", "d", "$..*"}).contains("whose depths add up"));
+  REQUIRE(h({"JSON.SET", "d", "$", R"(["a"])"}) == "+OK\r\n");
+  CHECK(h({"JSON.GET", "d", "$[?@=~'" + repeated("\\PL", 200) + "']"}).contains("too often"));
+  CHECK(h({"JSON.GET", "d", "$[?@=~'" + repeated("a", 1025) + "']"}) == "-ERR a pattern may have 1024 bytes\r\n");
   REQUIRE(h({"JSON.SET", "d", "$", "[" + repeated("0,", 999) + "0]"}) == "+OK\r\n");
   CHECK(h({"JSON.SET", "d", "$[*]", '"' + std::string(40'000, 'x') + '"'}) == too_large);
   CHECK(h({"JSON.SET", "d", "$[*]", '"' + std::string(4'000'000, 'x') + '"'}) == too_large);
