@@ -90,7 +90,7 @@ inline constexpr auto kCommands = std::to_array<CommandSpec>({
     command("JSON.FORGET", -2, kWrite, &evaluate<run_del>, "RW access delete",
             "key:key [path]", "The same as JSON.DEL"),
     command("JSON.GET", -2, kReadOnly, &evaluate<run_get>, "RO access",
-            "key:key [INDENT indent] [NEWLINE newline] [SPACE space] [path...]",
+            "key:key [INDENT indent] [NEWLINE newline] [SPACE space] [path]...",
             "Text of the values at some paths"),
     command("JSON.MERGE", -4, kWrite | kDenyOom, &evaluate<run_merge>, "RW access update",
             "key:key path json-value", "Merges a patch into the values at a path"),

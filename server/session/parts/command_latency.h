@@ -15,7 +15,7 @@ namespace cairn::server {
 
 // Numbers the families of commands. A family is a group of the command table, divided into reads and writes.
 struct CommandFamilies {
-  static constexpr size_t kMax = 32;
+  static constexpr size_t kMax = 40;
   static size_t of(const CommandSpec& spec);  // `spec` must be an element of command_table().
   static size_t count();
   static std::string_view group(size_t family);
