@@ -24,8 +24,9 @@ struct PlanDraft {
     const NodeCondition* is = nullptr;
     uint64_t weight = 0;
     uint32_t moves = 0;
-    std::vector<Range*> ranges;  // before this plan
-    size_t looked_at = 0;        // the next search in `ranges` begins here
+    uint64_t replicas = 0, bytes = 0;  // What it has after the orders so far.
+    std::vector<Range*> ranges;        // before this plan
+    size_t looked_at = 0;              // the next search in `ranges` begins here
     bool stays() const { return is->role == NodeCondition::Role::kUp || is->role == NodeCondition::Role::kDrained; }
     bool takes() const { return is->role == NodeCondition::Role::kUp && is->takes_replicas; }
   };
@@ -47,6 +48,7 @@ struct PlanDraft {
   std::unordered_map<uint64_t, size_t> places;  // in `nodes`, by id
   size_t staying = 0;                           // nodes
   std::vector<Order> orders;
+  size_t busy_destinations = 0;  // How often the best node for a copy had no move to spare.
 };
 
 // The duties, in their order.

@@ -13,6 +13,7 @@ using Role = NodeCondition::Role;
 
 // A range counts for this share of a full one at least, so that empty ones spread too.
 constexpr uint64_t kLightestShare = 64;
+constexpr size_t kBusyDestinationsMax = 1024;
 
 // The emptiest node among those where a copy would be least crowded. Null: none can take it.
 PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
@@ -26,6 +27,16 @@ PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& rang
     best_rank = rank;
   }
   return best;
+}
+
+// The best destination, if it has a move to spare. A search looks at every node, so a plan stops searching when it has
+// met many busy ones. The next plan follows when their moves end.
+PlanDraft::Node* free_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
+  if (draft.busy_destinations >= kBusyDestinationsMax) return nullptr;
+  PlanDraft::Node* best = best_destination(draft, range, from);
+  if (best == nullptr || draft.may_move(*best)) return best;
+  ++draft.busy_destinations;
+  return nullptr;
 }
 
 // True: it was.
@@ -56,8 +67,7 @@ void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
   PlanDraft::Node& from = draft.node(*lost);
   const std::string reason = node_text(*lost) + (role == Role::kDead ? " has been silent for too long" : " leaves");
   if (range.replicas.size() > draft.options.copies) return draft.move(range, &from, nullptr, reason);
-  PlanDraft::Node* to = best_destination(draft, range, &from);
-  if (to != nullptr && draft.may_move(*to)) draft.move(range, &from, to, reason);
+  if (PlanDraft::Node* to = free_destination(draft, range, &from)) draft.move(range, &from, to, reason);
 }
 
 void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
@@ -65,8 +75,7 @@ void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
   if (have == wanted) return;
   const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " copies";
   if (have < wanted) {
-    PlanDraft::Node* to = best_destination(draft, range, nullptr);
-    if (to != nullptr && draft.may_move(*to)) draft.move(range, nullptr, to, reason);
+    if (PlanDraft::Node* to = free_destination(draft, range, nullptr)) draft.move(range, nullptr, to, reason);
   } else if (range.is->healthy) {
     const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
@@ -103,8 +112,8 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
   std::ranges::stable_sort(sharing, std::ranges::greater(), &PlanDraft::Node::weight);
   for (PlanDraft::Node* from : sharing) {
     const Crowding before = draft.crowding(range, *from, from);
-    PlanDraft::Node* to = best_destination(draft, range, from);
-    if (to == nullptr || !draft.may_move(*to) || draft.crowding(range, *to, from) >= before) continue;
+    PlanDraft::Node* to = free_destination(draft, range, from);
+    if (to == nullptr || draft.crowding(range, *to, from) >= before) continue;
     draft.move(range, from, to,
                "machine " + from->is->machine + " has " + std::to_string(before.machine_mates + 1) + " of its copies");
     return;
@@ -131,6 +140,8 @@ PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
     for (const NodeId id : range.replicas) {
       Node& holder = node(id);
       holder.weight += weight;
+      ++holder.replicas;
+      holder.bytes += condition.bytes;
       holder.ranges.push_back(&range);
       if (std::ranges::binary_search(condition.replicas, id)) continue;
       ++holder.moves;
@@ -153,11 +164,15 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
   if (from != nullptr) {
     std::erase(range.replicas, from->is->id);
     from->weight -= range.weight;
+    --from->replicas;
+    from->bytes -= range.is->bytes;
     ++from->moves;
   }
   if (to != nullptr) {
     range.replicas.insert(std::ranges::upper_bound(range.replicas, to->is->id), to->is->id);
     to->weight += range.weight;
+    ++to->replicas;
+    to->bytes += range.is->bytes;
     ++to->moves;
     if (!range.on(range.preferred)) range.preferred = to->is->id;
   }
@@ -197,8 +212,8 @@ void plan_zones(PlanDraft& draft) {
     const size_t mates = crowd(from.is->id).first.zone_mates;
     const size_t unavoidable = (range.replicas.size() - 1) / zones.size();
     if (mates <= unavoidable || !draft.may_move(from)) continue;
-    PlanDraft::Node* to = best_destination(draft, range, &from);
-    if (to == nullptr || !draft.may_move(*to) || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
+    PlanDraft::Node* to = free_destination(draft, range, &from);
+    if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its copies");
   }
 }

@@ -36,20 +36,13 @@ std::string counted(uint64_t count, const std::string& thing) {
 }
 
 // A reason names what an operator can check. A weight is no such figure, because a small range weighs more than it has.
-std::string holdings_text(const PlanDraft& draft, const Node& node) {
-  uint64_t replicas = 0, bytes = 0;
-  for (const Range& range : draft.ranges) {
-    if (!range.on(node.is->id)) continue;
-    ++replicas;
-    bytes += range.is->bytes;
-  }
-  return node_text(node.is->id) + " has " + counted(replicas, "replica") + " of its keyspace with " +
-         counted(bytes, "byte");
+std::string holdings_text(const Node& node) {
+  return node_text(node.is->id) + " has " + counted(node.replicas, "replica") + " of its keyspace with " +
+         counted(node.bytes, "byte");
 }
 
 std::string weights_text(const PlanDraft& draft, const Node& from, const Node& to) {
-  if (draft.options.policy == Rebalancing::kDynamic)
-    return holdings_text(draft, from) + ", " + holdings_text(draft, to);
+  if (draft.options.policy == Rebalancing::kDynamic) return holdings_text(from) + ", " + holdings_text(to);
   return node_text(from.is->id) + " has " + std::to_string(from.weight) + " replicas of its keyspace, " +
          node_text(to.is->id) + " only " + std::to_string(to.weight);
 }

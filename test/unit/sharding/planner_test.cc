@@ -308,3 +308,13 @@ TEST_CASE("a keyspace splits up to a floor that its owner has raised") {
   REQUIRE(c.settle());
   CHECK(c.facts.ranges.size() == 6);
 }
+
+TEST_CASE("a plan that stops searching for destinations leaves the other repairs to the next ones") {
+  ModelCluster c(Rebalancing::kFixed, 30, 3000);
+  c.options.balance = false;
+  c.options.moves_per_node = 20;
+  for (size_t i = 0; i < 30; i += 3) c.facts.nodes[i].role = NodeCondition::Role::kDead;
+  REQUIRE(c.settle(20));
+  const std::vector<uint64_t> copies = c.weights();
+  for (size_t i = 0; i < 30; ++i) CHECK(copies[i] == Approx(i % 3 == 0 ? 0 : 450).margin(5));
+}
