@@ -100,14 +100,16 @@ ClusterHistory::Point ClusterHistory::OpenPoint::close() const {
   return point;
 }
 
-void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members) {
+void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
+                            Duration report_interval) {
+  const size_t silent_looks_borne = kSilentLooksBorne + report_interval / kLookPeriod;
   std::erase_if(members_, [&](const auto& known) { return !members.contains(known.first); });
   std::map<NodeId, Work> work;
   std::set<NodeId> missing;
   for (const auto& [node, facts] : members) {
     Member& member = members_[node];
     if (facts) member.take(*facts);
-    if (!facts || member.silent_looks > kSilentLooksBorne) member.work.reset();
+    if (!facts || member.silent_looks > silent_looks_borne) member.work.reset();
     if (member.work) {
       work.emplace(node, *member.work);
     } else {

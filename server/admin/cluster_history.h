@@ -47,8 +47,9 @@ class ClusterHistory {
   };
 
   // `members` has every member with its newest facts, or with none if it is unreachable. A member that is reachable
-  // and has not reported yet has empty facts.
-  void record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members);
+  // and has not reported yet has empty facts. An idle member may report as rarely as `report_interval` says.
+  void record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
+              Duration report_interval = kSecond);
   std::vector<Point> points(size_t span) const;  // The oldest comes first. `span` is an index of kSpans.
   const Point* latest() const;                   // The point of the last look. Null: there is none yet.
 

@@ -92,7 +92,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
       down_ms_.try_emplace(id, reached->second);
     }
   }
-  if (!members.empty()) load_.record(now, members);
+  if (!members.empty()) load_.record(now, members, node.report_of(node.identity().node).longest_interval);
 }
 
 HistoryCopy MemberStatusHistory::copy_of_load(size_t span) const {

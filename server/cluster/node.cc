@@ -29,6 +29,7 @@ void Node::tick() {
   if (const auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
     loop_.note(LogLevel::kWarn, *news);
   for (const auto& shard : shards_) shard->tick(now);
+  link_waker_.tick(now);
   joining_.announce();
   reports_.tick(now);
   recovery_.tick(now);

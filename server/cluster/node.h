@@ -15,6 +15,7 @@
 #include "base/result.h"
 #include "server/cluster/duties/leadership_transfers.h"
 #include "server/cluster/duties/link_driver.h"
+#include "server/cluster/duties/link_waker.h"
 #include "server/cluster/duties/memory_governor.h"
 #include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/duties/planner_driver.h"
@@ -126,6 +127,7 @@ class Node final : private ShardHost {
   const NodePart part_{loop_, env_, state_, shards_};
   BootstrapCheck founding_{part_, joining_};
   ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
+  LinkWaker link_waker_{part_, links_};
   NodeHealthMonitor health_{part_};
   RangeStatsReporter reports_{part_, health_};
   PlannerDriver planner_{part_, health_, reports_};

@@ -34,7 +34,7 @@ std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   const NodeFacts* facts = health_.facts(node);
   return {state_.has_room(node, now()), health_.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt,
-          health_.tls(node)};
+          health_.tls(node), health_.longest_report_interval()};
 }
 
 const RangeFacts* NodeAdmin::range_facts(RangeId range) const {

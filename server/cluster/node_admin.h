@@ -59,7 +59,8 @@ struct PeerReportFacts {
   bool has_room = true;
   std::optional<int64_t> clock_ahead_ms;  // None: the member has not reported lately.
   std::optional<NodeFacts> facts;
-  std::optional<TlsFacts> tls;  // None: the member's newest process has not reported.
+  std::optional<TlsFacts> tls;          // None: the member's newest process has not reported.
+  Duration longest_interval = kSecond;  // So much time may pass between two reports of a healthy member.
 };
 
 struct KeyspaceFacts {

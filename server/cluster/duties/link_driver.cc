@@ -32,6 +32,7 @@ void LinkDriver::tick() {
   still_for_ += std::min(now - std::exchange(ticked_at_, now), kTickMax);
   if (std::exchange(progress_seen_, progress) != progress) still_for_ = 0;
   const bool healthy = still_for_ <= kStandstill;
+  links_.set_rest_rounds(shared_->rest_rounds.load());
   const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
@@ -73,6 +74,12 @@ void LinkDriver::set_peers(std::vector<std::pair<NodeId, std::string>> peers) {
       if (!address.empty()) ids.push_back(id);
     }
     links_.set_peers(ids);
+  });
+}
+
+void LinkDriver::wake(NodeId peer) {
+  env_.link_loop->post([this, shared = shared_, peer] {
+    if (!shared->stopped) links_.wake(env_.clock->now(), peer);
   });
 }
 

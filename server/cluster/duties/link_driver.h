@@ -37,6 +37,8 @@ class LinkDriver final : public TransportEvents {
   void set_peers(
       std::vector<std::pair<NodeId, std::string>> peers);  // any loop; addresses, empty for those that have left
   void stop(bool relinquish);                              // link loop
+  void set_rest_rounds(uint32_t rounds) { shared_->rest_rounds = rounds; }  // Any loop. See NodeLinks.
+  void wake(NodeId peer);                                                   // Any loop. See NodeLinks.
   // Range loop, at the end of each turn. Heartbeats that change nothing wait for it: they do not wake an idle loop.
   void deliver();
 
@@ -52,6 +54,7 @@ class LinkDriver final : public TransportEvents {
     std::vector<PeerReport> reports;  // under the mutex, in order
     std::atomic<uint64_t> write_delay_ps{0};
     std::atomic<bool> calm{false};
+    std::atomic<uint32_t> rest_rounds{1};
     bool stopped = false;      // link loop
     bool reports_off = false;  // range loop
   };

@@ -16,12 +16,24 @@ constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for
 constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
-constexpr Duration kRoomSettles = 6 * kSecond;  // longer than a tablet waits before it tries again to write
+constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
+constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
+constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+
+bool has_whole_copies(const HealthReport::Group& group) {
+  return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+}
+
+bool tells_of_no_trouble(const HealthReport& report) {
+  return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
+         report.lags.empty() && report.unwell.empty() && std::ranges::all_of(report.led, has_whole_copies);
+}
 }  // namespace
 
 void NodeHealthMonitor::tick(Instant now) {
   if (state_.identity.node.value == 0) return;
   watch_nodes(now);
+  extend_unchanged_reports(now);
   look_for_room(now);
   if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
     nothing_happened(now) ? tell(now) : begin_survey(now);
@@ -72,11 +84,8 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
 
 // Thousands of idle replicas are looked at less often.
 bool NodeHealthMonitor::nothing_happened(Instant now) const {
-  const auto whole = [](const auto& part) {
-    return std::ranges::all_of(part.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
-  };
   return now < surveyed_at_ + shards_.replicas().size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
-         marks_.empty() && pauses_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, whole);
+         marks_.empty() && pauses_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, has_whole_copies);
 }
 
 uint64_t NodeHealthMonitor::logged() const {
@@ -181,8 +190,43 @@ void NodeHealthMonitor::tell(Instant now) {
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
+  const uint64_t rounds = repeats_itself(now) ? rest_rounds() : 1;
+  const NodeId self = state_.identity.node;
+  ++round_;
   for (const auto& [id, record] : state_.directory.nodes()) {
-    if (id != state_.identity.node && state_.peer(id).reachable) shards_.send(id, frame);
+    const bool has_turn = (round_ + self.value + id.value) % rounds == 0;
+    if (has_turn && id != self && state_.peer(id).reachable) shards_.send(id, frame);
+  }
+}
+
+// Every node needs about one report a second, because it compares its clock with those of the last seconds.
+uint64_t NodeHealthMonitor::rest_rounds() const {
+  const uint32_t rounds = state_.rest_rounds();
+  return rounds == 1 ? 1 : std::min<uint64_t>(rounds, state_.directory.nodes().size() - 1);
+}
+
+Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds() * kReportEvery; }
+
+// True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
+bool NodeHealthMonitor::repeats_itself(Instant now) {
+  if (rest_rounds() == 1) return false;
+  std::pair gist(own_, hearings_);
+  gist.first.wall_ms = 0;
+  if (own_.facts) gist.first.facts = NodeFacts{.version = {}, .users = own_.facts->users};
+  const bool serves = own_.facts && own_.facts->commands_per_s != 0;
+  if (serves || !tells_of_no_trouble(own_) || gist != gist_) news_at_ = now;
+  gist_ = std::move(gist);
+  return now >= news_at_ + kNewsRepeatedFor;
+}
+
+// A peer sends every change at once. So its last report holds for as long as the link hears the process that sent it.
+void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
+  const uint64_t rounds = rest_rounds();
+  if (rounds == 1) return;
+  for (auto& [id, peer] : peers_) {
+    const consensus::PeerLiveness& link = state_.peer(id);
+    const bool overdue = now > peer.reported_at + kMissedTurnsMax * rounds * kReportEvery;
+    if (peer.well && !overdue && link.reachable && link.incarnation == peer.incarnation) peer.unchanged_at = now;
   }
 }
 
@@ -211,14 +255,16 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
   if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
+  peer.well = tells_of_no_trouble(*report);
   peer.report = std::move(*report);
   summary_.reset();
 }
 
 const NodeHealthMonitor::Peer* NodeHealthMonitor::fresh(NodeId node) const {
   const auto found = peers_.find(node);
-  const bool holds = found != peers_.end() && loop_.now() <= found->second.reported_at + kReportGood;
-  return holds ? &found->second : nullptr;
+  if (found == peers_.end()) return nullptr;
+  const Peer& peer = found->second;
+  return loop_.now() <= std::max(peer.reported_at, peer.unchanged_at) + kReportGood ? &peer : nullptr;
 }
 
 const NodeFacts* NodeHealthMonitor::facts(NodeId node) const {
@@ -356,6 +402,7 @@ HealthView NodeHealthMonitor::view() const {
     } else if (const auto peer = peers_.find(id); peer != peers_.end()) {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;
+      node.unchanged_at = peer->second.unchanged_at;
       node.clock_ms = clock_ms(id);
     }
   }

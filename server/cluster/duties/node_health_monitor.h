@@ -38,6 +38,7 @@ class NodeHealthMonitor : NodePart {
   // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
   // reported lately.
   uint32_t level(NodeId node) const;
+  Duration longest_report_interval() const;  // So rarely may a healthy peer report.
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
   std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
   void set_own_tls(TlsFacts facts);
@@ -47,6 +48,8 @@ class NodeHealthMonitor : NodePart {
     Incarnation incarnation;
     HealthReport report;
     Instant reported_at = 0;
+    bool well = false;           // The report tells of no trouble.
+    Instant unchanged_at = 0;    // See HealthView::Node.
     std::deque<int64_t> clocks;  // How far the peer's clock was ahead in its last reports, in ms.
   };
   struct Mark {  // A log entry that a follower lacked, and since when.
@@ -85,6 +88,9 @@ class NodeHealthMonitor : NodePart {
   CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
   void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
   void tell(Instant now);
+  uint64_t rest_rounds() const;  // An unchanged report goes to each peer in one of so many rounds.
+  bool repeats_itself(Instant now);
+  void extend_unchanged_reports(Instant now);
   void look_for_room(Instant now);
   void hand_away(Instant now);
   void refuse_writes();
@@ -102,6 +108,10 @@ class NodeHealthMonitor : NodePart {
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;
   Instant own_at_ = 0;
+  uint64_t round_ = 0;  // Counts the reports that were sent.
+  // What the last report has said apart from its clock and figures, and `hearings_` at that time.
+  std::pair<HealthReport, uint64_t> gist_;
+  Instant news_at_ = 0;  // When a report has last been worth sending to all peers.
   uint64_t own_leaderships_ = 0;
   std::optional<Survey> survey_;
   Instant next_survey_ = 0;

@@ -1,5 +1,6 @@
 #include "server/cluster/duties/planner_driver.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/assert.h"
@@ -14,6 +15,7 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kRequestsMax = 1000;
+constexpr Duration kGatherMovesPerRound = 40 * kMillisecond;  // This gives 400 ms with 100 nodes.
 constexpr std::string_view kNotLeading =
     "-CLUSTERDOWN the leader of the system range has changed; nothing was done\r\n";
 constexpr std::string_view kOutcomeUnknown =
@@ -30,12 +32,11 @@ void PlannerDriver::watch_silence() {
   const Instant now = loop_.now();
   const bool cut_off = !shards_.hears_system_leader();  // then all the others seem silent
   for (const auto& [id, record] : state_.directory.nodes()) {
+    const auto hears_it = [&](const auto& peer) {
+      return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
+    };
     Instant& heard = heard_at_.try_emplace(id, now).first->second;
-    if (cut_off || state_.reaches(id)) heard = now;
-  }
-  for (const auto& [id, report] : state_.liveness) {
-    if (!report.liveness.reachable) continue;
-    for (const NodeId other : report.reachable) heard_at_[other] = now;
+    if (cut_off || state_.reaches(id) || std::ranges::any_of(state_.liveness, hears_it)) heard = now;
   }
 }
 
@@ -157,6 +158,7 @@ PlannerFacts PlannerDriver::facts() const {
   facts.ranges = &reports_.facts();
   facts.traffic = &reports_.traffic();
   facts.ranges_version = reports_.version();
+  facts.gather_moves_for = (state_.rest_rounds() - 1) * kGatherMovesPerRound;
   return facts;
 }
 

@@ -58,7 +58,7 @@ class Summary {
  private:
   // Its newest report holds.
   bool reports(const ViewedNode& node) const {
-    return node.report != nullptr && view_.now <= node.reported_at + kReportGood;
+    return node.report != nullptr && view_.now <= std::max(node.reported_at, node.unchanged_at) + kReportGood;
   }
   const ViewedNode* find(NodeId id) const {
     const auto found = std::ranges::find(view_.nodes, id, &ViewedNode::id);

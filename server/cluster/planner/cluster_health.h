@@ -32,6 +32,8 @@ struct HealthView {
     bool leaves = false;
     // The node was declared lost in a recovery, or another node has replaced it. It must not come back.
     bool given_up = false;
+    // An idle node of a large cluster repeats its report rarely. Until this time its silence has meant "no change".
+    Instant unchanged_at = 0;
   };
   struct Range {
     RangeId id;

@@ -50,6 +50,9 @@ struct PlannerFacts {
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // This number rises when `ranges` changes.
   const WorkloadHistory* traffic = nullptr;
+  // Every node applies every write of group 0. So in a large cluster a move that has ended waits this long for others,
+  // and one write records them all.
+  Duration gather_moves_for = 0;
 
   const PlannedNode& node(NodeId id) const {
     static const PlannedNode kUnknown;

@@ -207,6 +207,22 @@ bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& 
   return 2 * done.size() > row.order.members.size() && std::ranges::all_of(row.order.members, excused);
 }
 
+// True: the moves that have ended are not recorded yet, because more of them are about to end.
+bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
+  if (facts.gather_moves_for == 0) return false;
+  size_t moves = 0, ended = 0;
+  for (const RangeId id : facts.directory->with_orders()) {
+    const RangeDescriptor& row = *facts.directory->find_range(id);
+    if (row.order.kind != OrderKind::kMove) continue;
+    ++moves;
+    ended += has_moved(facts, row) ? 1 : 0;
+  }
+  gathering_since_ = ended == 0 ? kNever : std::min(gathering_since_, facts.now);
+  const bool gathers = ended != 0 && ended < moves && facts.now < gathering_since_ + facts.gather_moves_for;
+  if (!gathers) gathering_since_ = kNever;
+  return gathers;
+}
+
 void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.kind == OrderKind::kFreeze) {
@@ -273,7 +289,11 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
-  for (const RangeId id : directory.with_orders()) conclude(facts, *directory.find_range(id), edits);
+  const bool gathers = gathers_moves(facts);
+  for (const RangeId id : directory.with_orders()) {
+    const RangeDescriptor& row = *directory.find_range(id);
+    if (!gathers || row.order.kind != OrderKind::kMove) conclude(facts, row, edits);
+  }
   update_nodes(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 

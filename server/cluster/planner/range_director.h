@@ -33,6 +33,7 @@ class RangeDirector {
     Duration length = 0;
   };
   bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
+  bool gathers_moves(const PlannerFacts& facts);
   void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
                       const sharding::RangeDescriptor& right, RangeChangeOrders& edits);
@@ -41,6 +42,7 @@ class RangeDirector {
 
   std::map<RangeId, Progress> progress_;
   std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.
+  Instant gathering_since_ = kNever;            // Since then a move has ended, and waits for others.
   Instant planned_at_ = 0;
   // The versions of the range metadata and of the reported range statistics when the last plan was made.
   uint64_t planned_rows_ = 0, planned_facts_ = 0;

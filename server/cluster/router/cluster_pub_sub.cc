@@ -11,6 +11,8 @@ namespace {
 // A cache may be a second old. Its node must have noticed a silent leader before.
 constexpr Duration kNoticeBeat = 150 * kMillisecond;
 constexpr Duration kNoticeSilence = 600 * kMillisecond;
+// A stream rests this long after its last notice. It then has one empty frame in so many seconds as links have rounds.
+constexpr Duration kStreamRestsAfter = kSecond;
 constexpr Duration kConfirmLimit = 200 * kMillisecond;
 constexpr Duration kSendersRemembered = 60 * kSecond;
 constexpr size_t kNoticeFrameBytes = 64u << 10;
@@ -63,6 +65,7 @@ void ClusterPubSub::flush(NodeId node, Peer& peer) {
   std::string frame;
   put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
   put_varint(frame, ++peer.sent);
+  if (!peer.pending.empty()) peer.news_at = loop_.now();
   frame += std::exchange(peer.pending, {});
   peer.sent_at = loop_.now();
   peer.precede_replies = false;
@@ -79,8 +82,13 @@ void ClusterPubSub::end_turn() {
 
 void ClusterPubSub::tick(Instant now) {
   key_counter_.tick();
+  // Only the caches of clients depend on the beat. Without them, an empty frame merely shows a gap before it.
+  const uint32_t rest_rounds = node_.rest_rounds();
+  const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
   for (auto& [node, peer] : peers_) {
-    if (now >= peer.sent_at + kNoticeBeat) flush(node, peer);
+    const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
+    if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
+    if (may_rest && relay_.hop_to(node).value != 0) peer.heard_at = now;
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
     if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
     // A node that is only busy keeps its listeners.

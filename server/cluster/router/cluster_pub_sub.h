@@ -63,6 +63,7 @@ class ClusterPubSub final : ShardPart, public Peers {
   struct Peer {
     uint64_t sent = 0;  // The number of the last frame that was sent to the peer.
     Instant sent_at = 0;
+    Instant news_at = 0;           // When a frame that was not empty has last been sent.
     std::string pending;           // The encoded messages, key changes and subscriptions for the next frame.
     bool precede_replies = false;  // Some of `pending` must be sent before the next command reply to the peer.
 

@@ -59,6 +59,15 @@ struct NodeState final : consensus::LivenessView {
   // The shard that has or gets the range's replica.
   size_t shard_number(RangeId range) const { return range.value % shards; }
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
+  // An idle node of a large cluster sends each periodic frame to a peer only in one of so many rounds, so that it sends
+  // about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.
+  uint32_t rest_rounds() const {
+    constexpr size_t kRoundsMax = 16;  // Otherwise a cut between two nodes would stay unnoticed for too long.
+    const size_t peers = std::max<size_t>(directory.nodes().size(), 1) - 1, full_rate = options.link.full_rate_peers;
+    if (peers <= full_rate || level() < kManyNodesLevel) return 1;
+    return static_cast<uint32_t>(full_rate == 0 ? kRoundsMax
+                                                : std::min((peers + full_rate - 1) / full_rate, kRoundsMax));
+  }
   bool has_room(NodeId node, Instant now) const {
     return node == identity.node ? !full.own : !FullDisks::holds(full.disks, node, now);
   }

@@ -1,5 +1,5 @@
 // What a node says to all others about once a second: whether its disk has room, its clock, the ranges that it leads
-// and how their copies are (docs/internals/formats/peer.md).
+// and how their copies are (docs/internals/formats/peer.md). An idle node of a large cluster repeats it less often.
 #pragma once
 
 #include <cstdint>

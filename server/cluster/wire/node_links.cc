@@ -22,7 +22,8 @@ NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& op
       transport_(transport),
       report_(std::move(report)),
       silent_until_(first_life ? now : now + options.promise),
-      tick_at_(now) {
+      tick_at_(now),
+      round_(self.value) {
   CAIRN_ASSERT(options.suspicion >= options.promise);
 }
 
@@ -56,8 +57,8 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.held = {};
   peer.held_until = 0;
   peer.names_lengths = false;
-  peer.last_heard = peer.unhealthy_since = 0;
-  peer.stands_still = false;
+  peer.last_heard = peer.excused_until = peer.unhealthy_since = 0;
+  peer.stands_still = peer.confirmed = false;
   withdraw(peer);
 }
 
@@ -73,7 +74,8 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   const auto before = told(peer);
   notice_incarnation(peer, from.incarnation);
   // A longer gap was an outage, and says nothing about the next one.
-  if (now < peer.last_heard + options_.suspicion) peer.gaps.note(now, now - peer.last_heard);
+  const Duration gap = now - std::min(now, peer.silent_since());
+  if (gap < options_.suspicion) peer.gaps.note(now, gap);
   peer.last_heard = now;
   peer.reachable = true;
   peer.refused = false;
@@ -88,7 +90,19 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   if (told(peer) != before) report(from.node, peer);
 }
 
+// A node that another one has lost is asked in the next round. This node loses it only by a silence of its own.
+void NodeLinks::doubt_those_lost_by(const Peer& witness, const std::vector<NodeId>& still_heard) {
+  if (rest_rounds_ == 1 || witness.hears == still_heard) return;
+  std::vector<NodeId> heard = still_heard;
+  std::ranges::sort(heard);
+  for (const NodeId id : witness.hears) {
+    if (std::ranges::binary_search(heard, id)) continue;
+    if (const auto doubted = peers_.find(id); doubted != peers_.end()) doubted->second.confirmed = false;
+  }
+}
+
 void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame) {
+  doubt_those_lost_by(peer, frame.reachable);
   peer.hears = frame.reachable;
   peer.write_delay_ps = frame.write_delay_ps;
   if (frame.healthy) {
@@ -122,7 +136,9 @@ void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& fra
   const Duration promise = named ? std::min(frame.promise, options_.promise) : options_.promise;
   const Instant until = frame.sent_at + promise - promise * options_.drift_ppm / 1'000'000;
   if (now < frame.sent_at + options_.promise) {
-    peer.round_trip = ((kSmoothing - 1) * peer.round_trip + now - std::min(now, frame.sent_at)) / kSmoothing;
+    peer.last_round_trip = now - std::min(now, frame.sent_at);
+    peer.round_trip = ((kSmoothing - 1) * peer.round_trip + peer.last_round_trip) / kSmoothing;
+    peer.confirmed = true;
   }
   if (frame.epoch > peer.held) {
     peer.held = frame.epoch;
@@ -138,6 +154,16 @@ void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
   if (found == peers_.end()) return;
   // A refused reconnect says that no process listens; the promise still has to end by itself.
   if (refused) found->second.refused = true;
+  found->second.confirmed = false;
+}
+
+void NodeLinks::set_rest_rounds(uint32_t rounds) {
+  CAIRN_ASSERT(rounds >= 1);
+  rest_rounds_ = rounds;
+}
+
+void NodeLinks::wake(Instant now, NodeId peer) {
+  if (const auto found = peers_.find(peer); found != peers_.end()) found->second.awake_until = now + options_.awake_for;
 }
 
 void NodeLinks::RecentGaps::note(Instant now, Duration gap) {
@@ -161,10 +187,13 @@ Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer, bool healthy) {
   const bool stops =
       !peer.stands_still && peer.unhealthy_since != 0 && now >= peer.unhealthy_since + options_.standstill;
   if (stops) peer.stands_still = true;
-  const Instant lost_at = peer.refused ? now : peer.last_heard + patience(peer);
+  const Instant lost_at = peer.refused ? now : peer.silent_since() + patience(peer);
   const Instant free_at = std::max(peer.stands_still ? now : lost_at, peer.promised_until + 1);
   const bool loses = peer.reachable && now >= lost_at, withdraws = peer.granted.value != 0 && now >= free_at;
-  if (loses) peer.reachable = false;
+  if (loses) {
+    peer.reachable = peer.confirmed = false;
+    peer.awake_until = now + options_.awake_for;
+  }
   if (withdraws) withdraw(peer);
   if (stops || loses || withdraws) report(id, peer);
   return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
@@ -177,6 +206,7 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
   if (late < options_.suspicion) own_pauses_.note(now, late);
   tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
+    if (peer.reachable && peer.excused_until > peer.last_heard) peer.excused_until += late;
     if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
     tick_at_ = std::min(tick_at_, judge(now, id, peer, healthy));
   }
@@ -187,6 +217,12 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
   return tick_at_;
 }
 
+// The turns of the resting links are spread over the rounds, so some node asks every node in nearly every round.
+bool NodeLinks::rests(Instant now, NodeId id, const Peer& peer) const {
+  const bool has_turn = (round_ + id.value) % rest_rounds_ == 0;
+  return !has_turn && now >= peer.awake_until && (peer.confirmed || !peer.reachable);
+}
+
 void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
   HeartbeatFrame heartbeat;
   heartbeat.sent_at = now;
@@ -195,8 +231,18 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
   for (const auto& [id, peer] : peers_) {
     if (peer.member && peer.reachable && !peer.stands_still) heartbeat.reachable.push_back(id);
   }
-  for (const auto& [id, peer] : peers_) {
+  ++round_;
+  // Every peer learns at once that this node stands still, needs slower writes, or has lost or found a node.
+  const bool has_news =
+      !healthy || write_delay_ps != last_heartbeat_.write_delay_ps || heartbeat.reachable != last_heartbeat_.reachable;
+  last_heartbeat_ = heartbeat;
+  for (auto& [id, peer] : peers_) {
     if (!peer.member) continue;
+    if (!has_news && rests(now, id, peer)) {
+      if (peer.reachable) peer.excused_until = now + peer.last_round_trip;
+      continue;
+    }
+    peer.confirmed = false;
     heartbeat.sequence = ++sequence_;
     heartbeat.to_incarnation = peer.incarnation;
     if (options_.short_promise != 0) {

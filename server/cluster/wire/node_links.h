@@ -4,8 +4,14 @@
 // A node asks its peers for support with every heartbeat. A supporter promises, for `promise` from the receipt, not to
 // let any of its replicas vote against groups led from the supported node. Support has an epoch; it ends only by
 // withdrawal, which is irrevocable: the next grant has a higher epoch.
+//
+// In a large cluster a link that nobody uses *rests*: the node asks that peer only in every few rounds of heartbeats.
+// Promises are as long as ever, so leases over a resting link lapse between two heartbeats. Each node decides alone
+// which of its links rest, because a peer answers every heartbeat at once.
+// Invariant: a link to a reachable peer rests only while that peer has answered the last heartbeat with a promise.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <string>
@@ -33,6 +39,9 @@ struct LinkOptions {
   Duration pause_tolerance = 20 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
   Duration standstill = 2 * kSecond;  // a peer that has said for so long that it makes no progress counts as lost
   uint32_t drift_ppm = 10'000;        // bound on the relative drift of two monotonic clocks
+  // Links rest only in a node with more peers than this. An idle node then sends about as much as with so many.
+  uint32_t full_rate_peers = 9;
+  Duration awake_for = 3 * kSecond;  // A link does not rest for so long after it was used, or its peer was lost.
 };
 
 // What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer hears.
@@ -64,6 +73,10 @@ class NodeLinks {
   // loop and the log of this node have made progress within the last two seconds. `write_delay_ps`: see HeartbeatFrame.
   // `calm`: see LinkOptions.
   Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0, bool calm = false);
+  // A resting link gets a heartbeat in one of so many rounds. With 1, no link rests.
+  void set_rest_rounds(uint32_t rounds);
+  // The link to the peer is in use, so it gets every heartbeat for LinkOptions::awake_for.
+  void wake(Instant now, NodeId peer);
   // The last act of an orderly stop: peers may elect at once.
   void relinquish();
 
@@ -94,8 +107,16 @@ class NodeLinks {
     bool stands_still = false;
     std::vector<NodeId> hears;
     uint64_t write_delay_ps = 0;
+    // The peer has answered the last heartbeat with a promise, and nothing has put that in doubt since.
+    bool confirmed = false;
+    Duration last_round_trip = 0;
+    Instant awake_until = 0;
+    Instant excused_until = 0;  // The peer was not asked, so its silence before this time does not count.
+    Instant silent_since() const { return std::max(last_heard, excused_until); }
   };
 
+  void doubt_those_lost_by(const Peer& witness, const std::vector<NodeId>& still_heard);
+  bool rests(Instant now, NodeId id, const Peer& peer) const;
   void on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame);
   void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
   Duration patience(const Peer& peer) const;
@@ -116,6 +137,9 @@ class NodeLinks {
   Instant heartbeat_at_ = 0;
   RecentGaps own_pauses_;
   uint64_t sequence_ = 0;
+  uint64_t round_ = 0;
+  uint32_t rest_rounds_ = 1;
+  HeartbeatFrame last_heartbeat_;
   bool relinquished_ = false;
 };
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "base/bytes.h"
@@ -57,8 +58,12 @@ class FrameSender {
  public:
   FrameSender(Transport& transport, Counter& frames) : transport_(transport), frames_(frames) {}
 
+  using Observer = std::function<void(NodeId to, std::string_view frame)>;
+  void set_observer(Observer observer) { observer_ = std::move(observer); }  // It sees what send() sends.
+
   void send(NodeId to, std::string frame, bool large = false) {
     frames_.add_owned();
+    if (observer_) observer_(to, frame);
     transport_.send(to, large ? Channel::kLarge : Channel::kData, std::move(frame));
     unflushed_ = true;
   }
@@ -78,6 +83,7 @@ class FrameSender {
   Transport& transport_;
   Counter& frames_;
   bool unflushed_ = false;
+  Observer observer_;
 };
 
 class TransportEvents {

@@ -73,6 +73,18 @@ TEST_CASE("the history names a node that is unreachable or silent, and leaves it
   CHECK(hour[1].missing == std::vector{NodeId{2}});
 }
 
+TEST_CASE("the history waits longer for a node of a cluster whose idle nodes report rarely") {
+  TwoReporters cluster;
+  cluster.look(10);
+  const auto missing_after_silence = [&](int looks) {
+    for (; looks > 0; --looks)
+      cluster.history.record(cluster.now += ClusterHistory::kLookPeriod, cluster.members, 11 * kSecond);
+    return cluster.history.latest()->missing.size();
+  };
+  CHECK(missing_after_silence(7) == 0);
+  CHECK(missing_after_silence(1) == 2);
+}
+
 TEST_CASE("the history makes no leap of counters that it first sees late, or that are reset") {
   TwoReporters cluster;
   for (int i = 0; i < 1000; ++i) cluster.work(2);

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "sharding/range_orders.h"
+
 using namespace cairn;
 using namespace cairn::server;
 
@@ -221,4 +223,34 @@ TEST_CASE("the level rises when all members have been able to read it for the de
   c.facts.nodes[NodeId{3}].level = kBuildLevel;
   CHECK(level_after(9 * kSecond) == kFirstLevel);
   CHECK(level_after(kSecond) == kBuildLevel);
+}
+
+TEST_CASE("in a large cluster a move that has ended waits a moment for the others", "[resting]") {
+  PlannedCluster c;
+  c.found(3, 6);
+  c.facts.founding->first.level = kBuildLevel;
+  (void)c.next();
+  c.join(2);
+  c.join(3);
+  for (int step = 0; step < 6; ++step) {
+    c.catch_up();
+    (void)c.next();
+  }
+  REQUIRE(c.directory.ranges().size() == 6);
+  c.facts.gather_moves_for = kSecond;
+  for (const uint64_t id : {1, 2, 3, 4}) {
+    std::string row;
+    sharding::encode(row, sharding::order_move(*c.directory.find_range({id}), std::vector{NodeId{1}, NodeId{2}}));
+    REQUIRE(c.directory.apply(range_row_key({id}), row));
+  }
+  const auto open_after_end_of = [&](uint64_t id) {
+    c.planner.carried_out({.range = {id}, .node = NodeId{1}, .serial = c.directory.find_range({id})->serial});
+    (void)c.next();
+    return c.directory.with_orders().size();
+  };
+  CHECK(open_after_end_of(1) == 4);
+  c.facts.now += kSecond;
+  CHECK(open_after_end_of(2) == 2);
+  CHECK(open_after_end_of(3) == 2);
+  CHECK(open_after_end_of(4) == 0);  // Nothing is left to wait for.
 }
