@@ -26,8 +26,8 @@ endforeach()
 cairn_unity(cairn-bench)
 set_source_files_properties(engine_cairn.cc engine_leveldb.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # private names collide
 cairn_add_test(growth growth 60 REST NEEDS cairn-bench COMMAND $<TARGET_FILE:cairn-bench> growth --items=1000 --forms=2)
-add_executable(cairn-planner-bench planner.cc)
-target_link_libraries(cairn-planner-bench PRIVATE cairn_sharding)
+add_executable(cairn-planner-bench planner.cc planner_steps.cc)
+cairn_link_node(cairn-planner-bench cairn_server_core)
 if(NOT CAIRN_SANITIZE)  # which has its own operator new
   add_executable(cairn-counts counts/counted_nodes.cc counts/main.cc counts/meter.cc)
   cairn_link_node(cairn-counts cairn_server_core)

@@ -1,7 +1,9 @@
-// cairn-planner-bench: what the planner does when a node joins a model cluster with 100,000 ranges. Prints CSV.
+// cairn-planner-bench: the planner with 100,000 ranges. Prints two tables of CSV. The first shows how well each policy
+// balances a model cluster that a node joins. The second has the cost of one step of the planner that nodes run.
 #include <chrono>
 #include <iostream>
 
+#include "test/bench/planner_steps.h"
 #include "test/support/model_cluster.h"
 
 namespace {
@@ -32,4 +34,6 @@ int main() {
   for (const Rebalancing policy : {Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional}) {
     for (const uint32_t nodes : {3u, 10u, 100u, 1000u}) measure(policy, nodes);
   }
+  std::cout << '\n' << cairn::bench::kPlannerStepsHeader << '\n';
+  for (const uint32_t nodes : {9u, 99u, 999u}) cairn::bench::measure_planner_steps(nodes);
 }

@@ -50,6 +50,9 @@ foreach(mode indexes cuts)
   cairn_lives(${mode} 2 8 20 REST)
 endforeach()
 
+cairn_add_test(lives_resting sim 10 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
+cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
+
 set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)
 cairn_add_test(same_lives_twice determinism 60 REST NEEDS cairn-sim
   COMMAND ${same_lives} 1..30 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim>)

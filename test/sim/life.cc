@@ -121,6 +121,11 @@ class Life {
       o.link.heartbeat = 50 * kMillisecond;
       o.link.short_promise = 150 * kMillisecond;
     }
+    if (options_.resting) {
+      o.link.full_rate_peers = static_cast<uint32_t>(r.below(2));
+      // In most lives the links rest soon after their use, and in some even while they are used.
+      if (r.chance(0.8)) o.link.awake_for = r.below(4) * 100 * kMillisecond;
+    }
     mixed_promises_ = r.chance(0.3);
     choice_ = ProtocolChoice::draw(options_.mode, nodes, r);
     if (choice_) {

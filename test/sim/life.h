@@ -15,6 +15,7 @@ struct LifeOptions {
   // nodes that get other addresses; or one of protocol_choice.h
   std::string mode = "mix";
   bool verbose = false;
+  bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.
 };
 
 struct LifeReport {

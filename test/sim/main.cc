@@ -16,6 +16,7 @@
 #include "test/sim/directed/directed.h"
 #include "test/sim/life.h"
 #include "test/sim/plants.h"
+#include "test/sim/sizes/sizes.h"
 #include "test/sim/traces/traces.h"
 
 using namespace cairn;
@@ -30,15 +31,17 @@ struct Arguments {
   bool each_pair = false;
   std::string plant;
   sim::LifeOptions life;
+  sim::sizes::Options sizes;
 };
 
 int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|addresses|directed|traces|backups] [--pairs] [--trace-hash] "
-               "[--verbose]%s\n",
-               name, sim::kHasPlants ? " [--plant list|NAME]" : "");
+               "|addresses|directed|traces|backups] [--resting] [--pairs] [--trace-hash] "
+               "[--verbose]%s\n"
+               "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",
+               name, sim::kHasPlants ? " [--plant list|NAME]" : "", name);
   return 2;
 }
 
@@ -52,8 +55,19 @@ bool parse(int argc, char** argv, Arguments& a) {
       a.each_pair = true;
     } else if (arg == "--verbose") {
       a.life.verbose = true;
+    } else if (arg == "--resting") {
+      a.life.resting = true;
+    } else if (arg == "--all-to-all") {
+      a.sizes.all_to_all = true;
     } else if (value == nullptr) {
       return false;
+    } else if (arg == "--sizes") {
+      a.sizes.nodes = sim::sizes::parse_sizes(value);
+      if (a.sizes.nodes.empty()) return false;
+      ++i;
+    } else if (arg == "--ranges-per-node") {
+      a.sizes.ranges_per_node = static_cast<uint32_t>(std::max(1, std::atoi(value)));
+      ++i;
     } else if (arg == "--seeds") {
       const char* dots = std::strstr(value, "..");
       a.first = std::strtoull(value, nullptr, 10);
@@ -76,7 +90,10 @@ bool parse(int argc, char** argv, Arguments& a) {
       return false;
     }
   }
-  return a.first <= a.last;
+  const std::string& mode = a.life.mode;
+  const bool has_own_cluster = mode == "crossing" || mode == "directed" || mode == "traces" || mode == "backups";
+  if (a.life.resting && has_own_cluster) return false;
+  return a.sizes.nodes.empty() ? a.first <= a.last && !a.sizes.all_to_all : a.first == a.last;
 }
 
 double now_s() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
@@ -90,9 +107,10 @@ struct Totals {
 void print_violation(const char* name, const sim::LifeReport& report, const Arguments& a, FILE* out) {
   std::fprintf(out, "violation seed=%llu\n", static_cast<unsigned long long>(report.seed));
   for (const std::string& text : report.violations) std::fprintf(out, "  %s\n", text.c_str());
-  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s --verbose%s%s\n", name,
+  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s --verbose%s%s\n", name,
                static_cast<unsigned long long>(report.seed), static_cast<unsigned long long>(report.seed),
-               a.life.mode.c_str(), a.plant.empty() ? "" : " --plant ", a.plant.c_str());
+               a.life.mode.c_str(), a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ",
+               a.plant.c_str());
   std::fflush(out);
 }
 
@@ -164,6 +182,7 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "no planted bug of that name; see --plant list\n");
     return 2;
   }
+  if (!a.sizes.nodes.empty()) return sim::sizes::run(a.first, a.sizes, a.life.verbose);
   std::optional<sim::crossing::Coverage> coverage;
   if (a.life.mode == "crossing") coverage.emplace(sim::crossing::space());
   const double started = now_s();

@@ -132,6 +132,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   if (address == from.addresses_.end() || from.self_.node.value == 0) return;
   const Key key{from.address_, address->second, channel};
   if (!hosts_.contains(from.address_)) return;
+  if (on_frame) on_frame(frame);
   if (channel == Channel::kData && on_send) on_send(from.address_, frame);
   if (channel == Channel::kData && on_data) on_data(from.self_.node, to, frame);
   Connection& connection = connections_[key];

@@ -70,6 +70,7 @@ class Network {
   // Sees every frame of the data channel as it leaves a process.
   std::function<void(const std::string& from, std::string_view frame)> on_send;
   std::function<void(NodeId from, NodeId to, std::string_view frame)> on_data;  // It sees the same frames, by node.
+  std::function<void(std::string_view frame)> on_frame;                         // It sees the frames of all channels.
   // Directed cuts and delays between addresses; empty = healthy.
   void cut(const std::string& from, const std::string& to) { cuts_.insert({from, to}); }
   void heal(const std::string& from, const std::string& to) { cuts_.erase({from, to}); }
