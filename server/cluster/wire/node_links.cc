@@ -12,6 +12,12 @@ constexpr Duration kGapsRemembered = 30 * kSecond;
 constexpr uint64_t kGapsTolerated = 4;       // times the longest recent one
 constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a long way too
 constexpr uint64_t kSmoothing = 8;
+
+std::vector<NodeId> nodes_without(std::vector<NodeId> nodes, std::vector<NodeId> left_out) {
+  std::ranges::sort(left_out);
+  std::erase_if(nodes, [&](NodeId node) { return std::ranges::binary_search(left_out, node); });
+  return nodes;
+}
 }  // namespace
 
 NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& options, Transport& transport,
@@ -92,17 +98,21 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
 
 // A node that another one has lost is asked in the next round. This node loses it only by a silence of its own.
 void NodeLinks::doubt_those_lost_by(const Peer& witness, const std::vector<NodeId>& still_heard) {
-  if (rest_rounds_ == 1 || witness.hears == still_heard) return;
-  std::vector<NodeId> heard = still_heard;
-  std::ranges::sort(heard);
-  for (const NodeId id : witness.hears) {
-    if (std::ranges::binary_search(heard, id)) continue;
+  for (const NodeId id : nodes_without(witness.hears, still_heard)) {
     if (const auto doubted = peers_.find(id); doubted != peers_.end()) doubted->second.confirmed = false;
   }
 }
 
 void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame) {
-  doubt_those_lost_by(peer, frame.reachable);
+  if (rest_rounds_ > 1 && peer.hears != frame.reachable) {
+    doubt_those_lost_by(peer, frame.reachable);
+    // A lost node that the peer has found again is asked too, so that all nodes notice its return together.
+    for (const NodeId id : nodes_without(frame.reachable, peer.hears)) {
+      const auto found = peers_.find(id);
+      if (found == peers_.end() || found->second.reachable) continue;
+      found->second.awake_until = std::max(found->second.awake_until, now + options_.suspicion);
+    }
+  }
   peer.hears = frame.reachable;
   peer.write_delay_ps = frame.write_delay_ps;
   if (frame.healthy) {
