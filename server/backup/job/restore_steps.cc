@@ -10,6 +10,7 @@
 #include "server/backup/restore_sink.h"
 #include "server/client/retry.h"
 #include "server/cluster/node_admin.h"
+#include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/router/system_row_store.h"
 #include "server/cluster/wire/requests.h"
@@ -160,6 +161,7 @@ class Restoration {
       if (present == nullptr) continue;
       search::Definition wanted = index.definition;
       wanted.id = present->definition.id;
+      wanted.folding = present->definition.folding;
       if (wanted != present->definition)
         return objection("the keyspace {} has another index {}. Drop it", name_of(saved),
                          sharding::quoted(wanted.name));
@@ -380,6 +382,16 @@ class Restoration {
     return objection("{} has failed, because {}", what, found()->failure);
   }
 
+  Result<void> make_alias(KeyspaceId saved, const std::string& alias, const std::string& index) {
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const auto is_there = [&] {
+      const IndexRecord::Index* holder = live_.indexes(id).record.find_by_name_or_alias(alias);
+      return holder != nullptr && holder->definition.name == index;
+    };
+    const std::array<std::string_view, 3> words{"FT.ALIASADD", alias, index};
+    return bring_about("the alias " + sharding::quoted(alias), is_there, asking(index_change(id, words)));
+  }
+
   const std::string& saved_row(ClusterWideValues::Name name) const {
     return saved_.shared(static_cast<char>(name)).bytes;
   }
@@ -479,6 +491,7 @@ class Restoration {
       for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
         if (index.failure.empty()) {
           note(make_index(id, index.definition));
+          for (const std::string& alias : index.aliases) note(make_alias(id, alias, index.definition.name));
         } else {
           remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));
         }

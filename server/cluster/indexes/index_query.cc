@@ -172,6 +172,10 @@ void IndexQuery::make_reply() {
     maker_ = plan_.question->reply_maker();
     return ask_ranges();
   }
+  if (plan_.hand_over) {
+    if (timeout_ != 0) asker_.loop.cancel(std::exchange(timeout_, 0));
+    return plan_.hand_over(std::move(maker_), std::move(memory_), std::exchange(done_, {}));
+  }
   if (maker_->bytes() <= kReplyOnLoopMax && !maker_->computes()) return end(with_profile(maker_->finish(call_.proto)));
   const auto reply = std::make_shared<std::string>();
   asker_.loop.run_long_command([self = shared_from_this(), reply] { *reply = self->maker_->finish(self->call_.proto); },

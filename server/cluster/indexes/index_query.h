@@ -23,6 +23,9 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     // The ranges may first send only the ranks of their hits, and then the documents of the reply.
     bool may_rank_first = false;
     MemoryBudget* memory = nullptr;
+    // If this is set, it takes the gathered rows and answers in the query's place.
+    std::function<void(std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done)>
+        hand_over = {};
   };
 
   // `done` gets the reply once, in a later iteration of the event loop.

@@ -7,13 +7,16 @@
 
 #include "server/call/outcome.h"
 #include "server/cluster/indexes/index_query.h"
+#include "server/cluster/planner/index_grants.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/system_row_store.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
+#include "server/commands/acl/authorize.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/key_access.h"
 #include "server/commands/search/index_info.h"
+#include "server/commands/search/words.h"
 #include "server/resp/messages.h"
 #include "sharding/slot.h"
 
@@ -27,19 +30,32 @@ bool finds_by_terms(const IndexRecord::Index& index) {
   return index.definition.scope != search::Scope::kLocal && index.percent == IndexRecord::kBuilt;
 }
 
-// FT.PROFILE and FT.EXPLAIN hold the words of another command. Empty: they are malformed.
-std::vector<std::string_view> words_of_question(const CommandSpec& spec, Argv argv) {
+// FT.PROFILE and FT.EXPLAIN hold the words of another command.
+Result<std::vector<std::string_view>> words_of_question(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = spec.name.starts_with("FT.EXPLAIN") ? "FT.SEARCH" : spec.name;
   if (spec.name != "FT.PROFILE") return words;
-  const bool searches = equals_ignoring_case(argv[2], "SEARCH");
-  const size_t query = equals_ignoring_case(argv[3], "LIMITED") ? 5 : 4;
-  if (!(searches || equals_ignoring_case(argv[2], "AGGREGATE")) || query >= argv.size() ||
-      !equals_ignoring_case(argv[query - 1], "QUERY"))
-    return {};
+  search::Failure failure;
+  search::ArgumentReader in(argv.subspan(2), failure);
+  const bool searches = in.take("SEARCH");
+  if (!searches && !in.take("AGGREGATE")) in.reject();
+  in.take("LIMITED");
+  if (!in.take("QUERY")) in.reject();
+  if (!in.more()) failure.fail("ERR FT.PROFILE needs a query behind QUERY");
+  if (failure.failed()) return failure.error();
   words[0] = searches ? "FT.SEARCH" : "FT.AGGREGATE";
-  words.erase(words.begin() + 2, words.begin() + static_cast<ptrdiff_t>(query));
+  words.erase(words.begin() + 2, words.end() - std::ssize(in.rest()));
   return words;
+}
+
+SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord::Index& index) {
+  return {call.place.keyspace, index.definition.name, index.definition.prefixes};
+}
+
+// Clients compare these words.
+std::string_view unknown_index_error(std::string_view command) {
+  if (command == "FT.ALIASDEL") return "Alias does not exist";
+  return command.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name";
 }
 
 // Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
@@ -57,6 +73,10 @@ void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& req
 }
 }  // namespace
 
+SearchCommandRunner::SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
+                                         SystemRowStore& shared_rows)
+    : ShardPart(part), asker_{loop_, ranges, range_router}, shared_rows_(shared_rows), cursors_(loop_, *node_.memory) {}
+
 const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
   static const IndexRecord none;
   return place.database == 0 ? node_.directory.indexes(place.keyspace).record : none;
@@ -66,8 +86,8 @@ const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
 void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   const std::string_view name = call.spec->name;
   if (name == "FT.CREATE") return create(call);
-  const Index* index =
-      call.argv.size() > 1 && !call.argv[1].empty() ? record_of(call.place).find(call.argv[1]) : nullptr;
+  const std::string_view named = acl::index_named_by(name, call.argv);
+  const Index* index = named.empty() ? nullptr : record_of(call.place).find_by_name_or_alias(named);
   if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
     return shared_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
@@ -75,9 +95,10 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
     });
   }
   if (name == "FT._LIST") return list(call);
-  // Clients compare these words.
-  if (index == nullptr) return refuse(call, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
+  if (index == nullptr) return refuse(call, unknown_index_error(name));
   if (name.starts_with("FT.DROP")) return drop(call, *index);
+  if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
+  if (name == "FT.CURSOR") return use_cursor(call, *index);
   if (name == "FT.INFO") return inform(call, *index);
   if (!index->failure.empty())
     return refuse(call, "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
@@ -86,8 +107,11 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
 
 // The reply for a UNIQUE field waits until the ranges check it.
 void SearchCommandRunner::create(const CommandCall& call) {
-  const Result<search::Definition> index = search::parse_definition(call.argv);
+  const bool is_upgraded = node_.level() >= kDocumentsLevel;
+  const Result<search::Definition> index = search::parse_definition(
+      call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return refuse(call, index.error().message);
+  if (!is_upgraded && index->needs_documents_level()) return refuse(call, kNeedsDocumentsLevel);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
   request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
           delivery(call), index->scope == search::Scope::kGlobal);
@@ -95,8 +119,9 @@ void SearchCommandRunner::create(const CommandCall& call) {
 
 void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
   const bool older = call.spec->name == "FT.DROP", has_option = call.argv.size() > 2 && !call.argv[2].empty();
-  if (call.argv.size() > 3 || (has_option && !equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD")))
-    return refuse(call, kSyntaxError);
+  const bool is_known = !has_option || equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD");
+  if (!is_known || call.argv.size() > 3)
+    return refuse(call, "ERR unknown argument " + cited(call.argv[is_known ? 3 : 2]));
   const bool deletes = has_option != older;
   const Request dropped{
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
@@ -116,6 +141,32 @@ void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
   })->start();
 }
 
+// The leader of the system range applies the words to the definition as it is then, so no concurrent change is lost.
+void SearchCommandRunner::change(const CommandCall& call, const Index& index) {
+  std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
+  words[0] = call.spec->name;
+  const Request wanted = index_change(call.place.keyspace, words);
+  if (wanted.text.size() > kIndexRecordBytesMax)
+    return refuse(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
+  request(wanted, delivery(call), words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
+}
+
+void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index) {
+  search::Failure failure;
+  search::ArgumentReader in(call.argv.subspan(1), failure);
+  const bool reads = in.take("READ");
+  if (!reads && !in.take("DEL")) in.reject();
+  in.word();
+  const uint64_t id = in.count();
+  // A COUNT of 0 keeps that of WITHCURSOR.
+  const uint64_t rows = reads && in.take("COUNT") ? in.count() : 0;
+  if (in.more()) in.reject();
+  if (failure.failed()) return refuse(call, failure.error().message);
+  const SearchCursors::Owner owner = owner_of_cursors(call, index);
+  if (reads) return cursors_.read(owner, id, rows, call.proto, delivery(call));
+  cursors_.remove(owner, id) ? answer(call, "+OK\r\n") : refuse(call, "Cursor does not exist");
+}
+
 void SearchCommandRunner::list(const CommandCall& call) {
   const std::vector<Index>& all = record_of(call.place).indexes;
   std::string bytes;
@@ -126,25 +177,36 @@ void SearchCommandRunner::list(const CommandCall& call) {
 }
 
 void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
-  if (!index.failure.empty())
-    return answer(call, search::info_reply(index.definition, {.building = false, .broken = index.failure}, call.proto));
-  const auto tell = [index, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
-                                                                          std::string_view error) {
+  const search::IndexFigures known{.building = false,
+                                   .broken = index.failure,
+                                   .aliases = index.aliases,
+                                   .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
+                                   .cursors_of_node = cursors_.size(),
+                                   .cursors_max = SearchCursors::kCursorsMax};
+  if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
+  const auto tell = [index, known, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
+                                                                                 std::string_view error) {
     if (!error.empty()) return deliver(error);
     // A global index counts as built when this node uses its terms.
     const bool built = all.slots_built == sharding::kSlots &&
                        (index.definition.scope == search::Scope::kLocal || finds_by_terms(index));
     constexpr double kNearlyBuilt = 0.99;
     const double share = built ? 1 : std::min(static_cast<double>(all.slots_passed) / sharding::kSlots, kNearlyBuilt);
-    deliver(search::info_reply(index.definition,
-                               {all.documents, all.failures, all.failure, all.failed_key, share, !built, all.lag_ms},
-                               proto));
+    search::IndexFigures figures = known;
+    figures.documents = all.documents;
+    figures.failures = all.failures;
+    figures.failure = all.failure;
+    figures.failed_key = all.failed_key;
+    figures.share_built = share;
+    figures.building = !built;
+    figures.lag_ms = all.lag_ms;
+    deliver(search::info_reply(index.definition, figures, proto));
   };
   ask_index_status(asker_, call, index.definition.id, true, tell);
 }
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
-  const auto parsed = search::SearchRequest::parse(index.definition, words_of_question(*call.spec, call.argv));
+  const auto parsed = search::SearchRequest::parse(index.definition, *words_of_question(*call.spec, call.argv));
   if (!parsed) return refuse(call, parsed.error().message);
   const search::SearchRequest& question = **parsed;
   const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
@@ -169,13 +231,20 @@ void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
 
 void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   counters_.indexes.queries.add_owned();
-  const std::vector<std::string_view> words = words_of_question(*call.spec, call.argv);
-  if (words.empty())
-    return refuse(call, "ERR FT.PROFILE takes: index SEARCH|AGGREGATE [LIMITED] QUERY query [options]");
-  auto question = search::SearchRequest::parse(index.definition, words);
+  const auto words = words_of_question(*call.spec, call.argv);
+  if (!words) return refuse(call, words.error().message);
+  auto question = search::SearchRequest::parse(index.definition, *words);
   if (!question) return refuse(call, question.error().message);
-  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words), finds_by_terms(index),
-                        call.spec->name == "FT.PROFILE"};
+  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
+                        finds_by_terms(index), call.spec->name == "FT.PROFILE"};
+  if (plan.question->cursor()) {
+    if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
+    if (node_.level() < kDocumentsLevel) return refuse(call, kNeedsDocumentsLevel);
+    plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
+                         std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
+      cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
+    };
+  }
   plan.may_rank_first = node_.level() >= kEvictionLevel;
   plan.memory = node_.memory.get();
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "server/cluster/indexes/index_status.h"
+#include "server/cluster/indexes/search_cursors.h"
 #include "server/cluster/state/index_record.h"
 #include "server/cluster/wire/requests.h"
 
@@ -15,8 +16,7 @@ class SystemRowStore;
 class SearchCommandRunner : ShardPart {
  public:
   SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
-                      SystemRowStore& shared_rows)
-      : ShardPart(part), asker_{loop_, ranges, range_router}, shared_rows_(shared_rows) {}
+                      SystemRowStore& shared_rows);
 
   void execute(const CommandCall& call) { execute(call, false); }
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
@@ -32,6 +32,8 @@ class SearchCommandRunner : ShardPart {
   const IndexRecord& record_of(KeyPlace place) const;
   void create(const CommandCall& call);
   void drop(const CommandCall& call, const Index& index);
+  void change(const CommandCall& call, const Index& index);
+  void use_cursor(const CommandCall& call, const Index& index);
   void list(const CommandCall& call);
   void inform(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
@@ -44,6 +46,7 @@ class SearchCommandRunner : ShardPart {
 
   const IndexAsker asker_;
   SystemRowStore& shared_rows_;
+  SearchCursors cursors_;
   std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
 };
 

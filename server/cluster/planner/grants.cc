@@ -62,6 +62,7 @@ class Grant {
       case Request::Kind::kFillVacancy: return fill_vacancy(request_.serial, facts_);
       case Request::Kind::kCreateIndex:
       case Request::Kind::kDropIndex:
+      case Request::Kind::kChangeIndex:
       case Request::Kind::kTellOfIndex: return grant_index(request_, *facts_.directory);
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");

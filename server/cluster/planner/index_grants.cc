@@ -23,17 +23,27 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    if (record_.find(wanted->name) != nullptr) return refuse("Index already exists");
+    if (wanted->needs_documents_level() && directory_.level() < kDocumentsLevel)
+      return refuse(std::string(kNeedsDocumentsLevel));
+    if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse("Index already exists");
     CAIRN_TRY_VOID(check_keyspace(*wanted));
-    const auto named = [](const IndexRecord::Index& index) { return !index.definition.of_labels(); };
     wanted->id = ++record_.last_id;
     record_.indexes.push_back({*wanted});
-    if (std::cmp_greater(std::ranges::count_if(record_.indexes, named), kIndexesMax) ||
-        (!wanted->of_labels() && record_.encode().size() > kIndexRecordBytesMax)) {
-      return refuse(fmt::format("ERR a keyspace has at most {} indexes, with definitions of {} bytes together",
-                                kIndexesMax, kIndexRecordBytesMax));
-    }
+    if (!wanted->of_labels()) CAIRN_TRY_VOID(check_size());
     return changed(fmt::format("{} is created", name_of(*wanted)));
+  }
+
+  Result<DirectoryChange> change() {
+    if (directory_.level() < kDocumentsLevel) return refuse(std::string(kNeedsDocumentsLevel));
+    std::vector<std::string_view> words;
+    Decoder in(request_.text);
+    while (!in.at_end()) words.push_back(in.bytes());
+    const std::string_view command = in.ok() && words.size() > 1 ? words[0] : "";
+    if (command == "FT.ALTER") return alter(words);
+    if (command == "FT.ALIASDEL") return delete_alias(words[1]);
+    if (words.size() == 3 && (command == "FT.ALIASADD" || command == "FT.ALIASUPDATE"))
+      return set_alias(words[1], words[2], command == "FT.ALIASUPDATE");
+    return refuse("ERR the leader of the system range cannot read this change of an index");
   }
 
   Result<DirectoryChange> drop() {
@@ -48,16 +58,20 @@ class IndexGrant {
   }
 
   Result<DirectoryChange> tell() {
-    const auto id = [](const IndexRecord::Index& index) { return index.definition.id; };
-    const auto index = std::ranges::find(record_.indexes, request_.serial, id);
+    const auto index = std::ranges::find_if(record_.indexes, [&](const IndexRecord::Index& one) {
+      return one.definition.id == request_.serial ||
+             (!request_.text.empty() && one.predecessor && one.predecessor->id == request_.serial);
+    });
     if (index == record_.indexes.end() || !index->failure.empty()) return unknown();
     if (!request_.text.empty()) {
       index->failure = request_.text;
+      index->predecessor.reset();
       return changed(fmt::format("{} has failed: two keys have the same unique value", name_of(index->definition)));
     }
     const auto percent = static_cast<uint8_t>(std::min<uint64_t>(request_.node.value, IndexRecord::kBuilt));
     if (percent <= index->percent) return nothing();
     index->percent = percent;
+    if (percent == IndexRecord::kBuilt && std::exchange(index->predecessor, std::nullopt)) ++record_.version;
     return written(fmt::format("{} is built to {} %", name_of(index->definition), percent));
   }
 
@@ -71,6 +85,60 @@ class IndexGrant {
   }
   static std::string name_of(const search::Definition& index) {
     return index.of_labels() ? "the index of labels" : "index " + sharding::quoted(index.name);
+  }
+
+  // The index of labels has the empty name, and no client may change it.
+  IndexRecord::Index* find(std::string_view name_or_alias) {
+    const IndexRecord::Index* found = name_or_alias.empty() ? nullptr : record_.find_by_name_or_alias(name_or_alias);
+    return found == nullptr ? nullptr : &record_.indexes[static_cast<size_t>(found - record_.indexes.data())];
+  }
+
+  // The new id makes the ranges build the index again. Until they have, queries read the documents.
+  Result<DirectoryChange> alter(search::Words words) {
+    IndexRecord::Index* index = find(words[1]);
+    if (index == nullptr) return Error{ErrorCode::kNotFound, "Unknown index name"};
+    if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
+    CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
+    if (index->percent == IndexRecord::kBuilt && std::ranges::any_of(index->definition.fields, &search::Field::unique))
+      index->predecessor = std::move(index->definition);
+    altered.id = ++record_.last_id;
+    const std::string event = name_of(altered) + " is altered";
+    index->definition = std::move(altered);
+    index->percent = 0;
+    std::ranges::sort(record_.indexes, {}, [](const IndexRecord::Index& one) { return one.definition.id; });
+    CAIRN_TRY_VOID(check_size());
+    return changed(event);
+  }
+
+  // Ranges know no aliases, so the version of their catalog stays.
+  Result<DirectoryChange> set_alias(std::string_view alias, std::string_view name, bool may_move) {
+    IndexRecord::Index *index = find(name), *holder = find(alias);
+    if (index == nullptr || index->definition.name != name)
+      return Error{ErrorCode::kNotFound, "Unknown index name (or name is an alias itself)"};
+    if (alias.empty()) return refuse("ERR an alias needs a name");
+    if (holder != nullptr && holder->definition.name == alias) return refuse("ERR the alias is the name of an index");
+    if (holder != nullptr && !may_move) return refuse("Alias already exists");
+    if (holder != nullptr) std::erase(holder->aliases, alias);
+    index->aliases.emplace_back(alias);
+    CAIRN_TRY_VOID(check_size());
+    return written(fmt::format("{} has the alias {}", name_of(index->definition), sharding::quoted(alias)));
+  }
+
+  Result<DirectoryChange> delete_alias(std::string_view alias) {
+    IndexRecord::Index* holder = find(alias);
+    if (holder == nullptr || std::erase(holder->aliases, alias) == 0)
+      return Error{ErrorCode::kNotFound, "Alias does not exist"};
+    return written(fmt::format("the alias {} is deleted", sharding::quoted(alias)));
+  }
+
+  Result<void> check_size() const {
+    const auto named = [](const IndexRecord::Index& index) { return !index.definition.of_labels(); };
+    if (std::cmp_less_equal(std::ranges::count_if(record_.indexes, named), kIndexesMax) &&
+        record_.encode().size() <= kIndexRecordBytesMax)
+      return {};
+    return refuse(
+        fmt::format("ERR a keyspace has at most {} indexes, with definitions and aliases of {} bytes together",
+                    kIndexesMax, kIndexRecordBytesMax));
   }
 
   Result<void> check_keyspace(const search::Definition& wanted) const {
@@ -116,7 +184,14 @@ Result<DirectoryChange> grant_index(const Request& request, const Directory& dir
     return Error{ErrorCode::kInvalidArgument, "ERR the keyspace is deleted, or the cluster is being upgraded"};
   IndexGrant grant(request, directory);
   if (request.kind == Request::Kind::kCreateIndex) return grant.create();
+  if (request.kind == Request::Kind::kChangeIndex) return grant.change();
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
+}
+
+Request index_change(KeyspaceId keyspace, search::Words words) {
+  Request request{.kind = Request::Kind::kChangeIndex, .slot = keyspace.value};
+  for (const std::string_view word : words) put_bytes(request.text, word);
+  return request;
 }
 
 const search::Definition* index_beside_rule(const Directory& directory, KeyspaceId keyspace, std::string_view prefix) {

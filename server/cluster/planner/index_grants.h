@@ -1,4 +1,4 @@
-// Decides the requests that create or drop an index, or report its progress or failure (docs/using/search.md). Pure.
+// Decides the requests that create, change or drop an index, or report its progress (docs/using/search.md). Pure.
 #pragma once
 
 #include "base/result.h"
@@ -8,6 +8,12 @@
 namespace cairn::server {
 
 inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // Both limits hold for each keyspace.
+
+inline constexpr std::string_view kNeedsDocumentsLevel =
+    "ERR JSON, vectors, filters, aliases and cursors in search need level 20; upgrade all nodes first";
+
+// Returns the request for an FT.ALTER, or for a command on aliases. The first word must be in upper case.
+Request index_change(KeyspaceId keyspace, search::Words words);
 
 // As grant(), for the requests about an index. The message of an error is the text of a client's reply.
 Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);

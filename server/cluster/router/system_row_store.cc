@@ -48,13 +48,16 @@ void SystemRowStore::follow_directory() {
     }
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {
-    for (const IndexRecord::Index& index : known.record.indexes)  // The catalog lacks those that have failed.
+    for (const IndexRecord::Index& index : known.record.indexes) {  // The catalog lacks those that have failed.
       choices.index_prefixes[{id, index.definition.name}] = index.definition.prefixes;
+      for (const std::string& alias : index.aliases) choices.index_prefixes[{id, alias}] = index.definition.prefixes;
+    }
     for (const search::Definition& index : known.catalog->indexes) {
       if (index.scope != search::Scope::kGlobal) continue;
       KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
       for (const search::Field& field : index.fields) {
-        if (!field.no_index && field.type != search::FieldType::kGeo) published.fields.push_back(field.name);
+        const bool has_terms = field.type != search::FieldType::kGeo && field.type != search::FieldType::kVector;
+        if (!field.no_index && has_terms) published.fields.push_back(index.on_json ? "$" : field.name);
         published.unique = published.unique || field.unique;
       }
     }

@@ -13,12 +13,17 @@ struct IndexRecord {
     uint8_t percent = 0;
     // Why the index has failed, or empty. A failed index stays in this record, but not in the catalog.
     std::string failure = {};
+    std::vector<std::string> aliases = {};  // No alias equals another alias or the name of an index.
+    // FT.ALTER builds the index anew under a new id. Until then the ranges also keep this earlier definition, if it has
+    // a UNIQUE field, so that no duplicate can enter meanwhile.
+    std::optional<search::Definition> predecessor = {};
   };
-  uint64_t version = 0;  // The version of the catalog. It rises when an index is created, is dropped or fails.
+  uint64_t version = 0;  // The version of the catalog. It rises when an index is made, altered or dropped, or fails.
   uint32_t last_id = 0;
   std::vector<Index> indexes = {};  // The indexes are sorted by id.
 
   const Index* find(std::string_view name) const;  // Null: no index has that name.
+  const Index* find_by_name_or_alias(std::string_view name) const;
   indexing::Catalog catalog() const;
 
   std::string encode() const;

@@ -38,6 +38,9 @@ struct Request {
     kDropIndex,      // `serial` is the id of the index. 0 drops all indexes that have a name.
     kTellOfIndex,    // The index `serial` has failed for the reason in `text`, or else is built to `node` percent.
     kLimitKeyspace,  // The keyspace with the id `slot` takes the SizeLimitChange in `text`.
+    // `text` has the words of an FT.ALTER, FT.ALIASADD, FT.ALIASUPDATE or FT.ALIASDEL for the keyspace `slot`, each as
+    // bytes. The first is in upper case.
+    kChangeIndex,
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -50,7 +53,9 @@ struct Request {
   bool of_keyspace() const {
     return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace;
   }
-  bool names_index() const { return kind == Kind::kCreateIndex || kind == Kind::kDropIndex; }
+  bool names_index() const {
+    return kind == Kind::kCreateIndex || kind == Kind::kDropIndex || kind == Kind::kChangeIndex;
+  }
   std::string encode() const {
     std::string out;
     put_u8(out, static_cast<uint8_t>(kind));
@@ -70,7 +75,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kLimitKeyspace ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kChangeIndex ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -133,7 +133,7 @@ class Hearing {
     if (selector_.allows_prefix({}, need)) return true;
     // The command must not run: it would ask group 0, and could find an index that was made after this judgement.
     const std::string_view name = command_.spec->name;
-    if (name != "FT.CREATE" && !context_.knows_index(argv_[1]))
+    if (name != "FT.CREATE" && !context_.knows_index(index_named_by(name, argv_)))
       return deny(Reason::kUnknownIndex, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
     return std::ranges::all_of(context_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
   }
@@ -162,6 +162,11 @@ std::string sort_denial(std::string_view option) {
   return fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.", option);
 }
 }  // namespace
+
+std::string_view index_named_by(std::string_view command, Argv argv) {
+  const size_t at = command == "FT.ALIASADD" || command == "FT.ALIASUPDATE" || command == "FT.CURSOR" ? 2 : 1;
+  return at < argv.size() ? argv[at] : std::string_view();
+}
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
   for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {

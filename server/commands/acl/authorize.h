@@ -54,4 +54,7 @@ class AccessContext {
 // the command behind them. A command that is unknown, or has the wrong number of arguments, is never denied here.
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context);
 
+// Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.
+std::string_view index_named_by(std::string_view command, Argv argv);
+
 }  // namespace cairn::server::acl

@@ -84,8 +84,10 @@ IndexUpdater::Step IndexUpdater::keep(const Key& key, bool may_leave, RowView::E
   (void)rows_.work.spend(2 * WorkBudget::kRow);
   StoredDocument document(rows_, key.prefix);
   document.refuse_long_values();
+  // A publication may empty the key's place in the outbox, and that needs the terms of every index.
   KeyIndexEntries entries(rows_, document,
-                          key.labels ? KeyIndexEntries::Indexes::kAll : KeyIndexEntries::Indexes::kOfHashes);
+                          key.labels ? KeyIndexEntries::Indexes::kAll : KeyIndexEntries::Indexes::kNamed,
+                          key.published ? KeyIndexEntries::Unchanged::kCompare : KeyIndexEntries::Unchanged::kSkip);
   if (document.state() == StoredDocument::State::kHasLongValue) {
     const auto at_once = [](const KeyIndexEntries::Entry& entry) {
       return entry.index->scope == search::Scope::kGlobal;

@@ -4,7 +4,18 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr char kRecordFormat = 'I';  // no type of a meta row
+constexpr char kRecordFormat = 'I', kDigestRecordFormat = 'J';  // Neither is the type of a meta row.
+constexpr size_t kSplitBytesForDigest = 1024;                   // Less text is split about as fast as it is hashed.
+
+// Reads what a record has before its terms.
+std::optional<uint64_t> take_digest(Decoder& record) {
+  return !record.at_end() && record.u8() == kDigestRecordFormat ? std::optional(record.u64()) : std::nullopt;
+}
+
+// UNIQUE must not rest on a hash whose collisions a client can make. An index with that scope has no TEXT anyway.
+bool may_have_digest(const search::Definition& index, const StoredDocument& document) {
+  return index.scope != search::Scope::kGlobal && !index.of_labels() && document.has_rows_of_values();
+}
 
 bool is_among(const search::Definition& index, KeyIndexEntries::Indexes which) {
   using enum KeyIndexEntries::Indexes;
@@ -22,19 +33,33 @@ bool is_published(const search::Definition& index, std::string_view term) {
 bool is_unwritten(const Terms& record) { return !record.empty() && record.front().empty(); }
 }  // namespace
 
-void write_record(RowView& rows, std::string_view row_key, const Terms& terms) {
+void write_record(RowView& rows, std::string_view row_key, const Terms& terms, std::optional<uint64_t> digest) {
   if (terms.empty()) return rows.remove(row_key);
-  std::string row(1, kRecordFormat);
+  std::string row(1, digest ? kDigestRecordFormat : kRecordFormat);
+  if (digest) put_u64(row, *digest);
   for (const std::string& term : terms) put_bytes(row, term);
   rows.put(row_key, row);
 }
 
-KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which)
+KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which, Unchanged unchanged)
     : rows_(rows), document_(document) {
   for (const search::Definition& index : rows.catalog->indexes) {
-    if (is_among(index, which) && index.covers(document.key()))
-      entries_.push_back({&index, document.terms(index).terms});
+    if (!is_among(index, which) || !index.covers(document.key())) continue;
+    const bool digests = rows.level >= kDocumentsLevel && may_have_digest(index, document);
+    if (digests && unchanged == Unchanged::kSkip && !may_have_changed(index)) continue;
+    search::DocumentTerms found = document.terms(index);
+    entries_.push_back({&index, std::move(found.terms), digests && found.split_bytes >= kSplitBytesForDigest});
   }
+}
+
+// While the record is on disk, digest() asks for the rows of the values, so that one fetch brings both.
+bool KeyIndexEntries::may_have_changed(const search::Definition& index) {
+  const RowResult row = rows_.get(record_key(document_.key_prefix(), Part::kRecord, index.id));
+  missing_ = missing_ || row.state == RowState::kNeedsRows;
+  Decoder record(row.value);
+  const std::optional<uint64_t> before = take_digest(record);
+  if (!before && !missing_) return true;
+  return document_.digest(index) != before && complete();
 }
 
 TermChange KeyIndexEntries::change(Part record, uint32_t index, const Terms& wanted) {
@@ -42,7 +67,9 @@ TermChange KeyIndexEntries::change(Part record, uint32_t index, const Terms& wan
   missing_ = missing_ || row.state == RowState::kNeedsRows;
   TermChange change;
   if (!complete()) return change;
-  for (Decoder in(row.value.substr(row.value.empty() ? 0 : 1)); !in.at_end();) change.before.emplace_back(in.bytes());
+  Decoder in(row.value);
+  change.digest_before = take_digest(in);
+  while (!in.at_end()) change.before.emplace_back(in.bytes());
   std::ranges::set_difference(wanted, change.before, std::back_inserter(change.added));
   std::ranges::set_difference(change.before, wanted, std::back_inserter(change.removed));
   return change;
@@ -51,10 +78,12 @@ TermChange KeyIndexEntries::change(Part record, uint32_t index, const Terms& wan
 bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, uint32_t built) {
   const std::string_view position = position_of(document_.key_prefix());
   bool all = true;
-  for (const auto& [index, terms] : entries_) {
+  for (const auto& [index, terms, wants_digest] : entries_) {
+    const std::optional<uint64_t> digest = wants_digest ? document_.digest(*index) : std::nullopt;
     TermChange next = change(Part::kRecord, index->id, terms);
     const bool anew = index->id > built && !terms.empty();
-    if (!complete() || (next.empty() && !anew)) continue;
+    const bool record_changes = !next.empty() || digest != next.digest_before;
+    if (!complete() || (!record_changes && !anew)) continue;
     const std::string record = record_key(document_.key_prefix(), Part::kRecord, index->id);
     if (!rows_.written().since(start).within(kPostingsAtOnce)) {
       all = false;
@@ -68,7 +97,7 @@ bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, ui
     if (missing_) break;
     for (const std::string& term : next.removed) rows_.remove(segment.postings(index->id, term).append(position));
     for (const std::string& term : added) rows_.put(segment.postings(index->id, term).append(position), {});
-    if (!next.empty()) write_record(rows_, record, terms);
+    if (record_changes) write_record(rows_, record, terms, digest);
   }
   return all;
 }

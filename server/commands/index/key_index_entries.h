@@ -12,9 +12,11 @@ using Terms = std::vector<std::string>;  // The terms are sorted.
 
 struct TermChange {
   Terms before = {}, added = {}, removed = {};
+  std::optional<uint64_t> digest_before = {};
   bool empty() const { return added.empty() && removed.empty(); }
 };
-void write_record(RowView& rows, std::string_view row_key, const Terms& terms);
+// `digest` is the StoredDocument::digest() of the values from which the terms were made.
+void write_record(RowView& rows, std::string_view row_key, const Terms& terms, std::optional<uint64_t> digest = {});
 
 // After any call, complete() tells whether the result is valid or rows were missing.
 class KeyIndexEntries {
@@ -22,6 +24,7 @@ class KeyIndexEntries {
   struct Entry {
     const search::Definition* index = nullptr;
     Terms terms;
+    bool wants_digest = false;  // The terms are so dear to make that their record should have a digest.
   };
   struct Unpublished {
     size_t terms = 0;      // The number of terms to add or to remove.
@@ -29,9 +32,11 @@ class KeyIndexEntries {
     // The highest id of an index that lacks a term, and is not ASYNC or has never had any term of the key.
     uint32_t newest = 0;
   };
-  enum class Indexes : uint8_t { kAll, kOfHashes, kGlobal, kGlobalAtOnce };
+  enum class Indexes : uint8_t { kAll, kNamed, kGlobal, kGlobalAtOnce };
+  // With kSkip, an index gets no entry if the digest in its record shows that the indexed values are as they were.
+  enum class Unchanged : uint8_t { kCompare, kSkip };
 
-  KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which);
+  KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which, Unchanged unchanged = Unchanged::kCompare);
 
   bool complete() const { return !missing_ && document_.state() != StoredDocument::State::kNeedsRows; }
   const std::vector<Entry>& entries() const { return entries_; }
@@ -44,6 +49,7 @@ class KeyIndexEntries {
   Unpublished unpublished();
 
  private:
+  bool may_have_changed(const search::Definition& index);
   TermChange change(Part record, uint32_t index, const Terms& wanted);
 
   RowView& rows_;

@@ -123,8 +123,7 @@ class IndexMaintainer {
     MetaRow meta;
     if (!decode_meta_row(meta_row, meta)) return false;
     return std::ranges::any_of(rows_.catalog->indexes, [&](const search::Definition& index) {
-      return index.id > built && meta.type() == (index.of_labels() ? ValueType::kSeries : ValueType::kHash) &&
-             index.covers(name_of_key(key_prefix));
+      return index.id > built && meta.type() == key_type_of(index) && index.covers(name_of_key(key_prefix));
     });
   }
 

@@ -48,7 +48,8 @@ class PageWalk {
       : ctx_(ctx), question_(question), maker_(question.page_maker(hint, content)), deletes_(deletes) {}
 
   void walk(std::string_view from, std::string_view to) {
-    const Wanted wanted{ValueType::kHash, question_.by_scan() ? nullptr : &question_.index(), &question_.lookup()};
+    const Wanted wanted{key_type_of(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
+                        &question_.lookup()};
     for (page_.next = from; page_.next < to && !full();) {
       std::optional<Candidates> found = find_candidates(ctx_, wanted, page_.next, to);
       if (!found) {
@@ -97,14 +98,16 @@ class PageWalk {
     StoredDocument document(ctx_.rows, std::move(key_prefix));
     if ((deletes_ || !document.is_one_live_row()) && !ctx_.rows.use_key(key)) return void(complete_ = false);
     document.delete_what_is_due();
-    if (document.is(ValueType::kHash)) deletes_ ? erase(document) : void(work_ += maker_->offer(document));
+    if (document.is(key_type_of(question_.index())))
+      deletes_ ? erase(document) : void(work_ += maker_->offer(document));
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
     if (document.state() == StoredDocument::State::kCorrupt) error_ = document.error();
   }
 
   void erase(StoredDocument& document) {
     work_ += 8 * WorkBudget::kRow;
-    if (!document.terms(question_.index()).failure.empty()) return;
+    const search::Definition& index = question_.index();
+    if (!document.passes_filter(index) || !document.terms(index).failure.empty()) return;
     KeyAccess key(ctx_, document.key());
     key.load() == KeyState::kNeedsRows ? void(complete_ = false) : key.erase();
   }

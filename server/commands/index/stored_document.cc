@@ -1,10 +1,14 @@
 #include "server/commands/index/stored_document.h"
 
 #include <algorithm>
+#include <map>
 
 #include "base/checksum.h"
 #include "server/commands/hash/hash_elements.h"
 #include "server/commands/index/index_rows.h"
+#include "server/commands/json/document.h"
+#include "server/commands/search/document_filter.h"
+#include "server/commands/search/json_access.h"
 #include "server/commands/series/series_format.h"
 #include "server/resp/messages.h"
 #include "sharding/key_encoding.h"
@@ -26,6 +30,42 @@ void sort_terms(std::vector<std::string>& terms) {
 }
 }  // namespace
 
+// Keeps the pieces of a JSON document that have been read, so that the walks of all fields read each row once.
+class StoredDocument::JsonPieces {
+ public:
+  // The source of one walk, with its own count of steps.
+  class Walk final : public json::Source {
+   public:
+    Walk(JsonPieces& pieces, WorkBudget& work) : Source(work), pieces_(pieces) { allow_for(pieces.bytes_max_); }
+
+   private:
+    PieceState read_piece(uint64_t id, std::string_view& bytes) override {
+      std::optional<std::string_view>& piece = pieces_.read_[id];
+      if (!piece) piece = pieces_.stored_.piece(id);
+      bytes = piece.value_or("");
+      return piece                              ? PieceState::kFound
+             : pieces_.stored_.must_run_again() ? PieceState::kNotInMemory
+                                                : PieceState::kAbsent;
+    }
+
+    JsonPieces& pieces_;
+  };
+
+  JsonPieces(RowView& rows, std::string_view key_prefix, const MetaRow& meta)
+      : stored_(rows, key_prefix, meta), bytes_max_(meta.payload.size() + meta.count * rows.json_piece_bytes) {}
+
+  const json::StoredSource& stored() const { return stored_; }
+
+ private:
+  json::StoredSource stored_;
+  const size_t bytes_max_;
+  std::map<uint64_t, std::optional<std::string_view>> read_;
+};
+
+ValueType key_type_of(const search::Definition& index) {
+  return index.of_labels() ? ValueType::kSeries : index.on_json ? ValueType::kJson : ValueType::kHash;
+}
+
 std::string label_term(std::string_view name, std::string_view value) {
   std::string label, term(1, '\1');
   put_bytes(label, name);
@@ -40,10 +80,13 @@ StoredDocument::StoredDocument(RowView& rows, std::string key_prefix)
   read_meta();
 }
 
+StoredDocument::~StoredDocument() = default;
+
 void StoredDocument::read_meta() {
   const RowResult row = ctx_.rows.get(key_prefix_ + static_cast<char>(sharding::RowKind::kMeta));
   if (row.state == RowState::kNeedsRows) state_ = State::kNeedsRows;
   fields_.clear();
+  json_pieces_.reset();
   found_ = row.state == RowState::kFound && decode_meta_row(row.value, meta_) &&
            (meta_.encoding != Encoding::kInlineHash || decode_fields(meta_.payload, fields_));
   if (row.state == RowState::kFound && !found_) state_ = State::kCorrupt;
@@ -65,8 +108,28 @@ std::string_view StoredDocument::error() const {
   return no_reply_.starts_with('-') ? first_line_of(no_reply_) : kCorruptRow;
 }
 
-bool StoredDocument::belongs_to(const search::Definition& index) const {
-  return index.of_labels() ? is(ValueType::kSeries) : is(ValueType::kHash) && index.covers(key_);
+bool StoredDocument::passes_filter(const search::Definition& index) {
+  if (index.filter == nullptr) return true;
+  uint64_t work = 0;
+  const bool passes = index.filter->passes(*this, work);
+  if (!ctx_.rows.work.spend(work)) take(EvalStatus::kNeedsRows);
+  return passes;
+}
+
+// The expiry of a field may let a hash pass the filter without any write. So such a hash keeps its terms.
+bool StoredDocument::belongs_to(const search::Definition& index) {
+  return is(key_type_of(index)) && index.covers(key_) && (meta_.first_due.ms != 0 || passes_filter(index));
+}
+
+std::optional<ElementValue> StoredDocument::element(std::string_view field) {
+  std::string row_key;
+  sharding::append_element_key(row_key, ctx_.keyspace, ctx_.slot, key_, meta_.version, field);
+  const RowResult row = ctx_.rows.get(row_key);
+  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
+  if (row.state != RowState::kFound) return std::nullopt;
+  ElementValue found;
+  if (!decode_element(meta_.encoding, row.value, found)) take(EvalStatus::kRefused);
+  return found;
 }
 
 std::optional<std::string_view> StoredDocument::value(std::string_view field) {
@@ -74,18 +137,31 @@ std::optional<std::string_view> StoredDocument::value(std::string_view field) {
     const auto found = std::ranges::find(fields_, field, &HashField::name);
     return found == fields_.end() ? std::nullopt : std::optional(found->value);
   }
-  std::string row_key;
-  sharding::append_element_key(row_key, ctx_.keyspace, ctx_.slot, key_, meta_.version, field);
-  const RowResult row = ctx_.rows.get(row_key);
-  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
-  if (row.state != RowState::kFound) return std::nullopt;
-  ElementValue element;
-  if (!decode_element(meta_.encoding, row.value, element)) take(EvalStatus::kRefused);
-  if (element.chunked && !reads_long_values_ && state_ == State::kRead) state_ = State::kHasLongValue;
-  if (!ctx_.rows.work.spend(element.size() / kBytesOfWorkUnit)) take(EvalStatus::kNeedsRows);
+  const std::optional<ElementValue> found = element(field);
+  if (!found) return std::nullopt;
+  if (found->chunked && !reads_long_values_ && state_ == State::kRead) state_ = State::kHasLongValue;
+  if (!ctx_.rows.work.spend(found->size() / kBytesOfWorkUnit)) take(EvalStatus::kNeedsRows);
   std::string_view text;
-  if (state_ == State::kRead) take(element_text(ctx_, key_prefix_, meta_.version, element, text));
+  if (state_ == State::kRead) take(element_text(ctx_, key_prefix_, meta_.version, *found, text));
   return state_ == State::kRead ? std::optional(text) : std::nullopt;
+}
+
+std::string StoredDocument::walk_json(const JsonWalk& walk) {
+  if (!is(ValueType::kJson) || state_ == State::kCorrupt) return {};
+  const auto run = [&](json::Source& source, const json::Value& root) {
+    walk({source, root});
+    if (source.must_run_again()) take(EvalStatus::kNeedsRows);
+    if (source.error() == kCorruptRow) take(EvalStatus::kRefused);
+    return source.error();
+  };
+  if (!has_rows_of_values()) {
+    json::StoredSource source(ctx_.rows, key_prefix_, meta_);
+    return run(source, source.root());
+  }
+  if (json_pieces_ == nullptr) json_pieces_ = std::make_unique<JsonPieces>(ctx_.rows, key_prefix_, meta_);
+  if (!json_pieces_->stored().error().empty()) take(EvalStatus::kRefused);
+  JsonPieces::Walk source(*json_pieces_, ctx_.rows.work);
+  return run(source, json_pieces_->stored().root());
 }
 
 void StoredDocument::visit_fields(const FieldVisit& visit) {
@@ -112,6 +188,34 @@ std::vector<std::string> StoredDocument::label_terms() {
   for (const series::Label& label : settings.labels) terms.push_back(label_term(label.name, label.value));
   sort_terms(terms);
   return terms;
+}
+
+std::optional<uint64_t> StoredDocument::digest(const search::Definition& index) {
+  if (!belongs_to(index)) return std::nullopt;
+  std::string summary(1, meta_.first_due.ms != 0 ? '\1' : '\0');
+  const auto add = [&](std::string_view value) {
+    if (!ctx_.rows.work.spend(WorkBudget::of_scanned(value.size()))) take(EvalStatus::kNeedsRows);
+    put_u8(summary, 'v');
+    put_u64(summary, hash64(value));
+  };
+  search::FieldValues values;
+  for (const search::Field& field : index.fields) {
+    if (field.no_index) continue;
+    put_u8(summary, 'f');
+    if (!meta_.is_exploded()) {
+      values.read(*this, field);
+      put_varint(summary, values.bytes());
+      put_bytes(summary, values.fault());
+      for (const std::string_view value : values.items()) add(value);
+    } else if (const std::optional<ElementValue> found = element(field.name); found && found->chunked) {
+      // Chunks never change, and no version is given twice.
+      put_u8(summary, 'c');
+      for (const uint64_t number : {meta_.version, found->version, found->length}) put_u64(summary, number);
+    } else if (found) {
+      add(found->whole);
+    }
+  }
+  return hash64(summary);
 }
 
 search::DocumentTerms StoredDocument::terms(const search::Definition& index) {

@@ -6,6 +6,9 @@
 
 namespace cairn::server::indexing {
 
+// Returns the type of the keys that the index holds.
+ValueType key_type_of(const search::Definition& index);
+
 // Reads a stored key for indexing. It remembers its first failure, and finds nothing from then on. It writes no reply.
 class StoredDocument final : public search::Document {
  public:
@@ -15,7 +18,7 @@ class StoredDocument final : public search::Document {
   StoredDocument(RowView& rows, std::string key_prefix);
   StoredDocument(const StoredDocument&) = delete;
   StoredDocument& operator=(const StoredDocument&) = delete;
-  ~StoredDocument() override = default;
+  ~StoredDocument() override;
 
   // The chunks of a long value may not be readable yet in the evaluation that writes them.
   void refuse_long_values() { reads_long_values_ = false; }
@@ -26,19 +29,30 @@ class StoredDocument final : public search::Document {
   std::string_view error() const;
   const std::string& key_prefix() const { return key_prefix_; }
   bool is(ValueType type) const { return found_ && meta_.type() == type; }
-  bool is_one_live_row() const {
-    return state_ == State::kRead && !(found_ && (meta_.is_exploded() || meta_.is_due(ctx_.rows.expired_by_ms())));
+  bool has_rows_of_values() const {
+    return found_ && (meta_.is_exploded() || (is(ValueType::kJson) && meta_.version != 0));
   }
-  bool belongs_to(const search::Definition& index) const;
+  bool is_one_live_row() const {
+    return state_ == State::kRead && !(found_ && (has_rows_of_values() || meta_.is_due(ctx_.rows.expired_by_ms())));
+  }
+  bool passes_filter(const search::Definition& index);
   // The document's terms in the index, or none if it does not belong there. They include kTakenTerm or kLeftOutTerm, or
   // both if an expiry may make the document indexable.
   search::DocumentTerms terms(const search::Definition& index);
+  // Returns a hash of all that terms() depends on, at a small part of its cost. It reads no chunks of a long value.
+  // None: the document does not belong to the index.
+  std::optional<uint64_t> digest(const search::Definition& index);
 
   std::string_view key() const override { return key_; }
   std::optional<std::string_view> value(std::string_view field) override;
   void visit_fields(const FieldVisit& visit) override;
+  std::string walk_json(const JsonWalk& walk) override;
 
  private:
+  class JsonPieces;
+
+  bool belongs_to(const search::Definition& index);
+  std::optional<ElementValue> element(std::string_view field);
   void read_meta();
   void take(Answered answered);
   std::vector<std::string> label_terms();
@@ -50,7 +64,8 @@ class StoredDocument final : public search::Document {
   State state_ = State::kRead;
   bool found_ = false, reads_long_values_ = true;
   MetaRow meta_;
-  std::vector<HashField> fields_;  // The fields of the hash, if it is stored inline.
+  std::vector<HashField> fields_;            // The fields of the hash, if it is stored inline.
+  std::unique_ptr<JsonPieces> json_pieces_;  // It is made for the first walk through a JSON document of several rows.
 };
 
 std::string label_term(std::string_view name, std::string_view value);

@@ -29,7 +29,6 @@ constexpr std::string_view kNoFailover =
 constexpr std::string_view kNoSentinelState =
     "ERR Cairn's nodes do not vote or run scripts as sentinels do; `cairnd status` and /readyz tell their health";
 
-constexpr std::string_view kNoAliases = "ERR Cairn does not support aliases of indexes";
 constexpr std::string_view kNoDictionaries = "ERR Cairn does not support suggestions, synonyms and spelling";
 constexpr std::string_view kOwnFilters =
     "ERR Cairn's Bloom filters have other bits than those of RedisBloom; DUMP and RESTORE copy one between Cairn "
@@ -56,16 +55,11 @@ constexpr Refusal kRefusals[] = {
     {"CLUSTER", "SETSLOT", kSlotsAreAssigned},
     {"DEBUG", "", "ERR Cairn has no DEBUG; use OBJECT, MEMORY USAGE, INFO, `cairnd status` or the admin API"},
     {"FAILOVER", "", kNoRoles},
-    {"FT.ALIASADD", "", kNoAliases},
-    {"FT.ALIASDEL", "", kNoAliases},
-    {"FT.ALIASUPDATE", "", kNoAliases},
-    {"FT.ALTER", "", "ERR Cairn does not support FT.ALTER; drop the index, and make it again"},
-    {"FT.CONFIG", "", "ERR Cairn does not support FT.CONFIG; every query has the dialect 2"},
-    {"FT.CURSOR", "", "ERR Cairn does not support FT.CURSOR; use LIMIT"},
+    {"FT.CONFIG", "", "ERR Cairn does not support FT.CONFIG; name the DIALECT in each query"},
     {"FT.DICTADD", "", kNoDictionaries},
     {"FT.DICTDEL", "", kNoDictionaries},
     {"FT.DICTDUMP", "", kNoDictionaries},
-    {"FT.HYBRID", "", "ERR Cairn does not support FT.HYBRID and VECTOR fields"},
+    {"FT.HYBRID", "", "ERR Cairn does not support FT.HYBRID; use KNN with a filter"},
     {"FT.SPELLCHECK", "", kNoDictionaries},
     {"FT.SUGADD", "", kNoDictionaries},
     {"FT.SUGDEL", "", kNoDictionaries},

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -12,22 +13,45 @@
 
 namespace cairn::server::search {
 
+class DocumentFilter;
+struct JsonPath;
+
 using Words = std::span<const std::string_view>;
 
-inline constexpr size_t kFieldsMax = 64, kPrefixesMax = 64, kDefinitionBytesMax = 16U << 10;
+inline constexpr size_t kFieldsMax = 64, kPrefixesMax = 64, kDefinitionBytesMax = 16U << 10, kDimensionsMax = 32'768;
 
-// The numbers of FieldType and Scope are stored, and must not change.
-enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText };
+// The numbers of these enumerations are stored, and must not change.
+enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText, kVector };
 enum class Scope : uint8_t { kLocal, kGlobal, kAsync };  // An index with kAsync is global too.
+enum class Metric : uint8_t { kL2, kInnerProduct, kCosine };
+// An index keeps its way to fold case for life, because its stored terms depend on it. Indexes from before
+// kDocumentsLevel have kFixedTable.
+enum class CaseFolding : uint8_t { kFixedTable, kUnicode };
+
+std::string_view name_of(FieldType type);
+std::string_view name_of(Metric metric);
+
+struct VectorFormat {
+  uint32_t dimensions = 0;
+  uint8_t element_bytes = 0;  // It is 4 for FLOAT32, and 8 for FLOAT64.
+  Metric metric = Metric::kL2;
+  bool hnsw = false;  // FT.CREATE has named HNSW. Only FT.INFO shows that, for every search is exact.
+
+  size_t bytes() const { return size_t{dimensions} * element_bytes; }
+};
 
 struct Field {
-  std::string name;   // The field's name in the hash.
+  std::string name;   // The field's name in the hash, or its path in the JSON document.
   std::string alias;  // The field's name in queries. It equals `name` unless AS gives another.
   FieldType type = FieldType::kTag;
   char separator = ',';
   bool case_sensitive = false, sortable = false, unnormalized = false, no_index = false;
   bool index_missing = false, index_empty = false, unique = false;
-  friend bool operator==(const Field&, const Field&) = default;
+  bool whole_tags = false;  // Each value is one tag, and `separator` does not count.
+  VectorFormat vector = {};
+  std::shared_ptr<const JsonPath> path = {};  // The parsed `name`. It is null in an index of hashes.
+
+  bool has_pieces() const { return type == FieldType::kTag || type == FieldType::kText; }
 };
 
 struct Definition {
@@ -38,16 +62,25 @@ struct Definition {
   std::vector<std::string> prefixes = {};
   std::optional<std::vector<std::string>> stop_words = {};  // The stop words, sorted. None: the default ones.
   std::vector<Field> fields = {};
+  bool on_json = false;
+  CaseFolding folding = CaseFolding::kFixedTable;
+  std::string filter_text = {};                       // The expression of FILTER, or nothing.
+  std::shared_ptr<const DocumentFilter> filter = {};  // The parsed `filter_text`, or null.
 
   bool of_labels() const { return name.empty(); }
   bool covers(std::string_view key) const;
   std::optional<size_t> field_called(std::string_view alias) const;
+  bool needs_documents_level() const;  // Builds from before kDocumentsLevel cannot read the encoding.
+  // Parses the paths of the fields and the filter. Every definition that is parsed or decoded has been through this.
+  Result<void> compile();
   std::string encode() const;
   static std::optional<Definition> decode(std::string_view bytes);
-  friend bool operator==(const Definition&, const Definition&) = default;
+  friend bool operator==(const Definition& a, const Definition& b) { return a.encode() == b.encode(); }
 };
 
 // `argv` is the whole FT.CREATE. Here and in all of this folder, the message of an error is the text of its reply.
-Result<Definition> parse_definition(Words argv);
+Result<Definition> parse_definition(Words argv, CaseFolding folding = CaseFolding::kFixedTable);
+// Returns the index with the further fields of `argv`, which is the whole FT.ALTER.
+Result<Definition> alter_definition(Definition index, Words argv);
 
 }  // namespace cairn::server::search

@@ -29,8 +29,27 @@ struct InfoWriter : RespWriter {
   }
 };
 
+// Cairn does not keep these figures of RediSearch, and gives 0 for them. node-redis 4 reads the reply by position, so
+// they must be there, and in this order.
+constexpr std::string_view kUnkeptFigures[] = {"max_doc_id",
+                                               "num_terms",
+                                               "num_records",
+                                               "inverted_sz_mb",
+                                               "vector_index_sz_mb",
+                                               "total_inverted_index_blocks",
+                                               "offset_vectors_sz_mb",
+                                               "doc_table_size_mb",
+                                               "sortable_values_size_mb",
+                                               "key_table_size_mb",
+                                               "records_per_doc_avg",
+                                               "bytes_per_record_avg",
+                                               "offsets_per_term_avg",
+                                               "offset_bits_per_record_avg"};
+constexpr std::string_view kUnkeptCollectorFigures[] = {
+    "bytes_collected",         "total_ms_run",    "total_cycles", "average_cycle_time_ms", "last_run_time_ms",
+    "gc_numeric_trees_missed", "gc_blocks_denied"};
+
 void write_attribute(InfoWriter& out, const Field& field) {
-  constexpr std::string_view kTypes[] = {"TAG", "NUMERIC", "GEO", "TEXT"};
   const bool tag = field.type == FieldType::kTag, text = field.type == FieldType::kText;
   // node-redis takes a word that it does not know for the name of a pair, so UNIQUE is the last.
   const std::pair<bool, const char*> known[] = {{field.case_sensitive, "CASESENSITIVE"},
@@ -44,13 +63,19 @@ void write_attribute(InfoWriter& out, const Field& field) {
   std::vector<std::string> flags;
   for (const auto& [has, flag] : known)
     if (has) flags.emplace_back(flag);
-  const size_t pairs = tag || text ? 4 : 3;
+  const size_t pairs = field.type == FieldType::kVector ? 7 : tag || text ? 4 : 3;
   out.proto() == 3 ? out.map(pairs + 1) : out.array(2 * pairs + flags.size());
   out.text("identifier", field.name);
   out.text("attribute", field.alias);
-  out.text("type", kTypes[static_cast<size_t>(field.type)]);
-  if (tag) out.text("SEPARATOR", {&field.separator, 1});
+  out.text("type", name_of(field.type));
+  if (tag) out.text("SEPARATOR", {&field.separator, field.whole_tags ? 0U : 1U});
   if (text) out.real("WEIGHT", 1);
+  if (field.type == FieldType::kVector) {
+    out.text("algorithm", field.vector.hnsw ? "HNSW" : "FLAT");
+    out.text("data_type", field.vector.element_bytes == sizeof(float) ? "FLOAT32" : "FLOAT64");
+    out.count("dim", field.vector.dimensions);
+    out.text("distance_metric", name_of(field.vector.metric));
+  }
   if (out.proto() == 3) return out.texts("flags", flags);
   for (const std::string& flag : flags) out.bulk(flag);
 }
@@ -61,22 +86,33 @@ std::string info_reply(const Definition& index, const IndexFigures& figures, int
   constexpr std::string_view kScopes[] = {"LOCAL", "GLOBAL", "GLOBAL ASYNC"};
   std::string reply;
   InfoWriter out(reply, proto);
-  out.map(index.stop_words ? 12 : 11);
+  out.map(16 + std::size(kUnkeptFigures));
   out.text("index_name", index.name);
   out.texts("index_options", {});
   out.bulk("index_definition");
-  out.map(3);
-  out.text("key_type", "HASH");
+  out.map(index.filter ? 4 : 3);
+  out.text("key_type", index.on_json ? "JSON" : "HASH");
   out.texts("prefixes", index.prefixes.empty() ? std::vector<std::string>(1) : index.prefixes);
+  if (index.filter) out.text("filter", index.filter_text);
   out.real("default_score", 1);
   out.bulk("attributes");
   out.array(index.fields.size());
   for (const Field& field : index.fields) write_attribute(out, field);
   out.count("num_docs", figures.documents);
+  for (const std::string_view name : kUnkeptFigures) out.count(name, 0);
   out.count("hash_indexing_failures", figures.failures);
   out.count("indexing", figures.building);
   out.real("percent_indexed", figures.share_built);
-  if (index.stop_words) out.texts("stopwords_list", *index.stop_words);
+  out.bulk("gc_stats");
+  out.map(std::size(kUnkeptCollectorFigures));
+  for (const std::string_view name : kUnkeptCollectorFigures) out.count(name, 0);
+  out.bulk("cursor_stats");
+  out.map(4);
+  out.count("global_idle", figures.cursors_of_node);
+  out.count("global_total", figures.cursors_of_node);
+  out.count("index_capacity", figures.cursors_max);
+  out.count("index_total", figures.cursors_of_index);
+  out.texts("stopwords_list", stop_words_of(index));
   out.bulk("Index Errors");
   out.map(4);
   out.count("indexing failures", figures.failures);
@@ -85,6 +121,8 @@ std::string info_reply(const Definition& index, const IndexFigures& figures, int
   out.text("background indexing status", figures.broken.empty() ? "OK" : figures.broken);
   out.text("scope", kScopes[static_cast<size_t>(index.scope)]);
   out.count("lag_ms", figures.lag_ms);
+  out.texts("aliases", figures.aliases);
+  out.text("vector_search", "exact");
   return reply;
 }
 

@@ -12,6 +12,8 @@ struct IndexFigures {
   bool building = true;
   uint64_t lag_ms = 0;
   std::string broken = {};  // Why the whole index has failed. Empty: it has not.
+  std::vector<std::string> aliases = {};
+  uint64_t cursors_of_index = 0, cursors_of_node = 0, cursors_max = 0;
 };
 std::string info_reply(const Definition& index, const IndexFigures& figures, int proto);
 

@@ -31,23 +31,17 @@ class TermMaker {
   bool failed() const { return !made_.failure.empty(); }
   bool overflows() const { return bytes_ > kIndexedBytesMax || made_.terms.size() > kTermsMax; }
 
-  void add(size_t number, std::optional<std::string_view> value) {
+  void add(size_t number, const FieldValues& values) {
     const Field& field = index_.fields[number];
-    if (!value) {
-      if (field.index_missing) made_.terms.push_back(missing_term(number));
-    } else if ((bytes_ += value->size()) > kIndexedBytesMax) {
-      fail("the indexed values have more than 1048576 bytes");
-    } else if (field.type == FieldType::kNumeric) {
-      const auto parsed = number_in(*value);
-      parsed ? made_.terms.push_back(number_term(number, *parsed)) : fail(cited(field.name) + " is not a number");
-    } else if (field.type == FieldType::kGeo) {
-      const auto point = point_in(*value);
-      point ? made_.terms.push_back(number_term(number, static_cast<double>(cell_of(*point))))
-            : fail(cited(field.name) + " is not a longitude and a latitude");
-    } else {
-      add_pieces(number, Pieces(index_, field, *value, buffer_));
-    }
-    if (made_.terms.size() > kTermsMax) fail("the document has more than 10000 terms");
+    std::vector<std::string>& terms = made_.terms;
+    if ((bytes_ += values.bytes()) > kIndexedBytesMax) return fail("the indexed values have more than 1048576 bytes");
+    if (!values.fault().empty()) fail(cited(field.name).append(values.fault()));
+    if (values.items().empty() && field.index_missing) terms.push_back(missing_term(number));
+    const auto before = static_cast<ptrdiff_t>(terms.size());
+    for (const std::string_view value : values.items()) add_value(number, value);
+    std::sort(terms.begin() + before, terms.end());
+    terms.erase(std::unique(terms.begin() + before, terms.end()), terms.end());
+    if (terms.size() > kTermsMax) fail("the document has more than 10000 terms");
   }
 
   DocumentTerms finish() {
@@ -60,16 +54,30 @@ class TermMaker {
     if (!failed()) made_.failure = std::move(why);
   }
 
+  void add_value(size_t number, std::string_view value) {
+    const Field& field = index_.fields[number];
+    if (field.type == FieldType::kNumeric) {
+      const auto parsed = number_in(value);
+      parsed ? made_.terms.push_back(number_term(number, *parsed)) : fail(cited(field.name) + " is not a number");
+    } else if (field.type == FieldType::kGeo) {
+      const auto point = point_in(value);
+      point ? made_.terms.push_back(number_term(number, static_cast<double>(cell_of(*point))))
+            : fail(cited(field.name) + " is not a longitude and a latitude");
+    } else if (field.type == FieldType::kVector) {
+      if (value.size() != field.vector.bytes()) fail(cited(field.name) + " is not a vector of the field's size");
+    } else {
+      made_.split_bytes += value.size();
+      add_pieces(number, Pieces(index_, field, value, buffer_));
+    }
+  }
+
   void add_pieces(size_t number, Pieces pieces) {
     std::vector<std::string>& terms = made_.terms;
-    const auto before = static_cast<ptrdiff_t>(terms.size());
     if (buffer_.size() > 2048) {  // Sorting all repeats would take longer.
       for (const std::string_view piece : pieces.distinct(kTermsMax)) terms.push_back(piece_term(number, piece));
     } else {
       for (std::string_view piece; pieces.next(piece);) terms.push_back(piece_term(number, piece));
     }
-    std::sort(terms.begin() + before, terms.end());
-    terms.erase(std::unique(terms.begin() + before, terms.end()), terms.end());
   }
 
   const Definition& index_;
@@ -77,6 +85,29 @@ class TermMaker {
   std::string buffer_;
   size_t bytes_ = 0;
 };
+
+bool is_valid_value(const Field& field, std::string_view value) {
+  if (field.type == FieldType::kNumeric) return number_in(value).has_value();
+  if (field.type == FieldType::kGeo) return point_in(value).has_value();
+  return field.type != FieldType::kVector || value.size() == field.vector.bytes();
+}
+
+// Returns a bound on the number of terms, which counts repeats. It stops counting above kTermsMax.
+size_t count_terms(const Definition& index, std::span<const FieldValues> values) {
+  size_t terms = values.size();
+  std::string buffer;
+  for (size_t number = 0; number < values.size(); ++number) {
+    const Field& field = index.fields[number];
+    if (field.no_index) continue;
+    for (const std::string_view value : values[number].items()) {
+      if (++terms > kTermsMax) return terms;
+      if (!field.has_pieces()) continue;
+      Pieces pieces(index, field, value, buffer);
+      for (std::string_view piece; terms <= kTermsMax && pieces.next(piece);) ++terms;
+    }
+  }
+  return terms;
+}
 
 }  // namespace
 
@@ -127,41 +158,43 @@ Lookup circle_lookup(size_t field, GeoPoint center, double meters) {
 }
 
 DocumentTerms terms_of(const Definition& index, Document& document) {
+  FieldValues values;
+  const auto add_fields = [&](TermMaker& maker, bool only_unique) {
+    for (size_t number = 0; number < index.fields.size() && !maker.overflows(); ++number) {
+      const Field& field = index.fields[number];
+      if (field.no_index || (only_unique && !field.unique)) continue;
+      values.read(document, field);
+      maker.add(number, values);
+    }
+  };
   TermMaker maker(index);
-  for (size_t number = 0; number < index.fields.size() && !maker.overflows(); ++number)
-    if (!index.fields[number].no_index) maker.add(number, document.value(index.fields[number].name));
+  add_fields(maker, false);
   if (!maker.overflows()) return maker.finish();
   TermMaker unique(index);
-  for (size_t number = 0; number < index.fields.size() && !unique.overflows(); ++number)
-    if (index.fields[number].unique) unique.add(number, document.value(index.fields[number].name));
-  return {unique.finish().terms, maker.finish().failure};
+  add_fields(unique, true);
+  DocumentTerms left_out = maker.finish();
+  left_out.terms = unique.finish().terms;
+  return left_out;
 }
 
-bool can_be_indexed(const Definition& index, std::span<const std::optional<std::string_view>> values, uint64_t& work) {
-  const auto indexed = [&](size_t number) { return values[number] && !index.fields[number].no_index; };
-  size_t bytes = 0;
+bool can_be_indexed(const Definition& index, std::span<const FieldValues> values, uint64_t& work) {
+  size_t bytes = 0, split_bytes = 0, items = values.size();
   for (size_t number = 0; number < values.size(); ++number) {
-    if (!indexed(number)) continue;
-    const std::string_view value = *values[number];
-    const FieldType type = index.fields[number].type;
-    if ((bytes += value.size()) > kIndexedBytesMax) return false;
-    if (type == FieldType::kNumeric || type == FieldType::kGeo) work += 1 + value.size() / 32;
-    if ((type == FieldType::kNumeric && !number_in(value)) || (type == FieldType::kGeo && !point_in(value)))
-      return false;
-  }
-  // A piece takes a byte and its separator. Only the last of a field, and an empty one, take less.
-  if (bytes / 2 + 2 * values.size() <= kTermsMax) return true;
-
-  work += bytes / 16;
-  size_t terms = values.size();  // with repeats
-  std::string buffer;
-  for (size_t number = 0; number < values.size() && terms <= kTermsMax; ++number) {
     const Field& field = index.fields[number];
-    if (!indexed(number) || field.type == FieldType::kNumeric || field.type == FieldType::kGeo) continue;
-    Pieces pieces(index, field, *values[number], buffer);
-    for (std::string_view piece; terms <= kTermsMax && pieces.next(piece);) ++terms;
+    if (field.no_index) continue;
+    if ((bytes += values[number].bytes()) > kIndexedBytesMax || !values[number].fault().empty()) return false;
+    items += values[number].items().size();
+    if (field.has_pieces()) split_bytes += values[number].bytes();
+    for (const std::string_view value : values[number].items()) {
+      if (field.type == FieldType::kNumeric || field.type == FieldType::kGeo) work += 1 + value.size() / 32;
+      if (!is_valid_value(field, value)) return false;
+    }
   }
-  if (terms <= kTermsMax) return true;
+  // A piece takes a byte and its separator. Only the last of a value, and an empty one, take less.
+  if (split_bytes / 2 + 2 * items <= kTermsMax) return true;
+
+  work += split_bytes / 16;
+  if (count_terms(index, values) <= kTermsMax) return true;
 
   work += bytes / 4 + 2 * kTermsMax;
   TermMaker maker(index);

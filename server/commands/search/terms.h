@@ -5,15 +5,12 @@
 #include <vector>
 
 #include "server/commands/geo/geometry.h"
-#include "server/commands/search/definition.h"
-#include "server/commands/search/document.h"
+#include "server/commands/search/field_values.h"
 
 namespace cairn::server::search {
 
 inline constexpr size_t kTermsMax = 10'000;   // The limit on the terms of one document.
 inline constexpr size_t kTermBytesMax = 272;  // A longer term is cut, and ends with a hash of the whole.
-// The limit on all indexed values of one document together.
-inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
@@ -21,11 +18,13 @@ struct DocumentTerms {
   // Why the index leaves the document out, or empty. The document keeps the terms of its valid fields, or of its unique
   // ones if it is too large: no other document may take its values, and an expiry may make it indexable.
   std::string failure;
+  size_t split_bytes = 0;  // So many bytes were split into tags and words.
 };
+// The function does not look at the index's FILTER.
 DocumentTerms terms_of(const Definition& index, Document& document);
 
 // Whether terms_of() succeeds, mostly without making terms. `values` has one for each field. Adds to `work`, in 0.1 us.
-bool can_be_indexed(const Definition& index, std::span<const std::optional<std::string_view>> values, uint64_t& work);
+bool can_be_indexed(const Definition& index, std::span<const FieldValues> values, uint64_t& work);
 
 // Whether the term is of a UNIQUE field, so that no other document may have it.
 bool is_unique(const Definition& index, std::string_view term);

@@ -1,5 +1,7 @@
 #include "server/commands/search/text.h"
 
+#include <utf8proc.h>
+
 #include <algorithm>
 #include <array>
 #include <bit>
@@ -41,23 +43,21 @@ constexpr uint64_t kSignOfDouble = uint64_t{1} << 63;
 // Latin Extended Additional lies in the place of a block that has no case.
 constexpr size_t place_of_letter(int code) { return static_cast<size_t>(code >= 0x1E00 ? code - 0x1800 : code); }
 
-// What to add to a letter for its capital, and for its small letter.
+// What to add to a letter for its small letter.
 constexpr auto kCaseShifts = [] {
-  std::array<std::array<int8_t, 2>, 0x700> shifts{};
+  std::array<int8_t, 0x700> shifts{};
   for (const auto& [first, last, step, shift] : kCapitals) {
-    for (int capital = first; capital <= last; capital += step) {
-      shifts[place_of_letter(capital)][1] = static_cast<int8_t>(shift);
-      if (int8_t& back = shifts[place_of_letter(capital + shift)][0]; back == 0) back = static_cast<int8_t>(-shift);
-    }
+    for (int capital = first; capital <= last; capital += step)
+      shifts[place_of_letter(capital)] = static_cast<int8_t>(shift);
   }
   return shifts;
 }();
 
-void change_case(std::span<char> text, bool to_small) {
-  const char first = to_small ? 'A' : 'a';
+// The stored terms of indexes with CaseFolding::kFixedTable depend on this function, so it must not change.
+void fold_by_table(std::span<char> text) {
   for (size_t at = 0; at < text.size(); ++at) {
     const auto lead = static_cast<uint8_t>(text[at]);
-    if (lead >= first && lead < first + 26) text[at] ^= 0x20;
+    if (lead >= 'A' && lead <= 'Z') text[at] ^= 0x20;
     if (lead < 0xC3 || (lead > 0xD6 && lead != 0xE1)) continue;
     const size_t length = lead == 0xE1 ? 3 : 2;
     int code = lead & 0x1F;
@@ -65,10 +65,42 @@ void change_case(std::span<char> text, bool to_small) {
     for (; read < length && at + read < text.size() && (text[at + read] & 0xC0) == 0x80; ++read)
       code = code << 6 | (text[at + read] & 0x3F);
     if (read < length || (length == 3 && code >> 8 != 0x1E)) continue;
-    code += kCaseShifts[place_of_letter(code)][to_small];
+    code += kCaseShifts[place_of_letter(code)];
     for (; --read > 0; code >>= 6) text[at + read] = static_cast<char>(0x80 | (code & 0x3F));
     text[at] = static_cast<char>((lead & 0xE0) | code);
   }
+}
+
+// Inverts the case of the 26 letters from `first` on.
+void flip_ascii_letters(std::span<char> text, char first) {
+  for (char& c : text) c = static_cast<char>(c >= first && c < first + 26 ? c ^ 0x20 : c);
+}
+
+constexpr int32_t kFinalSigma = 0x3C2, kSharpS = 0xDF;
+int32_t small_letter_of(int32_t code) { return code == kFinalSigma ? code + 1 : utf8proc_tolower(code); }
+int32_t capital_of(int32_t code) { return code == kSharpS ? code : utf8proc_toupper(code); }
+
+// Maps each code point beyond ASCII. That may change the length of the text.
+void map_beyond_ascii(std::string& text, int32_t (*map)(int32_t)) {
+  const auto is_ascii = [](char c) { return (c & 0x80) == 0; };
+  if (std::ranges::all_of(text, is_ascii)) return;
+  std::string mapped;
+  mapped.reserve(text.size());
+  const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(text.data());
+  for (size_t at = 0; at < text.size();) {
+    int32_t code = 0;
+    const auto left = static_cast<utf8proc_ssize_t>(text.size() - at);
+    const utf8proc_ssize_t length = is_ascii(text[at]) ? 0 : utf8proc_iterate(bytes + at, left, &code);
+    if (length <= 0) {
+      mapped += text[at++];
+      continue;
+    }
+    std::array<utf8proc_uint8_t, 4> encoded{};
+    const auto size = static_cast<size_t>(utf8proc_encode_char(map(code), encoded.data()));
+    mapped.append(reinterpret_cast<const char*>(encoded.data()), size);
+    at += static_cast<size_t>(length);
+  }
+  text = std::move(mapped);
 }
 
 bool is_stop_word(const Definition& index, std::string_view word) {
@@ -86,11 +118,28 @@ std::string unescaped(std::string_view text) {
   return out;
 }
 
-void fold_case(std::span<char> text) { change_case(text, true); }
+std::string unescaped_tag(std::string_view text) {
+  const auto is_escapable = [](char c) { return is_blank(c) || c == '_' || (c > ' ' && c < 0x7F && !is_word_byte(c)); };
+  std::string out;
+  for (size_t at = 0; at < text.size(); ++at)
+    out += text[text[at] == '\\' && at + 1 < text.size() && is_escapable(text[at + 1]) ? ++at : at];
+  return out;
+}
 
-void raise_case(std::span<char> text) {
-  change_case(text, true);
-  change_case(text, false);
+void fold_case(std::string& text, CaseFolding folding) {
+  if (folding == CaseFolding::kFixedTable) return fold_by_table(text);
+  map_beyond_ascii(text, small_letter_of);
+  flip_ascii_letters(text, 'A');
+}
+
+void raise_case(std::string& text) {
+  map_beyond_ascii(text, capital_of);
+  flip_ascii_letters(text, 'a');
+}
+
+std::vector<std::string> stop_words_of(const Definition& index) {
+  if (index.stop_words) return *index.stop_words;
+  return {std::begin(kUsualStopWords), std::end(kUsualStopWords)};
 }
 
 std::optional<double> number_in(std::string_view text) {
@@ -132,8 +181,15 @@ std::string behind_prefix(std::string_view prefix) {
   return behind;
 }
 
+// Pieces are folded in place, so the letters whose length may change are folded beforehand. ASCII letters wait, because
+// the separator may be one.
+Pieces::Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer)
+    : index_(index), field_(field), text_(buffer.assign(value)) {
+  if (!field.case_sensitive && index.folding == CaseFolding::kUnicode) map_beyond_ascii(text_, small_letter_of);
+}
+
 std::span<char> Pieces::next_tag() {
-  const size_t end = std::min(text_.find(field_.separator, at_), text_.size());
+  const size_t end = field_.whole_tags ? text_.size() : std::min(text_.find(field_.separator, at_), text_.size());
   const std::string_view tag = trimmed(std::string_view(text_).substr(at_, end - at_), kWhitespace);
   at_ = end + 1;
   return {text_.data() + (tag.data() - text_.data()), tag.size()};
@@ -150,7 +206,8 @@ bool Pieces::next(std::string_view& piece) {
   const bool tags = field_.type == FieldType::kTag;
   while (at_ <= text_.size()) {
     const std::span<char> found = tags ? next_tag() : next_word();
-    if (!field_.case_sensitive) fold_case(found);
+    if (!field_.case_sensitive)
+      index_.folding == CaseFolding::kUnicode ? flip_ascii_letters(found, 'A') : fold_by_table(found);
     piece = {found.data(), found.size()};
     if (piece.empty() ? field_.index_empty && (tags || text_.empty()) : tags || !is_stop_word(index_, piece))
       return true;

@@ -11,10 +11,14 @@ inline bool is_word_byte(char c) {
   return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || (c >= '0' && c <= '9') || c == '_' || (c & 0x80) != 0;
 }
 std::string unescaped(std::string_view text);  // Removes backslashes, and keeps the byte after each.
+// In a tag, a backslash escapes only ASCII punctuation and blanks. Before any other byte it stands for itself.
+std::string unescaped_tag(std::string_view text);
 
-// Change to small letters or to capitals, by a fixed table for UTF-8. Other bytes stay.
-void fold_case(std::span<char> text);
-void raise_case(std::span<char> text);
+// These change each letter to its one small letter or capital. Bytes that are no UTF-8 stay.
+void fold_case(std::string& text, CaseFolding folding);
+void raise_case(std::string& text);
+
+std::vector<std::string> stop_words_of(const Definition& index);
 
 std::optional<double> number_in(std::string_view text);  // Parses a decimal number or an infinity, but never NaN.
 std::string number_text(double number);                  // Returns the shortest text that parses to the same number.
@@ -28,8 +32,7 @@ std::string behind_prefix(std::string_view prefix);
 // The tags of a TAG value or the words of a TEXT value, as they are indexed. They are views into `buffer`.
 class Pieces {
  public:
-  Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer)
-      : index_(index), field_(field), text_(buffer.assign(value)) {}
+  Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer);
 
   bool next(std::string_view& piece);
   // Returns the remaining pieces, each once. It stops when it has more than `most`.

@@ -1,7 +1,5 @@
 #include "server/commands/search/words.h"
 
-#include <algorithm>
-
 #include "server/commands/command.h"
 #include "server/commands/search/text.h"
 #include "server/resp/number.h"
@@ -41,10 +39,6 @@ bool ArgumentReader::take(std::string_view keyword) {
   if (!more() || !equals_ignoring_case(words_[at_], keyword)) return false;
   ++at_;
   return true;
-}
-
-bool ArgumentReader::take_any(std::initializer_list<std::string_view> keywords) {
-  return std::ranges::any_of(keywords, [this](std::string_view keyword) { return take(keyword); });
 }
 
 std::string_view ArgumentReader::word() {

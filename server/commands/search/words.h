@@ -2,6 +2,7 @@
 #pragma once
 
 #include <initializer_list>
+#include <map>
 
 #include "server/commands/options.h"
 #include "server/commands/search/definition.h"
@@ -9,6 +10,9 @@
 namespace cairn::server::search {
 
 inline constexpr size_t kCommandBytesMax = size_t{1} << 20, kCommandWordsMax = 16'384;
+inline constexpr size_t kNestingMax = 128;  // The limit on the levels of a query or an expression.
+
+using Params = std::map<std::string_view, std::string_view>;  // The values of PARAMS, by their names.
 
 // The keyword that `word` is. Empty: none of them.
 std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords);
@@ -28,6 +32,13 @@ class Failure {
   std::string message_;
 };
 
+// A row in the table of the options that may stand in one place of a command.
+template <class Parser>
+struct Option {
+  std::string_view word;
+  void (*read)(Parser&) = nullptr;  // It reads what follows the word. Null: Cairn lacks the option, and says so.
+};
+
 class ArgumentReader {
  public:
   ArgumentReader(Words words, Failure& failure);
@@ -36,7 +47,16 @@ class ArgumentReader {
   bool more() const { return at_ < words_.size() && !failure_.failed(); }
   Words rest() const { return words_.subspan(at_); }
   bool take(std::string_view keyword);
-  bool take_any(std::initializer_list<std::string_view> keywords);
+  // Reads one option. False: the table lacks the next word.
+  template <class Parser, size_t kCount>
+  bool take_option(const Option<Parser> (&table)[kCount], Parser& parser) {
+    for (const Option<Parser>& option : table) {
+      if (!take(option.word)) continue;
+      option.read != nullptr ? option.read(parser) : failure_.refuse(option.word);
+      return true;
+    }
+    return false;
+  }
   bool take_descending() { return !take("ASC") && take("DESC"); }
 
   // word(), words(), count() and number() fail if the words are not there.

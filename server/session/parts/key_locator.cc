@@ -23,6 +23,7 @@ bool covers(const KeyspaceChoices::Published& index, KeyspaceId keyspace, std::s
 Argv fields_set_by(const CommandSpec& spec, Argv argv) {
   static constexpr std::array<std::string_view, 5> kPlain{"HSET", "HMSET", "HSETNX", "HINCRBY", "HINCRBYFLOAT"};
   if (std::ranges::find(kPlain, spec.name) != kPlain.end()) return argv.subspan(2);
+  if (spec.name == "JSON.SET") return argv.subspan(2, 1);  // An index of JSON documents lists the path of the root.
   if (spec.name != "HSETEX") return {};
   const auto fields =
       std::find_if(argv.begin() + 2, argv.end(), [](auto word) { return equals_ignoring_case(word, "FIELDS"); });
@@ -69,7 +70,7 @@ bool KeyLocator::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId k
   });
 }
 
-// These commands make hashes whose fields their arguments do not show.
+// These commands make documents whose fields their arguments do not show.
 bool KeyLocator::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const {
   static constexpr std::array<std::string_view, 4> kMakers{"RESTORE", "RENAME", "RENAMENX", "COPY"};
   if ((spec.flags & kWrite) == 0 || place.slot == kAcrossRanges) return false;
@@ -78,7 +79,7 @@ bool KeyLocator::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace 
       return index.unique && index.keyspace == place.keyspace;
     });
   }
-  if (!is_exec(spec) && std::ranges::find(kMakers, spec.name) == kMakers.end()) return false;
+  if (!is_exec(spec) && spec.group != "json" && std::ranges::find(kMakers, spec.name) == kMakers.end()) return false;
   bool found = false;
   for_each_key(spec, argv, [&](std::string_view key) {
     found = found || std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {

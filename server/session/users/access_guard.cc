@@ -36,16 +36,24 @@ class ConnectionContext final : public acl::AccessContext {
   }
 
   acl::Words index_prefixes(const Invocation& command) const override {
+    const std::string_view name = command.spec->name;
     acl::Words prefixes;
-    if (command.spec->name == "FT.CREATE") {
-      const Result<search::Definition> index = search::parse_definition(command.argv);
-      if (!index) return {};
-      prefixes = index->prefixes;
-    } else if (const auto known = keyspaces_.index_prefixes.find({selection_.keyspace, std::string(command.argv[1])});
-               known != keyspaces_.index_prefixes.end()) {
-      prefixes = known->second;
+    const auto add = [&prefixes](const acl::Words& more) {
+      if (more.empty()) prefixes.emplace_back();
+      prefixes.insert(prefixes.end(), more.begin(), more.end());
+    };
+    const auto add_those_of = [&](std::string_view index) {
+      const auto known = keyspaces_.index_prefixes.find({selection_.keyspace, std::string(index)});
+      add(known != keyspaces_.index_prefixes.end() ? known->second : acl::Words());
+    };
+    if (name != "FT.CREATE") {
+      add_those_of(acl::index_named_by(name, command.argv));
+    } else if (const Result<search::Definition> index = search::parse_definition(command.argv)) {
+      add(index->prefixes);
     }
-    return prefixes.empty() ? acl::Words{""} : prefixes;
+    // FT.ALIASUPDATE takes the alias away from the index that has it.
+    if (name == "FT.ALIASUPDATE" && knows_index(command.argv[1])) add_those_of(command.argv[1]);
+    return prefixes;
   }
 
  private:

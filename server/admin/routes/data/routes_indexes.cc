@@ -9,13 +9,12 @@ using nlohmann::json;
 
 json index_json(const IndexRecord::Index& index, bool with_keys) {
   constexpr std::array kScopes{"local", "global", "async"};
-  constexpr std::array kTypes{"TAG", "NUMERIC", "GEO", "TEXT"};
   const search::Definition& definition = index.definition;
   json fields = json::array();
   for (const search::Field& field : definition.fields) {
     fields.push_back({{"name", field.name},
                       {"alias", field.alias},
-                      {"type", kTypes.at(static_cast<size_t>(field.type))},
+                      {"type", search::name_of(field.type)},
                       {"unique", field.unique}});
   }
   const bool failed = !index.failure.empty(), built = index.percent == IndexRecord::kBuilt;

@@ -8,7 +8,6 @@
 namespace cairn::server::search {
 namespace {
 
-constexpr size_t kNodeBytes = 128;  // that a row or group takes beside its text
 constexpr size_t kHintBytesMax = 1024;
 
 }  // namespace
@@ -49,11 +48,11 @@ bool Gathering::can_enter(std::string_view rank) const {
 }
 
 void Gathering::insert(std::string_view rank, std::string encoded) {
-  const size_t bytes = kNodeBytes + rank.size() + encoded.size();
+  const size_t bytes = kGatheredRowBytes + rank.size() + encoded.size();
   if (rows_.emplace(rank, std::move(encoded)).second) bytes_ += bytes;
   if (rows_.size() <= stage_.to) return;
   const auto worst = std::prev(rows_.end());
-  bytes_ -= kNodeBytes + worst->first.size() + worst->second.size();
+  bytes_ -= kGatheredRowBytes + worst->first.size() + worst->second.size();
   rows_.erase(worst);
 }
 
@@ -61,7 +60,7 @@ Gathering::Group& Gathering::group(std::string_view values) {
   const auto found = groups_.lower_bound(values);
   if (found != groups_.end() && found->first == values) return found->second;
   Group& made = groups_.emplace_hint(found, values, Group())->second;
-  bytes_ += kNodeBytes + values.size();
+  bytes_ += kGatheredRowBytes + values.size();
   for (const Reducer& reducer : stage_.reducers) bytes_ += made.emplace_back(ReducerState::of(reducer.kind))->bytes();
   return made;
 }

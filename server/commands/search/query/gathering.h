@@ -5,6 +5,8 @@
 
 namespace cairn::server::search {
 
+inline constexpr size_t kGatheredRowBytes = 128;  // The memory that a row or group takes beside its text.
+
 // The encoded values of each row, by its rank.
 using RankedRows = std::map<std::string, std::string, std::less<>>;
 void take_row(std::string_view encoded, Row& row);  // The row keeps its width.

@@ -6,6 +6,7 @@
 
 #include "base/ascii.h"
 #include "server/commands/command.h"
+#include "server/commands/search/json_access.h"
 #include "server/commands/search/text.h"
 
 namespace cairn::server::search {
@@ -20,23 +21,48 @@ class PlanParser {
  public:
   PlanParser(const Definition& index, Words argv) : index_(index), in_(argv, failure_) { plan_.stages.emplace_back(); }
 
-  Result<Plan> parse() {
-    const std::string_view command = in_.word();
-    in_.word();
-    const std::string_view text = in_.word();
-    if (equals_ignoring_case(command, "FT.TAGVALS")) {
-      tag_values(text);
-    } else {
-      equals_ignoring_case(command, "FT.AGGREGATE") ? aggregate() : search();
-      plan_.query = parse_query(index_, text, options_, failure_);
+  // The query needs PARAMS and other options, but options may use the names of the query's distances. So where a query
+  // may name some, a first parser reads the options only for the query's sake.
+  static Result<Plan> parse(const Definition& index, Words argv) {
+    PlanParser parser(index, argv);
+    if (argv.size() > 2 && argv[2].contains("=>") && !equals_ignoring_case(argv[0], "FT.TAGVALS")) {
+      PlanParser first(index, argv);
+      first.takes_any_name_ = true;
+      first.read_command();
+      if (first.failure_.failed()) return first.failure_.error();
+      parser.query_ = std::move(first.query_);
     }
-    if (failure_.failed()) return failure_.error();
-    close_rows();
-    for (Source& source : plan_.sources) source.early = early_[source.slot];
-    return std::move(plan_);
+    parser.read_command();
+    return parser.finish();
   }
 
  private:
+  using Self = PlanParser;
+
+  static void change_nothing(Self& /*self*/) {}
+
+  void read_command() {
+    const std::string_view command = in_.word();
+    in_.word();
+    const std::string_view text = in_.word();
+    if (equals_ignoring_case(command, "FT.TAGVALS")) return tag_values(text);
+    equals_ignoring_case(command, "FT.AGGREGATE") ? aggregate() : search();
+    if (!query_) query_ = parse_query(index_, text, options_, failure_);
+  }
+
+  Result<Plan> finish() {
+    if (failure_.failed()) return failure_.error();
+    if (query_) plan_.query = std::move(query_->clause);
+    close_rows();
+    for (Source& source : plan_.sources) {
+      source.early = early_[source.slot];
+      // From DIALECT 3 on a path shows all its matches, unless a step computes with its value.
+      if (options_.dialect >= 3 && source.path != nullptr && !computed_with_[source.slot])
+        source.kind = Source::Kind::kAllMatches;
+    }
+    return std::move(plan_);
+  }
+
   Stage& stage() { return plan_.stages.back(); }
 
   size_t new_slot() {
@@ -55,12 +81,41 @@ class PlanParser {
     return plan_.sources.emplace_back(std::move(source)).slot;
   }
 
+  // Gives each distance of the query a slot. KNN is a stage of its own, before all that the command's options make.
+  void add_distances() {
+    if (!query_) return;
+    size_t slot = 0;
+    for (const auto& [name, vector] : query_->distances)
+      slot = distance_called_[name] = add_source({.kind = Source::Kind::kDistance, .vector = vector});
+    if (!query_->nearest) return;
+    plan_.nearest = true;
+    early_[slot] = true;
+    stage() = {.by = {{slot}}, .to = *query_->nearest};
+    plan_.stages.emplace_back();
+  }
+
+  void show_distances() {
+    for (const auto& [name, slot] : distance_called_) name_slot(name, slot);
+  }
+
   // A name of the schema comes before one of the hash.
   size_t load(std::string_view name) {
+    if (const auto distance = distance_called_.find(name); distance != distance_called_.end()) return distance->second;
     const auto field = index_.field_called(name);
     if (!field && name == "__key") return add_source({});
     const bool number = field && index_.fields[*field].type == FieldType::kNumeric && plan_.form != Plan::Form::kSearch;
-    return add_source({number ? Source::Kind::kNumber : Source::Kind::kText, 0, field, std::string(name)});
+    const auto as_written = index_.on_json ? Source::Kind::kFirstMatch : Source::Kind::kText;
+    Source source{number ? Source::Kind::kNumber : as_written, 0, field, std::string(name)};
+    if (index_.on_json) source.path = field ? index_.fields[*field].path : path_in(name);
+    return add_source(std::move(source));
+  }
+
+  std::shared_ptr<const JsonPath> path_in(std::string_view name) {
+    if (!name.starts_with('$')) return nullptr;
+    Result<json::Path> path = json::Path::parse(name);
+    if (path) return std::make_shared<const JsonPath>(JsonPath{std::move(path->steps)});
+    failure_.fail(path.error().message);
+    return nullptr;
   }
 
   void load_named(Words names) {
@@ -72,7 +127,11 @@ class PlanParser {
   }
 
   void load_all() {
-    if (!plan_.all_fields) plan_.all_fields = add_source({Source::Kind::kAllFields});
+    if (index_.on_json) {
+      name_slot("$", load("$"));
+    } else if (!plan_.all_fields) {
+      plan_.all_fields = add_source({Source::Kind::kAllFields});
+    }
   }
 
   size_t slot_of(std::string_view name) {
@@ -81,11 +140,12 @@ class PlanParser {
       slot = plan_.columns[column->second].slot;
     } else if (!plan_.grouped && (plan_.all_fields || name == "__key" || index_.field_called(name))) {
       slot = name_slot(name, load(name));
-    } else {
+    } else if (!takes_any_name_) {
       failure_.fail("ERR the property ", name,
                     plan_.grouped ? " is not in the groups" : " is neither loaded nor in the schema");
     }
     if (plan_.stages.size() == 1) early_[slot] = true;
+    if (!plan_.grouped) computed_with_[slot] = true;
     return slot;
   }
 
@@ -100,33 +160,63 @@ class PlanParser {
     return field;
   }
 
-  bool read_common_option() {
-    if (in_.take("PARAMS")) {
-      for (ArgumentReader in(in_.list(), failure_); in.more();) {
-        const std::string_view name = in.word();
-        if (!options_.params.emplace(name, in.word()).second)
-          failure_.fail("ERR the parameter ", name, " is given twice");
-      }
-    } else if (in_.take("DIALECT")) {
-      options_.dialect = in_.count();
-      if (options_.dialect < 1 || options_.dialect > 4) failure_.fail("ERR DIALECT is a number from 1 to 4");
-    } else if (in_.take("TIMEOUT")) {
-      plan_.timeout_ms = std::min<uint64_t>(in_.count(), UINT32_MAX);
-    } else if (in_.take("BYSCAN")) {
-      plan_.by_scan = true;
-    } else if (in_.take("NOSTOPWORDS")) {
-      options_.keep_stop_words = true;
-    } else if (in_.take("LANGUAGE")) {
-      in_.word();
-    } else {
-      return in_.take_any({"VERBATIM", "WITHCOUNT", "WITHOUTCOUNT"});
-    }
-    return true;
+  void read_common_option() {
+    static constexpr Option<Self> kOptions[] = {
+        {"PARAMS", [](Self& self) { self.read_parameters(); }},
+        {"DIALECT", [](Self& self) { self.read_dialect(); }},
+        {"TIMEOUT", [](Self& self) { self.plan_.timeout_ms = std::min<uint64_t>(self.in_.count(), UINT32_MAX); }},
+        {"BYSCAN", [](Self& self) { self.plan_.by_scan = true; }},
+        {"NOSTOPWORDS", [](Self& self) { self.options_.keep_stop_words = true; }},
+        {"LANGUAGE", [](Self& self) { self.in_.word(); }},
+        {"VERBATIM", change_nothing},
+        {"WITHCOUNT", change_nothing},
+        {"WITHOUTCOUNT", change_nothing},
+        {"WITHSCORES"},
+        {"ADDSCORES"},
+        {"EXPLAINSCORE"},
+        {"SCORER"},
+        {"SLOP"},
+        {"INORDER"},
+        {"HIGHLIGHT"},
+        {"SUMMARIZE"},
+        {"WITHPAYLOADS"},
+        {"PAYLOAD"},
+        {"EXPANDER"},
+        {"WITHCURSOR"},
+        {"WITHSCHEMA"},
+    };
+    if (!in_.take_option(kOptions, *this)) in_.reject();
   }
 
-  void reject() {
-    in_.reject({"WITHSCORES", "ADDSCORES", "EXPLAINSCORE", "SCORER", "SLOP", "INORDER", "HIGHLIGHT", "SUMMARIZE",
-                "WITHPAYLOADS", "PAYLOAD", "EXPANDER", "WITHCURSOR", "WITHSCHEMA"});
+  void read_parameters() {
+    for (ArgumentReader in(in_.list(), failure_); in.more();) {
+      const std::string_view name = in.word();
+      if (!options_.params.emplace(name, in.word()).second)
+        failure_.fail("ERR the parameter ", name, " is given twice");
+    }
+  }
+
+  void read_dialect() {
+    options_.dialect = in_.count();
+    if (options_.dialect < 1 || options_.dialect > 4) failure_.fail("ERR DIALECT is a number from 1 to 4");
+  }
+
+  void read_cursor() {
+    static constexpr Option<Self> kOptions[] = {
+        {"COUNT", [](Self& self) { self.plan_.cursor->rows = self.in_.count(); }},
+        {"MAXIDLE", [](Self& self) { self.read_idle_time(); }},
+    };
+    plan_.cursor.emplace();
+    while (in_.take_option(kOptions, *this)) {
+      if (plan_.cursor->rows == 0) failure_.fail("ERR the COUNT of a cursor is at least 1");
+    }
+  }
+
+  // redis-py sends a number with a fraction.
+  void read_idle_time() {
+    const double ms = in_.number();
+    if (ms < 1) failure_.fail("ERR MAXIDLE is at least 1");
+    plan_.cursor->idle_ms = static_cast<uint64_t>(std::clamp<double>(ms, 1, CursorOptions::kIdleMsMax));
   }
 
   void read_limit() {
@@ -148,64 +238,88 @@ class PlanParser {
   }
 
   void search() {
+    static constexpr Option<Self> kOptions[] = {
+        {"NOCONTENT", [](Self& self) { self.plan_.with_content = false; }},
+        {"WITHSORTKEYS", [](Self& self) { self.plan_.with_sort_keys = true; }},
+        {"RETURN", [](Self& self) { self.returned_ = self.in_.list(); }},
+        {"LIMIT", [](Self& self) { self.read_limit(); }},
+        {"SORTBY", [](Self& self) { self.sort_hits(); }},
+        {"FILTER", [](Self& self) { self.options_.filters.push_back(self.in_.words(3)); }},
+        {"GEOFILTER", [](Self& self) { self.options_.filters.push_back(self.in_.words(5)); }},
+        {"INKEYS", [](Self& self) { self.read_keys(); }},
+        {"INFIELDS", [](Self& self) { self.read_text_fields(); }},
+    };
     add_source({});
     new_slot();
+    add_distances();
     stage().to = kUsualRows;
-    std::optional<Words> returned;
     while (in_.more()) {
-      if (in_.take("NOCONTENT")) {
-        plan_.with_content = false;
-      } else if (in_.take("WITHSORTKEYS")) {
-        plan_.with_sort_keys = true;
-      } else if (in_.take("RETURN")) {
-        returned = in_.list();
-      } else if (in_.take("LIMIT")) {
-        read_limit();
-      } else if (in_.take("SORTBY")) {
-        sort_hits();
-      } else if (in_.take("FILTER")) {
-        options_.filters.push_back(in_.words(3));
-      } else if (in_.take("GEOFILTER")) {
-        options_.filters.push_back(in_.words(5));
-      } else if (in_.take("INKEYS")) {
-        const Words given = in_.list();
-        auto& keys = plan_.keys.emplace(given.begin(), given.end());
-        std::sort(keys.begin(), keys.end());
-        keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
-      } else if (in_.take("INFIELDS")) {
-        const Words names = in_.list();
-        options_.text_fields = names.empty() ? ~uint64_t{0} : 0;
-        for (const std::string_view name : names) options_.text_fields |= uint64_t{1} << field_called(name).value_or(0);
-      } else if (!read_common_option()) {
-        reject();
-      }
+      if (!in_.take_option(kOptions, *this)) read_common_option();
     }
-    if (returned && returned->empty()) plan_.with_content = false;
-    if (plan_.with_content) returned ? load_named(*returned) : load_all();
+    if (returned_ && returned_->empty()) plan_.with_content = false;
+    if (!plan_.with_content) return;
+    if (returned_) return load_named(*returned_);
+    show_distances();
+    load_all();
+  }
+
+  void read_keys() {
+    const Words given = in_.list();
+    auto& keys = plan_.keys.emplace(given.begin(), given.end());
+    std::sort(keys.begin(), keys.end());
+    keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  }
+
+  void read_text_fields() {
+    const Words names = in_.list();
+    options_.text_fields = names.empty() ? ~uint64_t{0} : 0;
+    for (const std::string_view name : names) options_.text_fields |= uint64_t{1} << field_called(name).value_or(0);
   }
 
   void sort_hits() {
     if (!stage().by.empty()) failure_.fail("ERR FT.SEARCH takes one SORTBY");
-    const auto number = field_called(in_.word());
+    const std::string_view name = in_.word();
+    stage().by = {{Plan::kSortSlot, in_.take_descending()}};
+    if (takes_any_name_) return;
+    early_[Plan::kSortSlot] = !plan_.nearest;
+    if (const auto distance = distance_called_.find(without_at(name)); distance != distance_called_.end()) {
+      Source source = *std::ranges::find(plan_.sources, distance->second, &Source::slot);
+      source.slot = Plan::kSortSlot;
+      return plan_.sources.push_back(std::move(source));
+    }
+    const auto number = field_called(name);
     if (!number) return;
     const Field& field = index_.fields[*number];
     const auto kind = field.type == FieldType::kNumeric            ? Source::Kind::kNumber
                       : field.unnormalized || field.case_sensitive ? Source::Kind::kText
                                                                    : Source::Kind::kFolded;
     plan_.sources.push_back({kind, Plan::kSortSlot, number});
-    early_[Plan::kSortSlot] = true;
-    stage().by = {{Plan::kSortSlot, in_.take_descending()}};
   }
 
   void aggregate() {
+    static constexpr Option<Self> kSteps[] = {
+        {"LOAD", [](Self& self) { self.load_step(); }},
+        {"APPLY", [](Self& self) { self.apply_step(); }},
+        {"FILTER",
+         [](Self& self) {
+           self.stage().steps.push_back({self.expression(self.in_.word()), std::nullopt});
+         }},
+        {"SORTBY", [](Self& self) { self.sort_rows(); }},
+        {"LIMIT", [](Self& self) { self.limit_step(); }},
+        {"GROUPBY", [](Self& self) { self.group(); }},
+    };
+    static constexpr Option<Self> kOptions[] = {
+        {"WITHCURSOR", [](Self& self) { self.read_cursor(); }},
+        {"SCORER", [](Self& self) { self.in_.word(); }},  // redis-py always sends it. It matters only with ADDSCORES.
+    };
     plan_.form = Plan::Form::kAggregate;
+    add_distances();
+    show_distances();
     for (size_t steps = 0; in_.more();) {
-      if (read_step()) {
+      if (in_.take_option(kSteps, *this)) {
         failure_.limit(++steps, kStepsMax, "steps in the pipeline");
-      } else if (in_.take("SCORER")) {
-        in_.word();  // redis-py always sends it. It matters only with ADDSCORES.
-      } else if (!read_common_option()) {
-        reject();
+      } else if (!in_.take_option(kOptions, *this)) {
+        read_common_option();
       }
     }
     if (plan_.stages.size() > 1 && stage().steps.empty()) plan_.stages.pop_back();
@@ -213,32 +327,26 @@ class PlanParser {
       for (Step& step : each.steps) step.expression.bind(options_.params, failure_);
   }
 
-  bool read_step() {
-    const auto expression = [this](std::string_view text) {
-      return Expression::parse(
-          text, [this](std::string_view name) { return slot_of(name); }, failure_);
-    };
-    if (in_.take("LOAD")) {
-      if (plan_.grouped) failure_.fail("ERR LOAD must come before GROUPBY");
-      in_.take("*") ? load_all() : load_named(in_.list());
-    } else if (in_.take("APPLY")) {
-      const std::string_view text = in_.word();
-      stage().steps.push_back({expression(text), name_slot(in_.take("AS") ? in_.word() : text, new_slot())});
-    } else if (in_.take("FILTER")) {
-      stage().steps.push_back({expression(in_.word()), std::nullopt});
-    } else if (in_.take("SORTBY")) {
-      sort_rows();
-    } else if (in_.take("LIMIT")) {
-      read_limit();
-      if (sorting_) plan_.stages[*sorting_].to = stage().filters() ? Stage::kAll : stage().to;
-      lone_limit_ = !std::exchange(sorting_, std::nullopt);
-      plan_.stages.emplace_back();
-    } else if (in_.take("GROUPBY")) {
-      group();
-    } else {
-      return false;
-    }
-    return true;
+  Expression expression(std::string_view text) {
+    const auto slot = [this](std::string_view name) { return slot_of(name); };
+    return Expression::parse(text, slot, failure_);
+  }
+
+  void load_step() {
+    if (plan_.grouped) failure_.fail("ERR LOAD must come before GROUPBY");
+    in_.take("*") ? load_all() : load_named(in_.list());
+  }
+
+  void apply_step() {
+    const std::string_view text = in_.word();
+    stage().steps.push_back({expression(text), name_slot(in_.take("AS") ? in_.word() : text, new_slot())});
+  }
+
+  void limit_step() {
+    read_limit();
+    if (sorting_) plan_.stages[*sorting_].to = stage().filters() ? Stage::kAll : stage().to;
+    lone_limit_ = !std::exchange(sorting_, std::nullopt);
+    plan_.stages.emplace_back();
   }
 
   Words step_arguments() {
@@ -249,7 +357,13 @@ class PlanParser {
 
   std::vector<SortKey> sort_keys(ArgumentReader& in) {
     std::vector<SortKey> keys;
-    while (in.more()) keys.push_back({slot_of(without_at(in.word())), in.take_descending()});
+    while (in.more()) {
+      // Behind LOAD * every word could name a field of the hash. A misspelt ASC, DESC or MAX must not pass for one.
+      const std::string_view word = in.word();
+      const bool known = word.starts_with('@') || column_called_.contains(word) || index_.field_called(word);
+      if (!keys.empty() && !known && word != "__key" && !takes_any_name_) failure_.fail("ERR unknown argument ", word);
+      keys.push_back({slot_of(without_at(word)), in.take_descending()});
+    }
     return keys;
   }
 
@@ -322,7 +436,7 @@ class PlanParser {
     if (made.kind == kQuantile) made.quantile = in.number();
     if (made.quantile < 0 || made.quantile > 1) failure_.fail("ERR a QUANTILE is a number from 0 to 1");
     if (made.kind == kFirstValue && in.take("BY")) made.by = sort_keys(in);
-    if (in.more()) failure_.fail("ERR wrong number of arguments for ", function);
+    if (in.more()) failure_.fail("ERR wrong number of arguments for ", function, ", at " + cited(in.word()));
     return made;
   }
 
@@ -332,7 +446,11 @@ class PlanParser {
   QueryOptions options_;
   Plan plan_;
   std::map<std::string, size_t, std::less<>> column_called_;
-  std::bitset<kSlotsMax> early_;
+  std::optional<Query> query_;
+  std::map<std::string, size_t, std::less<>> distance_called_;  // The slot of each distance of the query.
+  bool takes_any_name_ = false;    // The names of the distances are not known yet, so no name is refused.
+  std::optional<Words> returned_;  // The arguments of RETURN.
+  std::bitset<kSlotsMax> early_, computed_with_;
   size_t closed_stages_ = 0;
   std::optional<size_t> sorting_;  // the stage of a SORTBY that has no LIMIT yet
   bool lone_limit_ = false;        // The stage before the open one is a LIMIT that had no SORTBY.
@@ -344,6 +462,6 @@ bool Stage::filters() const {
   return std::ranges::any_of(steps, [](const Step& step) { return !step.slot; });
 }
 
-Result<Plan> parse_plan(const Definition& index, Words argv) { return PlanParser(index, argv).parse(); }
+Result<Plan> parse_plan(const Definition& index, Words argv) { return PlanParser::parse(index, argv); }
 
 }  // namespace cairn::server::search

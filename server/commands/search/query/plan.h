@@ -2,12 +2,13 @@
 // FT.AGGREGATE.
 #pragma once
 
-#include "server/commands/search/query/expression.h"
+#include "server/commands/search/expression.h"
+#include "server/commands/search/query/query.h"
 #include "server/commands/search/query/reducer_state.h"
+#include "server/commands/search/query/search_request.h"
 
 namespace cairn::server::search {
 
-inline constexpr size_t kRowsMax = 1'000'000;  // The offset and the count of a LIMIT may add up to this.
 inline constexpr size_t kStepsMax = 64, kSlotsMax = 1024, kStepArgumentsMax = 64;
 
 // Fills a slot of a row from the document.
@@ -18,13 +19,18 @@ struct Source {
     kFolded,
     kNumber,
     kTags,
-    kAllFields
-  };  // kAllFields gives names and values as one list.
+    kAllFields,   // The names and values of a hash, as one list.
+    kFirstMatch,  // The first value at `path`.
+    kAllMatches,  // All values at `path`, as a JSON array.
+    kDistance,    // The distance of `field` to `vector`.
+  };
   Kind kind = Kind::kKey;
   size_t slot = 0;
   std::optional<size_t> field = {};  // A field of the index. Without one, `name` is a field of the hash.
   std::string name = {};
   bool early = false;  // The first stage needs it. The others are read only for the rows that it keeps.
+  std::shared_ptr<const JsonPath> path = {};  // Null: the name is no path, and the value is always missing.
+  std::shared_ptr<const QueryVector> vector = {};
 };
 
 struct Step {
@@ -61,6 +67,8 @@ struct Plan {
   std::optional<std::vector<std::string>> keys;  // The keys of INKEYS, sorted.
   bool by_scan = false;
   uint64_t timeout_ms = 0;
+  std::optional<CursorOptions> cursor;
+  bool nearest = false;  // The first stage is that of KNN. It sorts by a distance, and drops the rows without one.
 
   std::vector<Source> sources;
   std::vector<Stage> stages;  // The first stage runs in the ranges.

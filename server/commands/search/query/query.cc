@@ -17,7 +17,7 @@ Lookup numbers_lookup(const Clause& clause) {
 
 bool names_nothing(const Lookup& lookup) { return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty(); }
 
-// A field has one number, which must lie in all intervals: `@n>5 @n<9` needs only what they share.
+// A field of a hash has one number, which must lie in all intervals: `@n>5 @n<9` needs only what they share.
 void join_intervals(const Definition& index, std::vector<Lookup>& parts) {
   Lookup* first[kFieldsMax] = {};
   for (Lookup& part : parts) {
@@ -44,7 +44,7 @@ Lookup joined_lookup(const Definition& index, const Clause& clause, Lookup::Kind
       for (Lookup& inner : lookup.parts) whole.parts.push_back(std::move(inner));
     }
   }
-  if (kind == Lookup::Kind::kEach) join_intervals(index, whole.parts);
+  if (kind == Lookup::Kind::kEach && !index.on_json) join_intervals(index, whole.parts);
   const size_t open = std::erase_if(whole.parts, [](const Lookup& part) { return part.kind == Lookup::Kind::kAll; });
   if (kind == Lookup::Kind::kEither ? open > 0 : whole.parts.empty()) return {};
   if (std::ranges::any_of(whole.parts, names_nothing)) return {Lookup::Kind::kEither};
@@ -72,7 +72,7 @@ Lookup lookup_of(const Definition& index, const Clause& query) {
 void explain_clause(const Definition& index, const Clause& clause, size_t depth, std::string& out) {
   using enum Clause::Kind;
   constexpr std::string_view kNames[] = {"AND",    "OR",    "NOT",    "MISSING", "EQUALS", "PREFIX",
-                                         "SUFFIX", "INFIX", "PHRASE", "NUMERIC", "GEO"};
+                                         "SUFFIX", "INFIX", "PHRASE", "NUMERIC", "GEO",    "VECTOR_RANGE"};
   out.append(2 * depth, ' ');
   if (clause.kind <= kEither && clause.parts.empty()) {
     out += clause.kind == kEach ? "ALL" : "NOTHING";
@@ -88,6 +88,8 @@ void explain_clause(const Definition& index, const Clause& clause, size_t depth,
   } else if (clause.kind == kCircle) {
     for (const double number : {clause.center.longitude, clause.center.latitude, clause.high}) add(number_text(number));
     out += " m";
+  } else if (clause.kind == kVectorRange) {
+    add(number_text(clause.high));
   }
   out += '\n';
   for (const Clause& part : clause.parts) explain_clause(index, part, depth + 1, out);

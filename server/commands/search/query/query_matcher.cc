@@ -2,30 +2,46 @@
 
 #include <algorithm>
 #include <cstring>
+#include <unordered_set>
 
+#include "server/commands/search/document_filter.h"
 #include "server/commands/search/text.h"
 
 namespace cairn::server::search {
+namespace {
+
+bool lies_within(const Clause& clause, std::string_view value) {
+  if (clause.kind == Clause::Kind::kNumbers) {
+    const auto number = number_in(value);
+    return number && (clause.low_open ? *number > clause.low : *number >= clause.low) &&
+           (clause.high_open ? *number < clause.high : *number <= clause.high);
+  }
+  const auto point = point_in(value);
+  return point && clause.center.meters_to(*point) <= clause.high;
+}
+
+}  // namespace
 
 bool QueryMatcher::accepts(Document& document, Work& work) {
   document_ = &document;
   work_ = &work;
   is_read_ = 0;
   if (!matches(query_) && work.ok()) return false;
-  for (size_t field = 0; field < values_.size(); ++field)
-    if (!index_.fields[field].no_index) value(field);
   uint64_t units = 0;
-  const bool indexed = can_be_indexed(index_, values_, units);
+  bool indexed = index_.filter == nullptr || index_.filter->passes(document, units);
+  for (size_t field = 0; indexed && field < values_.size(); ++field)
+    if (!index_.fields[field].no_index) values(field);
+  indexed = indexed && can_be_indexed(index_, values_, units);
   work.add_free(units);
   return indexed;
 }
 
-std::optional<std::string_view> QueryMatcher::value(size_t field) {
+const FieldValues& QueryMatcher::values(size_t field) {
   if ((is_read_ >> field & 1) == 0) {
     is_read_ |= uint64_t{1} << field;
-    values_[field] = document_->value(index_.fields[field].name);
+    values_[field].read(*document_, index_.fields[field]);
     split_[field].asked = 0;
-    work_->add_free(1);
+    work_->add_free(1, index_.on_json ? std::min(values_[field].bytes(), kIndexedBytesMax) : 0);
   }
   return values_[field];
 }
@@ -38,34 +54,45 @@ bool QueryMatcher::matches(const Clause& clause) {
       if (matches(part) != (clause.kind == kEach)) return clause.kind == kEither;
     return clause.kind == kEach;
   }
-  const auto text = value(clause.field);
-  if (!text || clause.kind == kMissing) return !text && clause.kind == kMissing;
-  if (text->size() > kIndexedBytesMax || !work_->add(1)) return false;
-  if (clause.kind < kNumbers) return has_piece(clause, *text);
-  work_->add(1, text->size());
-  if (clause.kind == kNumbers) {
-    const auto number = number_in(*text);
-    return number && (clause.low_open ? *number > clause.low : *number >= clause.low) &&
-           (clause.high_open ? *number < clause.high : *number <= clause.high);
+  const FieldValues& found = values(clause.field);
+  if (found.items().empty() || clause.kind == kMissing) return found.items().empty() && clause.kind == kMissing;
+  if (found.bytes() > kIndexedBytesMax || !work_->add(1)) return false;
+  if (clause.kind < kNumbers) return has_piece(clause);
+  if (clause.kind == kVectorRange) {
+    const std::optional<double> distance = clause.vector->distance_to(found, *work_);
+    return distance && *distance <= clause.high;
   }
-  const auto point = point_in(*text);
-  return point && clause.center.meters_to(*point) <= clause.high;
+  work_->add(found.items().size(), found.bytes());
+  return std::ranges::any_of(found.items(), [&](std::string_view value) { return lies_within(clause, value); });
 }
 
-bool QueryMatcher::has_piece(const Clause& clause, std::string_view text) {
+void QueryMatcher::split_values(size_t field) {
+  const std::span<const std::string_view> items = values_[field].items();
+  Split& split = split_[field];
+  split.pieces.clear();
+  split.sorted.clear();
+  split.buffers.resize(items.size());
+  for (size_t item = 0; item < items.size(); ++item) {
+    if (item > 0) split.pieces.emplace_back();
+    Pieces all(index_, index_.fields[field], items[item], split.buffers[item]);
+    for (std::string_view piece; all.next(piece);) split.pieces.push_back(piece);
+  }
+  work_->add(split.pieces.size() / 8, values_[field].bytes());
+}
+
+bool QueryMatcher::has_piece(const Clause& clause) {
   using enum Clause::Kind;
-  const Field& field = index_.fields[clause.field];
+  const size_t bytes = values_[clause.field].bytes();
   Split& split = split_[clause.field];
   if (++split.asked == 1) {
-    split.pieces.clear();
-    split.sorted.clear();
-    Pieces all(index_, field, text, split.buffer);
-    for (std::string_view piece; all.next(piece);) split.pieces.push_back(piece);
-    work_->add(split.pieces.size() / 8, text.size());
+    split_values(clause.field);
   } else if (split.asked == 4 && split.pieces.size() > 256) {
-    split.sorted = Pieces(index_, field, text, split.sorted_buffer).distinct(kTermsMax);
+    std::unordered_set<std::string_view> distinct;
+    for (const std::string_view piece : split.pieces)
+      if (piece.data() != nullptr && distinct.size() <= kTermsMax) distinct.insert(piece);
+    split.sorted.assign(distinct.begin(), distinct.end());
     std::ranges::sort(split.sorted);
-    work_->add(split.pieces.size() / 8 + 2 * split.sorted.size(), text.size());
+    work_->add(split.pieces.size() / 8 + 2 * split.sorted.size(), bytes);
   }
 
   const std::string_view wanted = clause.text;
@@ -74,10 +101,11 @@ bool QueryMatcher::has_piece(const Clause& clause, std::string_view text) {
     pieces = {std::ranges::lower_bound(split.sorted, wanted), split.sorted.end()};
     pieces = pieces.first(!pieces.empty());
   } else {
-    work_->add(pieces.size() / 12, clause.kind == kInfix ? text.size() : text.size() / 8);
+    work_->add(pieces.size() / 12, clause.kind == kInfix ? bytes : bytes / 8);
   }
   if (clause.kind == kPhrase) return has_phrase(clause, pieces);
   return std::ranges::any_of(pieces, [&](std::string_view piece) {
+    if (piece.data() == nullptr) return false;
     if (clause.kind == kInfix) return memmem(piece.data(), piece.size(), wanted.data(), wanted.size()) != nullptr;
     return clause.kind == kExact    ? piece == wanted
            : clause.kind == kPrefix ? piece.starts_with(wanted)

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/commands/search/query/query.h"
-#include "server/commands/search/query/work.h"
+#include "server/commands/search/work.h"
 
 namespace cairn::server::search {
 
@@ -15,25 +15,28 @@ class QueryMatcher {
   // Whether the document matches the query. It is false for a document that the index leaves out. For any other
   // document it is also true if the budget `work` has run out.
   bool accepts(Document& document, Work& work);
-  // Returns the value of a field in the document that accepts() has seen last.
-  std::optional<std::string_view> value(size_t field);
+  // Returns the values of a field in the document that accepts() has seen last.
+  const FieldValues& values(size_t field);
 
  private:
   struct Split {
-    size_t asked = 0;  // How often clauses have asked for the field so far.
-    std::string buffer, sorted_buffer;
-    std::vector<std::string_view> pieces, sorted;  // Only a long value that is asked for often gets `sorted`.
+    size_t asked = 0;                  // How often clauses have asked for the field so far.
+    std::vector<std::string> buffers;  // There is one for each value.
+    // A view without data stands between the pieces of two values, so that no phrase spans both.
+    std::vector<std::string_view> pieces;
+    std::vector<std::string_view> sorted;  // Only a long value that is asked for often has this.
   };
 
   bool matches(const Clause& clause);
-  bool has_piece(const Clause& clause, std::string_view text);
+  void split_values(size_t field);
+  bool has_piece(const Clause& clause);
   bool has_phrase(const Clause& phrase, std::span<const std::string_view> words);
 
   const Definition& index_;
   const Clause& query_;
   Document* document_ = nullptr;
   Work* work_ = nullptr;
-  std::vector<std::optional<std::string_view>> values_;
+  std::vector<FieldValues> values_;
   std::vector<Split> split_;
   uint64_t is_read_ = 0;  // One bit for each field that has been read from the document.
 };

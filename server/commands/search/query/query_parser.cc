@@ -2,7 +2,7 @@
 
 #include "server/commands/command.h"
 #include "server/commands/search/query/query.h"
-#include "server/commands/search/query/scanner.h"
+#include "server/commands/search/scanner.h"
 
 namespace cairn::server::search {
 namespace {
@@ -15,16 +15,19 @@ class QueryParser {
     count(0, text.size());
   }
 
-  Clause parse() {
+  Query parse() {
     in_.skip_blanks();
     Clause whole;
     whole.parts.push_back((in_.more() ? either(std::nullopt, 0) : Part()).value_or(Clause{kEither}));
+    if (at_nearest() && in_.take("=>")) nearest();
+    in_.skip_blanks();
     if (in_.more()) in_.syntax_error();
     for (const Words filter : options_.filters) {
       const auto field = failure_.failed() ? std::nullopt : field_called(filter[0]);
       if (field) add(whole, range(*field, {filter.begin() + 1, filter.end()}));
     }
-    return *simplified(std::move(whole));
+    query_.clause = *simplified(std::move(whole));
+    return std::move(query_);
   }
 
  private:
@@ -69,10 +72,11 @@ class QueryParser {
     if (!has) failure_.fail("ERR the field ", index_.fields[field].alias, lack);
   }
 
-  std::string_view parameter(std::string_view name) {
+  // A vector has the size of its field, and does not count among the bytes of the query.
+  std::string_view parameter(std::string_view name, bool is_vector = false) {
     const auto found = options_.params.find(name);
     if (found == options_.params.end()) failure_.fail("ERR no such parameter ", name);
-    if (!failure_.failed()) count(0, found->second.size());
+    if (!failure_.failed() && !is_vector) count(0, found->second.size());
     return failure_.failed() ? std::string_view() : found->second;
   }
 
@@ -84,7 +88,48 @@ class QueryParser {
     return index_.fields[field].no_index ? Clause{kEither} : std::move(clause);
   }
 
+  bool at_nearest() const {
+    Scanner ahead = in_;
+    return ahead.take("=>") && ahead.take("[");
+  }
+  bool ends_group() const { return !in_.more() || in_.peek() == ')' || at_nearest(); }
+
+  // DIALECT 1 binds its operators in another order: a row of plain words most tightly, then `|`, then `@field:`, then
+  // the blank. A `-` takes all the rest of its group.
+  bool in_first_dialect() const { return options_.dialect == 1; }
+
+  Part each_in_first_dialect(Named named, size_t depth) {
+    Clause whole{kEach};
+    do add(whole, either_in_first_dialect(named, depth));
+    while (!ends_group());
+    return simplified(std::move(whole));
+  }
+
+  Part either_in_first_dialect(Named named, size_t depth) {
+    Clause whole{kEither};
+    do {
+      add(whole, single(named, depth));
+      skip_punctuation();
+    } while (in_.take("|"));
+    return simplified(std::move(whole));
+  }
+
+  bool at_plain_word() const {
+    Scanner ahead = in_;
+    ahead.take_here("$");
+    const std::string_view word = ahead.word();
+    const bool opens = (word == "ismissing" && ahead.peek() == '(') || (word == "w" && ahead.peek() == '\'');
+    return !word.empty() && ahead.peek() != '*' && !opens;
+  }
+
+  Part plain_words(Named named) {
+    Clause whole{kEach};
+    for (; at_plain_word(); skip_punctuation()) add(whole, word(named));
+    return simplified(std::move(whole));
+  }
+
   Part either(Named named, size_t depth) {
+    if (in_first_dialect()) return each_in_first_dialect(named, depth);
     Clause whole{kEither};
     do add(whole, each(named, depth));
     while (in_.take("|"));
@@ -96,7 +141,7 @@ class QueryParser {
     do {
       add(whole, single(named, depth));
       skip_punctuation();
-    } while (in_.more() && in_.peek() != '|' && in_.peek() != ')');
+    } while (!ends_group() && in_.peek() != '|');
     return simplified(std::move(whole));
   }
 
@@ -115,16 +160,17 @@ class QueryParser {
     skip_punctuation();
     if (in_.take("-")) {
       count(1);
-      return negated(single(named, depth + 1));
+      return negated(in_first_dialect() ? each_in_first_dialect(named, depth + 1) : single(named, depth + 1));
     }
     if (in_.take("(")) {
       Part inner = either(named, depth + 1);
       in_.expect(")");
       return inner;
     }
-    if (in_.take("@")) return of_field(depth);
+    if (in_.take("@")) return of_field(named, depth);
     if (in_.take("ismissing(")) return missing();
-    if (in_.take("=>")) failure_.refuse(in_.take("[") ? "KNN" : "attributes in a query");
+    if (at_nearest()) in_.syntax_error();
+    if (in_.take("=>")) failure_.refuse("attributes behind a clause without a vector");
     if (in_.peek() == '%') failure_.refuse("fuzzy matching (%word%)");
     if (in_.peek() == '~') failure_.refuse("optional clauses (~)");
     refuse_wildcards();
@@ -135,7 +181,7 @@ class QueryParser {
       count(1);
       return Clause{kEach};
     }
-    return word(named);
+    return in_first_dialect() && at_plain_word() ? plain_words(named) : word(named);
   }
 
   static bool begins_word(char c) { return is_word_byte(c) || c == '\\' || c == '$'; }
@@ -153,7 +199,7 @@ class QueryParser {
     return on_field(*field, {kMissing});
   }
 
-  Part of_field(size_t depth) {
+  Part of_field(Named named, size_t depth) {
     auto field = field_name();
     if (!field) return std::nullopt;
     for (const std::string_view sign : {"==", "!=", ">=", "<=", ">", "<"})
@@ -162,7 +208,8 @@ class QueryParser {
     if (!several) {
       in_.expect(":");
       if (in_.take("{")) return tags(*field);
-      if (in_.take("[")) return range(*field, bracketed());
+      if (in_.take("["))
+        return index_.fields[*field].type == FieldType::kVector ? vector_range(*field) : range(*field, bracketed());
     }
     uint64_t fields = 0;
     while (field) {
@@ -173,7 +220,9 @@ class QueryParser {
       field = field_name();
     }
     if (several) in_.expect(":");
-    return single(fields, depth + 1);
+    if (!in_first_dialect()) return single(fields, depth + 1);
+    if (named) failure_.refuse("a TEXT field within the reach of another in DIALECT 1; put each into parentheses");
+    return either_in_first_dialect(fields, depth + 1);
   }
 
   Part in_texts(Named named, const Clause& clause) {
@@ -192,10 +241,10 @@ class QueryParser {
 
   Part phrase(Named named, std::string_view text) {
     static const Field kPlainText{.name = {}, .alias = {}, .type = FieldType::kText};
-    static const Definition kWithoutStopWords{.stop_words = std::vector<std::string>()};
+    const Definition without_stop_words{.stop_words = std::vector<std::string>(), .folding = index_.folding};
     if (text.empty()) return in_texts(named, {kExact});
     std::string buffer;
-    Pieces pieces(options_.keep_stop_words ? kWithoutStopWords : index_, kPlainText, text, buffer);
+    Pieces pieces(options_.keep_stop_words ? without_stop_words : index_, kPlainText, text, buffer);
     Clause whole{kPhrase};
     for (std::string_view piece; pieces.next(piece);) whole.parts.push_back({kExact, 0, std::string(piece)});
     const Part words = simplified(std::move(whole));
@@ -210,7 +259,7 @@ class QueryParser {
     Clause clause{pattern(star_before, in_.take_here("*"))};
     if (clause.kind == kExact) return phrase(named, text);
     clause.text = given ? std::string(text) : unescaped(text);
-    fold_case(clause.text);
+    fold_case(clause.text, index_.folding);
     return in_texts(named, clause);
   }
 
@@ -239,7 +288,7 @@ class QueryParser {
     star_behind = raw.ends_with('*') && !ends_escaped();
     raw.remove_suffix(star_behind);
     if (raw.empty()) in_.syntax_error();
-    return unescaped(raw);
+    return unescaped_tag(raw);
   }
 
   Part tags(size_t number) {
@@ -252,13 +301,13 @@ class QueryParser {
       refuse_wildcards();
       Clause clause;
       if (in_.peek() == '"' || in_.peek() == '\'' || in_.peek() == '$') {
-        clause.text = in_.take("$") ? std::string(parameter(in_.word())) : unescaped(in_.quotation());
+        clause.text = in_.take("$") ? std::string(parameter(in_.word())) : unescaped_tag(in_.quotation());
         star_behind = in_.take_here("*");
       } else {
         clause.text = bare_tag(star_behind);
       }
       clause.kind = pattern(star_before, star_behind);
-      if (!field.case_sensitive) fold_case(clause.text);
+      if (!field.case_sensitive) fold_case(clause.text, index_.folding);
       require(number, field.index_empty || !clause.text.empty(), " needs INDEXEMPTY for an empty value");
       add(whole, on_field(number, std::move(clause)));
     } while (in_.take("|"));
@@ -282,7 +331,7 @@ class QueryParser {
       arguments.push_back(argument());
       if (!keyword_among(arguments[0], {"WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"}).empty())
         failure_.refuse("GEOSHAPE queries");
-      if (equals_ignoring_case(arguments[0], "VECTOR_RANGE")) failure_.refuse("VECTOR_RANGE");
+      if (equals_ignoring_case(arguments[0], "VECTOR_RANGE")) failure_.fail("ERR VECTOR_RANGE needs a VECTOR field");
       in_.take(",");
     } while (!in_.take("]") && arguments.size() <= 4 && !failure_.failed());
     return arguments;
@@ -316,6 +365,7 @@ class QueryParser {
 
   Part circle(size_t field, const std::vector<std::string>& arguments) {
     const std::string_view unit = arguments.size() == 4 ? keyword_among(arguments[3], {"M", "KM", "MI", "FT"}) : "";
+    if (arguments.size() == 4 && unit.empty()) failure_.fail("ERR the unit is m, km, mi or ft, not ", arguments[3]);
     require(field, !unit.empty(), " takes a longitude, a latitude, a radius and m, km, mi or ft");
     if (unit.empty()) return std::nullopt;
     Clause clause{.kind = kCircle, .center = {number(arguments[0]), number(arguments[1])}};
@@ -324,16 +374,100 @@ class QueryParser {
     return on_field(field, std::move(clause));
   }
 
+  std::string_view next_word() {
+    in_.skip_blanks();
+    const std::string_view word = in_.until(" \t\r\n]:;}");
+    if (word.empty()) in_.syntax_error();
+    return word;
+  }
+
+  void expect_keyword(std::string_view keyword) {
+    const std::string_view word = next_word();
+    if (!equals_ignoring_case(word, keyword)) failure_.fail("ERR unknown argument ", word);
+  }
+
+  std::shared_ptr<const QueryVector> query_vector(size_t field) {
+    require(field, index_.fields[field].type == FieldType::kVector, " is not a VECTOR field");
+    failure_.limit(++vectors_, kQueryVectorsMax, "vectors in the query");
+    in_.expect("$");
+    return std::make_shared<const QueryVector>(index_, field, parameter(in_.word(), true), failure_);
+  }
+
+  // Reads one attribute of a vector clause. All but the name of the distance tune an approximate search, and change
+  // nothing here.
+  void vector_attribute(std::string_view word, std::string& distance_name) {
+    std::string_view value = next_word();
+    if (value.starts_with('$')) value = parameter(value.substr(1));
+    if (!keyword_among(word, {"AS", "YIELD_DISTANCE_AS"}).empty()) {
+      distance_name = unescaped(value);
+    } else if (!keyword_among(word, {"EF_RUNTIME", "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO"}).empty()) {
+      number(value);
+    } else if (!equals_ignoring_case(word, "HYBRID_POLICY")) {
+      failure_.fail("ERR unknown argument ", word);
+    } else if (keyword_among(value, {"ADHOC_BF", "BATCHES"}).empty()) {
+      failure_.fail("ERR unknown argument ", value);
+    }
+  }
+
+  // Reads `=>{$name: value; ...}` if that follows, and makes the distance known if it has a name.
+  void end_vector_clause(const std::shared_ptr<const QueryVector>& vector, std::string distance_name) {
+    if (!at_nearest() && in_.take("=>")) {
+      in_.expect("{");
+      while (in_.take("$")) {
+        const std::string_view word = next_word();
+        in_.expect(":");
+        vector_attribute(word, distance_name);
+        if (!in_.take(";")) break;
+      }
+      in_.expect("}");
+    }
+    if (distance_name.empty()) return;
+    if (index_.field_called(distance_name) ||
+        std::ranges::count(query_.distances, distance_name, &NamedDistance::name) > 0)
+      failure_.fail("ERR the name ", distance_name, " belongs to a field or to another distance");
+    query_.distances.push_back({std::move(distance_name), vector});
+  }
+
+  Part vector_range(size_t field) {
+    expect_keyword("VECTOR_RANGE");
+    Clause clause{.kind = kVectorRange, .high = number(argument())};
+    require(field, clause.high >= 0, " takes no negative radius");
+    clause.vector = query_vector(field);
+    in_.expect("]");
+    end_vector_clause(clause.vector, "");
+    return on_field(field, std::move(clause));
+  }
+
+  void nearest() {
+    in_.expect("[");
+    expect_keyword("KNN");
+    const std::string count_text = argument();
+    const std::string_view count_word = count_text;
+    query_.nearest = ArgumentReader({&count_word, 1}, failure_).count();
+    failure_.limit(*query_.nearest, kRowsMax, "neighbours in KNN");
+    in_.expect("@");
+    const std::optional<size_t> field = field_name();
+    if (!field) return;
+    if (index_.fields[*field].no_index) query_.nearest = 0;
+    const std::shared_ptr<const QueryVector> vector = query_vector(*field);
+    std::string distance_name = "__" + index_.fields[*field].alias + "_score";
+    while (!in_.take("]") && !failure_.failed()) vector_attribute(next_word(), distance_name);
+    const size_t known = query_.distances.size();
+    end_vector_clause(vector, std::move(distance_name));
+    if (query_.distances.size() == known) failure_.fail("ERR the distance of KNN needs a name");
+  }
+
   const Definition& index_;
   const QueryOptions& options_;
   Failure& failure_;
   Scanner in_;
-  size_t clauses_ = 0, bytes_ = 0;
+  Query query_;
+  size_t clauses_ = 0, bytes_ = 0, vectors_ = 0;
 };
 
 }  // namespace
 
-Clause parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure) {
+Query parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure) {
   return QueryParser(index, text, options, failure).parse();
 }
 

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "base/codec.h"
-#include "server/commands/search/query/value.h"
+#include "server/commands/search/value.h"
 
 namespace cairn::server::search {
 

@@ -31,7 +31,7 @@ class PlanPageMaker final : public SearchPageBuilder {
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
     if (!judge_.accepts(document, work)) return 1 + work.done;
-    if (load(document, true, work) && gathering_.admit(row_, document.key(), work)) {
+    if (load(document, true, work) && has_distance() && gathering_.admit(row_, document.key(), work)) {
       if (content_ == PageContent::kRanks) {
         gathering_.keep_key(document.key());
       } else if (load(document, false, work)) {
@@ -45,7 +45,7 @@ class PlanPageMaker final : public SearchPageBuilder {
   size_t bytes() const override { return gathering_.bytes(); }
 
   Result<std::string> finish() override {
-    if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, std::string(failure_)};
+    if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, failure_};
     return gathering_.page();
   }
 
@@ -56,6 +56,8 @@ class PlanPageMaker final : public SearchPageBuilder {
     return work.ok();
   }
 
+  bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
+
   // Before bytes of the document are copied.
   bool has_room(size_t bytes, Work& work) {
     if (bytes > room_) work.failure = kGathersTooMuch;
@@ -65,10 +67,37 @@ class PlanPageMaker final : public SearchPageBuilder {
     return true;
   }
 
+  Value read_path(const Source& source, Document& document, Work& work) {
+    if (source.path == nullptr) return {};
+    auto shown = shown_at(document, *source.path, source.kind == Source::Kind::kAllMatches);
+    if (!shown) work.failure = path_error_ = shown.error().message;
+    if (!shown || !*shown || !has_room((*shown)->size(), work)) return {};
+    return {Value::Kind::kText, 0, std::move(**shown)};
+  }
+
+  Value read_tags(size_t field, Work& work) {
+    const FieldValues& values = judge_.values(field);
+    if (values.items().empty() || !has_room(values.bytes(), work)) return {};
+    work.add_free(0, 4 * values.bytes());
+    Value list{Value::Kind::kList};
+    std::string buffer;
+    for (const std::string_view value : values.items()) {
+      for (const std::string_view tag : Pieces(index_, index_.fields[field], value, buffer).distinct(kTermsMax))
+        put_text(list.text, tag);
+    }
+    return list;
+  }
+
   Value read(const Source& source, Document& document, Work& work) {
     using enum Source::Kind;
-    Value list{Value::Kind::kList};
+    if (source.kind == kFirstMatch || source.kind == kAllMatches) return read_path(source, document, work);
+    if (source.kind == kTags) return read_tags(*source.field, work);
+    if (source.kind == kDistance) {
+      const auto distance = source.vector->distance_to(judge_.values(source.vector->field()), work);
+      return distance ? Value::of_number(*distance) : Value{};
+    }
     if (source.kind == kAllFields) {
+      Value list{Value::Kind::kList};
       document.visit_fields([&](std::string_view name, std::string_view value) {
         if (!has_room(name.size() + value.size(), work)) return;
         put_text(list.text, name);
@@ -77,22 +106,15 @@ class PlanPageMaker final : public SearchPageBuilder {
       return list;
     }
     const auto text = source.kind == kKey ? document.key()
-                      : source.field      ? judge_.value(*source.field)
+                      : source.field      ? judge_.values(*source.field).first()
                                           : document.value(source.name);
     if (!has_room(text.value_or("").size(), work) || !text) return {};
     if (source.kind == kNumber) {
       const auto number = number_in(*text);
       return number ? Value::of_number(*number) : Value{};
     }
-    if (source.kind == kTags) {
-      std::string buffer;
-      work.add_free(0, 4 * text->size());
-      for (const std::string_view tag : Pieces(index_, index_.fields[*source.field], *text, buffer).distinct(kTermsMax))
-        put_text(list.text, tag);
-      return list;
-    }
     Value value = Value::of_text(*text);
-    if (source.kind == kFolded) fold_case(value.text);
+    if (source.kind == kFolded) fold_case(value.text, index_.folding);
     return value;
   }
 
@@ -103,7 +125,7 @@ class PlanPageMaker final : public SearchPageBuilder {
   Gathering gathering_;
   Row row_;
   size_t room_ = 0;  // bytes, for the present row
-  std::string_view failure_;
+  std::string failure_, path_error_;
 };
 
 class PlanReplyMaker final : public SearchReplyBuilder {
@@ -119,7 +141,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
   }
 
   std::string hint() const override { return first_->hint(); }
-  size_t bytes() const override { return first_->bytes(); }
+  size_t bytes() const override { return computed_ ? bytes_left_ : first_->bytes(); }
   bool computes() const override {
     return std::ranges::any_of(std::span(plan_.stages).subspan(1),
                                [](const Stage& stage) { return !stage.steps.empty() || stage.groups; });
@@ -138,36 +160,66 @@ class PlanReplyMaker final : public SearchReplyBuilder {
   }
 
   std::string finish(int proto) override {
-    if (failure_) return error_reply(failure_->message);
-    uint64_t total = ranked_total_.value_or(first_->total());
-    RankedRows rows = first_->finish();
+    const std::string_view error = compute();
+    return error.empty() ? rows_reply(plan_, total_, std::move(rows_), proto) : error_reply(error);
+  }
+
+  std::string next_rows(uint64_t count, int proto) override {
+    const auto bytes_of = [](const RankedRows::value_type& row) {
+      return kGatheredRowBytes + row.first.size() + row.second.size();
+    };
+    if (!computed_) {
+      if (const std::string_view error = compute(); !error.empty()) return error_reply(error);
+      for (const auto& row : rows_) bytes_left_ += bytes_of(row);
+    }
+    RankedRows next;
+    while (next.size() < count && !rows_.empty()) {
+      bytes_left_ -= bytes_of(*rows_.begin());
+      next.insert(next.end(), rows_.extract(rows_.begin()));
+    }
+    std::string reply = rows_reply(plan_, total_, std::move(next), proto);
+    if (reply.starts_with('-')) bytes_left_ = 0;
+    return reply;
+  }
+
+ private:
+  // Runs the stages behind the first, and leaves the rows of the reply in `rows_`. Returns an error, or nothing.
+  std::string_view compute() {
+    computed_ = true;
+    if (failure_) return failure_->message;
+    total_ = ranked_total_.value_or(first_->total());
+    rows_ = first_->finish();
+    if (plan_.nearest) total_ = rows_.size();
     Work work{kReplyWorkMax};
     for (const Stage& stage : std::span(plan_.stages).subspan(1)) {
       Gathering gathering(stage);
       Row row(stage.width);
-      for (uint64_t position = 0; !rows.empty(); rows.erase(rows.begin())) {
+      for (uint64_t position = 0; !rows_.empty(); rows_.erase(rows_.begin())) {
         std::string order;
         put_big_u64(order, position++);
-        take_row(rows.begin()->second, row);
-        Work of_row{kDocumentWorkMax + rows.begin()->second.size()};  // A group may be far larger than a document.
-        of_row.add_free(1 + row.size() / 4, rows.begin()->second.size());
+        take_row(rows_.begin()->second, row);
+        Work of_row{kDocumentWorkMax + rows_.begin()->second.size()};  // A group may be far larger than a document.
+        of_row.add_free(1 + row.size() / 4, rows_.begin()->second.size());
         if (gathering.admit(row, order, of_row)) gathering.keep(row, of_row);
-        if (!of_row.ok() || !work.add(of_row.done)) return error_reply(of_row.ok() ? work.failure : of_row.failure);
-        if (gathering.bytes() > kGatheredBytesMax) return error_reply(kGathersTooMuch);
+        if (!of_row.ok() || !work.add(of_row.done)) return of_row.ok() ? work.failure : of_row.failure;
+        if (gathering.bytes() > kGatheredBytesMax) return kGathersTooMuch;
       }
-      if (stage.groups || stage.filters()) total = gathering.total();
-      rows = gathering.finish();
+      if (stage.groups || stage.filters()) total_ = gathering.total();
+      rows_ = gathering.finish();
     }
-    return rows_reply(plan_, total, std::move(rows), proto);
+    return {};
   }
 
- private:
   const Plan& plan_;
   const Stage uncut_{};  // Gathers the rows of `ranked_`, and drops none of them.
   std::optional<Gathering> first_;
   RankedRows ranked_;  // The key of each rank that the reply has.
   std::optional<uint64_t> ranked_total_;
   std::optional<Error> failure_;
+  bool computed_ = false;
+  RankedRows rows_;
+  uint64_t total_ = 0;
+  size_t bytes_left_ = 0;  // The memory of the rows that a cursor has not read yet.
 };
 
 class PlannedQuestion final : public SearchRequest {
@@ -180,9 +232,10 @@ class PlannedQuestion final : public SearchRequest {
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
   bool by_scan() const override { return plan_.by_scan; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }
+  const std::optional<CursorOptions>& cursor() const override { return plan_.cursor; }
   std::string explain() const override {
-    std::string lines;
-    explain_clause(index_, plan_.query, 0, lines);
+    std::string lines = plan_.nearest ? "KNN " + std::to_string(plan_.stages[0].to) + " of\n" : "";
+    explain_clause(index_, plan_.query, plan_.nearest ? 1 : 0, lines);
     return lines;
   }
   bool skips_content() const override {

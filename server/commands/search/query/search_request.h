@@ -11,6 +11,13 @@ namespace cairn::server::search {
 // The most that the node of the connection holds for one reply.
 inline constexpr size_t kGatheredBytesMax = size_t{256} << 20;
 
+// What WITHCURSOR asks for.
+struct CursorOptions {
+  static constexpr uint64_t kIdleMsMax = 300'000;
+  uint64_t rows = 1000;  // The number of rows in each reply.
+  uint64_t idle_ms = kIdleMsMax;
+};
+
 // With kRanks a page has only the rank and the key of each hit.
 enum class PageContent : uint8_t { kRows, kRanks };
 
@@ -41,6 +48,9 @@ class SearchReplyBuilder {
   virtual bool has_ranked_rows() const = 0;
   // The whole reply, which may be an error. It may run on another thread.
   virtual std::string finish(int proto) = 0;
+  // A cursor calls this in place of finish(), for one reply after another. It may run on another thread. Afterwards
+  // bytes() counts the rows that are left, and is 0 behind the last row or an error.
+  virtual std::string next_rows(uint64_t count, int proto) = 0;
 };
 
 // Thread safety: immutable. A request must outlive its SearchPageBuilder and SearchReplyBuilder.
@@ -56,6 +66,7 @@ class SearchRequest {
   virtual const std::optional<std::vector<std::string>>& keys() const = 0;
   virtual bool by_scan() const = 0;
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.
+  virtual const std::optional<CursorOptions>& cursor() const = 0;
   virtual std::string explain() const = 0;  // Returns the tree of the query, as lines that each end with \n.
 
   // True: LIMIT skips many hits whose content would be read. It pays to find the ranks of all hits first.

@@ -1,4 +1,4 @@
-#include "server/commands/search/query/scanner.h"
+#include "server/commands/search/scanner.h"
 
 namespace cairn::server::search {
 

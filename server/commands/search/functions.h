@@ -3,7 +3,7 @@
 
 #include <span>
 
-#include "server/commands/search/query/value.h"
+#include "server/commands/search/value.h"
 
 namespace cairn::server::search {
 

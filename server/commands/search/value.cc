@@ -1,4 +1,4 @@
-#include "server/commands/search/query/value.h"
+#include "server/commands/search/value.h"
 
 #include "server/commands/search/text.h"
 

@@ -1,4 +1,4 @@
-#include "server/commands/search/query/functions.h"
+#include "server/commands/search/functions.h"
 
 #include <algorithm>
 #include <array>
@@ -118,9 +118,13 @@ Value start_of_month(Arguments in) {
   return day.missing() ? day : Value::of_number((std::floor(*in[0].as_number() / 86400) - day.number) * 86400);
 }
 
-template <void (*change)(std::span<char>)>
-Value in_case(Arguments in) {
-  change(in[0].text);
+Value in_small_letters(Arguments in) {
+  fold_case(in[0].text, CaseFolding::kUnicode);
+  return std::move(in[0]);
+}
+
+Value in_capitals(Arguments in) {
+  raise_case(in[0].text);
   return std::move(in[0]);
 }
 
@@ -147,8 +151,8 @@ constexpr Function kFunctions[] = {
     {"to_str", 1, 1, {}, [](Arguments in) { return std::move(in[0]); }},
     {"strlen", 1, 1, {}, [](Arguments in) { return Value::of_number(static_cast<double>(in[0].text.size())); }},
     {"startswith", 2, 2, {}, [](Arguments in) { return Value::of_number(in[0].text.starts_with(in[1].text)); }},
-    {"lower", 1, 1, {}, in_case<fold_case>},
-    {"upper", 1, 1, {}, in_case<raise_case>},
+    {"lower", 1, 1, {}, in_small_letters},
+    {"upper", 1, 1, {}, in_capitals},
     {"contains", 2, 2, {}, occurrences},
     {"substr", 3, 3, {}, substring},
     {"split", 1, 3, {}, split_text},

@@ -1,10 +1,10 @@
-#include "server/commands/search/query/expression.h"
+#include "server/commands/search/expression.h"
 
 #include <algorithm>
 #include <charconv>
 
 #include "base/ascii.h"
-#include "server/commands/search/query/scanner.h"
+#include "server/commands/search/scanner.h"
 
 namespace cairn::server::search {
 namespace {

@@ -3,9 +3,9 @@
 
 #include <functional>
 
-#include "server/commands/search/query/functions.h"
-#include "server/commands/search/query/query.h"
-#include "server/commands/search/query/work.h"
+#include "server/commands/search/functions.h"
+#include "server/commands/search/words.h"
+#include "server/commands/search/work.h"
 
 namespace cairn::server::search {
 

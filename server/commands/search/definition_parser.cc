@@ -1,0 +1,248 @@
+#include <algorithm>
+
+#include "server/commands/search/definition.h"
+#include "server/commands/search/text.h"
+#include "server/commands/search/words.h"
+
+namespace cairn::server::search {
+namespace {
+
+// A field may be called "weight" or "text". Names and types come in turns, so the types behind a word tell what it is.
+bool begins_field(Words words) {
+  size_t at = 1;
+  while (at < words.size() && !keyword_among(words[at], {"TAG", "NUMERIC", "GEO", "TEXT", "VECTOR"}).empty()) ++at;
+  if (at < words.size() && equals_ignoring_case(words[at], "AS")) ++at;
+  return at % 2 == 0;
+}
+
+// Reads the counted attributes of a VECTOR field.
+struct VectorFormatParser {
+  ArgumentReader in;
+  VectorFormat& format;
+  bool has_metric = false;
+
+  void parse() {
+    using Self = VectorFormatParser;
+    constexpr auto kSkipCount = [](Self& self) { self.in.count(); };
+    static constexpr Option<Self> kAttributes[] = {
+        {"TYPE", [](Self& self) { self.read_type(); }},
+        {"DIM", [](Self& self) { self.read_dimensions(); }},
+        {"DISTANCE_METRIC", [](Self& self) { self.read_metric(); }},
+        {"INITIAL_CAP", kSkipCount},
+        {"BLOCK_SIZE", kSkipCount},
+        {"M", kSkipCount},
+        {"EF_CONSTRUCTION", kSkipCount},
+        {"EF_RUNTIME", kSkipCount},
+        {"EPSILON", [](Self& self) { self.in.number(); }},
+    };
+    while (in.more()) {
+      if (!in.take_option(kAttributes, *this)) in.reject();
+    }
+    if (format.dimensions == 0 || format.element_bytes == 0 || !has_metric)
+      in.failure().fail("ERR a VECTOR field needs TYPE, DISTANCE_METRIC and a DIM above 0");
+  }
+
+  void read_type() {
+    format.element_bytes = in.take("FLOAT32") ? 4 : in.take("FLOAT64") ? 8 : 0;
+    if (format.element_bytes == 0) in.reject({"FLOAT16", "BFLOAT16", "INT8", "UINT8"});
+  }
+
+  void read_dimensions() {
+    const uint64_t count = in.count();
+    in.failure().limit(count, kDimensionsMax, "dimensions in a vector");
+    format.dimensions = static_cast<uint32_t>(count);
+  }
+
+  void read_metric() {
+    for (const Metric metric : {Metric::kL2, Metric::kInnerProduct, Metric::kCosine}) {
+      if (!in.take(name_of(metric))) continue;
+      format.metric = metric;
+      has_metric = true;
+      return;
+    }
+    in.reject();
+  }
+};
+
+class DefinitionParser {
+ public:
+  DefinitionParser(Definition index, Words argv) : index_(std::move(index)), in_(argv, failure_) { in_.word(); }
+
+  Result<Definition> create() {
+    index_.name = in_.word();
+    if (index_.name.empty()) failure_.fail("ERR an index needs a name");
+    while (in_.more() && !in_.take("SCHEMA")) read_index_option();
+    return read_fields();
+  }
+
+  Result<Definition> alter() {
+    in_.word();
+    if (!in_.take("SCHEMA") || !in_.take("ADD")) in_.reject({"SKIPINITIALSCAN"});
+    return read_fields();
+  }
+
+ private:
+  using Self = DefinitionParser;
+
+  static void change_nothing(Self& /*self*/) {}
+
+  void read_index_option() {
+    static constexpr Option<Self> kOptions[] = {
+        {"ON", [](Self& self) { self.read_key_type(); }},
+        {"PREFIX", [](Self& self) { self.read_prefixes(); }},
+        {"FILTER", [](Self& self) { self.read_filter(); }},
+        {"STOPWORDS", [](Self& self) { self.read_stop_words(); }},
+        {"SCOPE", [](Self& self) { self.read_scope(); }},
+        {"SCORE", [](Self& self) { self.in_.number(); }},
+        {"LANGUAGE", [](Self& self) { self.in_.word(); }},
+        {"NOOFFSETS", change_nothing},
+        {"NOHL", change_nothing},
+        {"NOFIELDS", change_nothing},
+        {"NOFREQS", change_nothing},
+        {"MAXTEXTFIELDS", change_nothing},
+        {"TEMPORARY"},
+        {"SKIPINITIALSCAN"},
+        {"PAYLOAD_FIELD"},
+        {"SCORE_FIELD"},
+        {"LANGUAGE_FIELD"},
+        {"INDEXALL"},
+    };
+    if (!in_.take_option(kOptions, *this)) in_.reject();
+  }
+
+  void read_key_type() {
+    index_.on_json = in_.take("JSON");
+    if (!index_.on_json && !in_.take("HASH")) in_.reject();
+  }
+
+  void read_prefixes() {
+    for (const std::string_view prefix : in_.list()) index_.prefixes.emplace_back(prefix);
+    failure_.limit(index_.prefixes.size(), kPrefixesMax, "prefixes in an index");
+  }
+
+  void read_filter() {
+    if (!index_.filter_text.empty()) failure_.fail("ERR an index takes one FILTER");
+    index_.filter_text = in_.word();
+    if (index_.filter_text.empty()) failure_.fail("ERR FILTER needs an expression");
+  }
+
+  void read_stop_words() {
+    const Words given = in_.list();
+    auto& words = index_.stop_words.emplace(given.begin(), given.end());
+    for (std::string& word : words) fold_case(word, index_.folding);
+    std::sort(words.begin(), words.end());
+    words.erase(std::unique(words.begin(), words.end()), words.end());
+  }
+
+  void read_scope() {
+    index_.scope = !in_.take("GLOBAL") ? Scope::kLocal : in_.take("ASYNC") ? Scope::kAsync : Scope::kGlobal;
+    if (index_.scope == Scope::kLocal && !in_.take("LOCAL"))
+      failure_.fail("ERR SCOPE is LOCAL, GLOBAL or GLOBAL ASYNC, not ", in_.word());
+  }
+
+  Result<Definition> read_fields() {
+    if (!in_.more()) failure_.fail("ERR an index needs a SCHEMA with at least one field");
+    const size_t known_fields = index_.fields.size();
+    while (in_.more()) read_field();
+    // A misspelt option ends its field early. The fields are checked last, so that the error names that word.
+    for (size_t number = known_fields; number < index_.fields.size(); ++number) check_field(number);
+    failure_.limit(index_.encode().size(), kDefinitionBytesMax, "bytes in the definition of an index");
+    if (failure_.failed()) return failure_.error();
+    CAIRN_TRY_VOID(index_.compile());
+    return std::move(index_);
+  }
+
+  void read_field() {
+    field_ = {};
+    field_.name = in_.word();
+    field_.alias = in_.take("AS") ? in_.word() : field_.name;
+    read_field_type();
+    while (in_.more() && !begins_field(in_.rest())) {
+      if (!take_field_option()) break;
+    }
+    index_.fields.push_back(std::move(field_));
+    failure_.limit(index_.fields.size(), kFieldsMax, "fields in an index");
+  }
+
+  void read_field_type() {
+    using enum FieldType;
+    for (const FieldType type : {kTag, kNumeric, kGeo, kText, kVector}) {
+      if (!in_.take(name_of(type))) continue;
+      field_.type = type;
+      field_.whole_tags = type == kTag && index_.on_json;
+      if (type == kVector) read_vector_format();
+      return;
+    }
+    if (in_.take("GEOSHAPE")) failure_.refuse("GEOSHAPE fields");
+    // Either word may be the misspelt one, so the error names both.
+    const std::string next = in_.more() ? cited(in_.word()) : "nothing";
+    failure_.fail("ERR ", field_.name, " is no option here, and " + next + " behind it is no type of a field");
+  }
+
+  void read_vector_format() {
+    field_.vector.hnsw = in_.take("HNSW");
+    if (!field_.vector.hnsw && !in_.take("FLAT")) in_.reject({"SVS-VAMANA"});
+    VectorFormatParser{{in_.list(), failure_}, field_.vector}.parse();
+  }
+
+  bool take_field_option() {
+    static constexpr Option<Self> kOfAll[] = {
+        {"SORTABLE", [](Self& self) { self.field_.sortable = true; }},
+        {"UNF", [](Self& self) { self.field_.unnormalized = true; }},
+        {"NOINDEX", [](Self& self) { self.field_.no_index = true; }},
+        {"INDEXMISSING", [](Self& self) { self.field_.index_missing = true; }},
+        {"UNIQUE", [](Self& self) { self.field_.unique = true; }},
+    };
+    static constexpr Option<Self> kOfTags[] = {
+        {"SEPARATOR", [](Self& self) { self.read_separator(); }},
+        {"CASESENSITIVE", [](Self& self) { self.field_.case_sensitive = true; }},
+        {"INDEXEMPTY", [](Self& self) { self.field_.index_empty = true; }},
+        {"WITHSUFFIXTRIE", change_nothing},
+    };
+    static constexpr Option<Self> kOfTexts[] = {
+        {"INDEXEMPTY", [](Self& self) { self.field_.index_empty = true; }},
+        {"WEIGHT", [](Self& self) { self.in_.number(); }},
+        {"NOSTEM", change_nothing},
+        {"WITHSUFFIXTRIE", change_nothing},
+        {"PHONETIC"},
+    };
+    return in_.take_option(kOfAll, *this) || (field_.type == FieldType::kTag && in_.take_option(kOfTags, *this)) ||
+           (field_.type == FieldType::kText && in_.take_option(kOfTexts, *this));
+  }
+
+  void read_separator() {
+    const std::string_view separator = in_.word();
+    field_.whole_tags = index_.on_json && separator.empty();
+    if (separator.size() != 1 && !field_.whole_tags) failure_.fail("ERR a SEPARATOR is one byte, not ", separator);
+    field_.separator = separator.empty() ? ',' : separator[0];
+  }
+
+  void check_field(size_t number) {
+    const Field& field = index_.fields[number];
+    const bool is_value = field.type == FieldType::kTag || field.type == FieldType::kNumeric;
+    if (field.alias.empty()) failure_.fail("ERR a field needs a name");
+    if (index_.field_called(field.alias) != number) failure_.fail("Duplicate field in schema - ", field.alias);
+    if (field.unique && index_.scope != Scope::kGlobal) failure_.fail("ERR UNIQUE needs SCOPE GLOBAL without ASYNC");
+    if (field.unique && (field.no_index || !is_value))
+      failure_.fail("ERR UNIQUE needs an indexed TAG or NUMERIC field");
+    if (field.type == FieldType::kText && !field.no_index && index_.scope == Scope::kGlobal)
+      failure_.fail("ERR a TEXT field in a global index needs SCOPE GLOBAL ASYNC");
+  }
+
+  Definition index_;
+  Field field_;  // The field that is being read.
+  Failure failure_;
+  ArgumentReader in_;
+};
+
+}  // namespace
+
+Result<Definition> parse_definition(Words argv, CaseFolding folding) {
+  return DefinitionParser({.folding = folding}, argv).create();
+}
+
+Result<Definition> alter_definition(Definition index, Words argv) {
+  return DefinitionParser(std::move(index), argv).alter();
+}
+
+}  // namespace cairn::server::search

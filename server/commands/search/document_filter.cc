@@ -1,0 +1,50 @@
+#include "server/commands/search/document_filter.h"
+
+#include <algorithm>
+
+#include "server/commands/search/field_values.h"
+#include "server/commands/search/text.h"
+
+namespace cairn::server::search {
+
+DocumentFilter::DocumentFilter(const Definition& index, Failure& failure) {
+  const auto slot = [&](std::string_view name) { return slot_of(index, name, failure); };
+  expression_ = Expression::parse(index.filter_text, slot, failure);
+  expression_.bind({}, failure);
+}
+
+// A name of the schema comes before one of the hash.
+size_t DocumentFilter::slot_of(const Definition& index, std::string_view name, Failure& failure) {
+  const auto known = std::ranges::find(inputs_, name, &Field::alias);
+  if (known != inputs_.end()) return static_cast<size_t>(known - inputs_.begin());
+  if (const std::optional<size_t> number = index.field_called(name)) {
+    inputs_.push_back(index.fields[*number]);
+  } else if (name == "__key") {
+    inputs_.push_back({"", std::string(name)});
+  } else {
+    if (index.on_json) failure.fail("ERR the FILTER names ", name, ", which is not in the schema");
+    inputs_.push_back({std::string(name), std::string(name)});
+  }
+  failure.limit(inputs_.size(), kFieldsMax, "fields in a FILTER");
+  return inputs_.size() - 1;
+}
+
+bool DocumentFilter::passes(Document& document, uint64_t& work) const {
+  Work own;
+  Row row(inputs_.size()), stack;
+  FieldValues values;
+  for (size_t slot = 0; slot < inputs_.size(); ++slot) {
+    const Field& field = inputs_[slot];
+    const bool is_key = field.name.empty() && field.alias == "__key";
+    if (!is_key) values.read(document, field);
+    const std::optional<std::string_view> text = is_key ? document.key() : values.first();
+    if (!text || !own.add(1, text->size())) continue;
+    const std::optional<double> number = field.type == FieldType::kNumeric ? number_in(*text) : std::nullopt;
+    row[slot] = number ? Value::of_number(*number) : Value::of_text(*text);
+  }
+  const bool passed = expression_.evaluate(row, stack, own).is_true() && own.ok();
+  work += own.done;
+  return passed;
+}
+
+}  // namespace cairn::server::search

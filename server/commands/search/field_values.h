@@ -1,0 +1,46 @@
+// Reads the values of a field from a hash or a JSON document (docs/using/search-queries.md).
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <forward_list>
+
+#include "server/commands/search/definition.h"
+#include "server/commands/search/document.h"
+
+namespace cairn::server::search {
+
+// The limit on all indexed values of one document together.
+inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;
+
+// A hash has at most one value for a field, and a JSON document any number. Each item has the form that it would have
+// in a hash: a number is a decimal text, and a vector is a blob.
+class FieldValues {
+ public:
+  FieldValues() = default;
+  FieldValues(const FieldValues&) = delete;
+  FieldValues& operator=(const FieldValues&) = delete;
+  ~FieldValues() = default;
+
+  void read(Document& document, const Field& field);  // The items last until the next read, or the document's end.
+
+  std::span<const std::string_view> items() const { return {items_.data(), items_.size()}; }
+  std::optional<std::string_view> first() const { return items_.empty() ? std::nullopt : std::optional(items_[0]); }
+  // Above kIndexedBytesMax, a JSON document has more values than items() shows.
+  size_t bytes() const { return bytes_; }
+  // Why a value of a JSON document cannot be indexed, as the end of a sentence about the field. Empty: all can.
+  std::string_view fault() const { return fault_; }
+
+ private:
+  struct JsonReader;
+
+  boost::container::small_vector<std::string_view, 1> items_;
+  std::forward_list<std::string> made_;  // The bytes of the items that the document does not hold in this form.
+  size_t bytes_ = 0;
+  std::string_view fault_;
+};
+
+// Returns what RETURN and LOAD show for a path: its first match, or with `all_matches` a JSON array of all of them.
+// None: the path has no match, or its first match is null.
+Result<std::optional<std::string>> shown_at(Document& document, const JsonPath& path, bool all_matches);
+
+}  // namespace cairn::server::search
