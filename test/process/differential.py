@@ -486,6 +486,7 @@ NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpex
 NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
                     b"ts.revrange ts.mget ts.mrange ts.mrevrange ts.queryindex".split())  # of a module
 NOT_IN_REDIS |= set(b"ft.aggregate ft.create ft.drop ft.dropindex ft.explain ft.explaincli ft.info ft.profile ft.search ft.tagvals ft._list".split())
+NOT_IN_REDIS |= set(b"ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.cursor".split())
 NOT_IN_REDIS |= {b"sentinel"}  # Redis has it only when it runs as a sentinel.
 # These take options of later versions too.
 LATER_OPTIONS = set(b"geosearch geosearchstore hscan set xadd xtrim zinter zinterstore zrank zrevrank zscan zunion zunionstore".split())

@@ -105,6 +105,8 @@ def everything_comes_back(workspace):
               *(("TS.MADD", *(word for i in range(at, at + 1000) for word in ("large:series", i << 40 | chance.getrandbits(39), chance.random())))
                 for at in range(0, 90_000 if RUNNER.arguments.full else 0, 1000)),
               ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG", "UNIQUE"),
+              ("FT.CREATE", "near", "PREFIX", 1, "person:", "FILTER", "@mail != 'bob'", "SCHEMA", "mail", "TAG"), ("FT.ALIASADD", "alias", "near"),
+              ("FT.ALTER", "near", "SCHEMA", "ADD", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", 2, "DISTANCE_METRIC", "IP"),
               ("HSET", "person:1", "mail", "ada"), ("FUNCTION", "LOAD", LIBRARY), ("SET", "order:1", 1), ("SET", "order:gift:1", 2),
               ("ACL", "SETUSER", "app", "on", ">pw", "~*", "+get"), ("SELECT", old.number("sorted")), *every_type("s", 5),
               ("SELECT", old.number("tags")), *every_type("{a}", 5), ("SELECT", old.number("carts")), ("SET", "a", 1, "PXAT", LATER),
@@ -127,6 +129,7 @@ def everything_comes_back(workspace):
     choices = [{k["name"]: (k["number"], k["consensus"], k["sharding"], k["prefixes"]) for k in some} for some in (keyspaces, new.get("keyspaces")[:-1])]
     expect(choices[0] == choices[1], "the keyspaces: %s" % choices)
     expect(new.call("FCALL", "one", 0) == 1 and new.call("FT.SEARCH", "people", "@mail:{ada}")[:2] == [1, b"person:1"], "function and index")
+    expect(all(word in str(new.call("FT.INFO", "alias")) for word in ("near", "bob", "FLOAT32")), "an altered index by its alias")
     expect(isinstance(new.call("HSET", "person:2", "mail", "ada"), Error) and new.call("AUTH", "app", "pw") == b"OK", "UNIQUE, and the user")
     new.send([("TS.ADD", "{t}raw", 30000, 1)])
     expect(new.call("TS.RANGE", "{t}sum", "-", "+") == closed, "the open bucket of a rule")

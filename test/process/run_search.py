@@ -9,6 +9,9 @@
   fixed         Documents are found exactly once during splits, merges, moves and kills.
   no_majority, churn, backfill
   unique        50 clients race for 10 values while leaders die; swaps, takeovers, duplicates; the order of a pipeline.
+  documents     The same for filtered and altered indexes of hashes and of JSON, with KNN, across splits and a failover.
+  json, vectors, long_texts, alter, aliases, cursors
+  misspelt      Every option of every FT command, misspelt, is refused by name.
   refusals      What Cairn cannot do, and the limits.
   libraries     redis-py, node-redis and Redis OM for Node work unchanged.
 
@@ -19,6 +22,8 @@ import re
 import subprocess
 
 import search_answers
+import search_changes
+import search_documents
 import search_faults
 import search_unique
 import search_writes
@@ -32,11 +37,15 @@ LACKS = "^ERR Cairn does not support .*"
 REFUSALS = [
     ("FT.CREATE i SCHEMA t TAG", "Index already exists"), ("FT.DROPINDEX none", "^Unknown Index name$"),
     *((command, "^Unknown index name$") for command in ("FT.SEARCH none *", "FT.AGGREGATE none *", "FT.INFO none", "FT.EXPLAIN none *", "FT.TAGVALS none t")),
-    ("FT.CREATE j ON JSON SCHEMA $.t TAG", LACKS + "JSON"), ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 2", LACKS + "VECTOR"),
+    ("FT.CREATE j ON JSON SCHEMA $.t[ TAG", "path"), ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 2", "TYPE"),
+    ("FT.CREATE j SCHEMA v VECTOR FLAT 2 TYPE FLOAT16", LACKS + "FLOAT16"), ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 32769", "32768"),
+    ("FT.CREATE j FILTER @n> SCHEMA t TAG", "Syntax"), ("FT.CREATE j ON JSON FILTER @n>1 SCHEMA $.t TAG", "'n'"),
+    ("FT.ALTER i SKIPINITIALSCAN SCHEMA ADD u TAG", LACKS + "SKIPINITIALSCAN"), ("FT.ALTER i SCHEMA ADD u TAG t TAG", "Duplicate"),
+    ("FT.PROFILE i AGGREGATE QUERY * WITHCURSOR", LACKS + "WITHCURSOR"), ("FT.AGGREGATE i * WITHCURSOR COUNT 0", "COUNT"),
     ("FT.CREATE j SCHEMA g GEOSHAPE", LACKS + "GEOSHAPE"), ("FT.CREATE j SCHEMA w TEXT PHONETIC dm:en", LACKS + "PHONETIC"),
-    *(("FT.CREATE j %s SCHEMA t TAG" % option, LACKS + option.split()[0]) for option in ("FILTER @n>1", "TEMPORARY 9", "SKIPINITIALSCAN")),
+    *(("FT.CREATE j %s SCHEMA t TAG" % option, LACKS + option.split()[0]) for option in ("TEMPORARY 9", "SKIPINITIALSCAN")),
     *(("FT.SEARCH i * " + option, LACKS + option.split()[0]) for option in ("WITHSCORES", "SCORER BM25", "SLOP 1", "INORDER", "HIGHLIGHT", "SUMMARIZE")),
-    ("FT.SEARCH i %stone%", LACKS), ("FT.SEARCH i ~stone", LACKS), ("FT.AGGREGATE i * WITHCURSOR", LACKS + "WITHCURSOR"),
+    ("FT.SEARCH i %stone%", LACKS), ("FT.SEARCH i ~stone", LACKS), ("FT.SEARCH i * WITHCURSOR", LACKS + "WITHCURSOR"),
     ("FT.CREATE j SCHEMA t TAG UNIQUE", "UNIQUE"), ("FT.CREATE j SCOPE GLOBAL ASYNC SCHEMA t TAG UNIQUE", "UNIQUE"),
     ("FT.CREATE j SCOPE GLOBAL SCHEMA w TEXT", "ASYNC"), ("FT.CREATE j SCHEMA t TAG t TAG", "."), ("FT.CREATE j PREFIX 9 a SCHEMA t TAG", "."),
     ("FT.CREATE j SCHEMA t", "."), ("FT.SEARCH i", "number of arguments"), ("FT.SEARCH i @nosuch:{x}", "nosuch"), ("FT.SEARCH i * SORTBY nosuch", "nosuch"),
@@ -103,7 +112,8 @@ def newer_redis_py(shared, python):
 def libraries(shared):
     port = str(shared.cluster.ports()[1])
     python, node = os.path.join(CLIENTS, "redis_py_search.py"), os.path.join(CLIENTS, "node_search.js")
-    commands = [["/usr/bin/python3", python, port, "2"], ["node", os.path.join(CLIENTS, "node_om.js"), port]]
+    commands = [["/usr/bin/python3", python, port, "2"], *(["node", os.path.join(CLIENTS, "node_om.js"), port, on] for on in ("HASH", "JSON"))]
+    commands += [["node", os.path.join(CLIENTS, "node_search_documents.js"), package, port] for package in ("redis4", "redis5", "redis")]
     commands += [["node", node, mode, port, resp] for mode, resp in (("plain", "2"), ("plain", "3"), ("cluster", "3"))]
     run_programs(commands, dict(os.environ, CAIRN_NODE_MODULES=node_modules()))
 
@@ -133,6 +143,14 @@ def main():
         "unique_rules": search_unique.rules,
         "unique_duplicates": lambda s: search_unique.duplicates(s, 10_000 if full else 400),
         "unique_order": search_unique.order,
+        "documents": lambda s: search_documents.random_queries(s, 30 if full else 2, int(os.environ.get("SEARCH_SEED", 1))),
+        "json": search_documents.json_rules,
+        "vectors": search_documents.vectors,
+        "long_texts": search_documents.long_texts,
+        "alter": search_changes.alter,
+        "aliases": search_changes.aliases,
+        "cursors": search_changes.cursors,
+        "misspelt": search_changes.misspelt,
         "refusals": lambda s: refusals(s, full),
         "libraries": libraries}
     for name, check in checks.items():

@@ -7,6 +7,7 @@ import threading
 from cluster import BINARY, Cluster, Failure, Node, Runner, expect, free_base, wait_for
 from load import Load
 from operations import call, get, join, order, wait_whole
+from resp import Error
 from run_failover import check_history
 
 LEVEL = 20
@@ -230,6 +231,38 @@ def machines(workspace):
     wait_for(lambda: ask(cluster.nodes[0], "ACL", "SETUSER", "finder", "+sentinel") == b"OK", "a rule may name SENTINEL")
 
 
+def indexes(workspace):
+    """An index from before level 20 keeps its way to fold case. What the released build cannot read waits for that level."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 6}, binary=RELEASED).start()
+    first, keys = cluster.nodes[0], [b"k%d" % i for i in range(30)]
+    if not 11 <= level_of(first) < 20:
+        return
+
+    def write_and_find(query, names, count=len(keys)):
+        for key in keys:
+            ask(first, "HSET", key, "w", "Əli " + "stone " * 300)
+        for node in cluster.nodes:
+            for name in names:
+                reply = ask(node, "FT.SEARCH", name, query, "LIMIT", 0, 0)
+                expect(reply == [count], "%s in the index %s at node %d: %r" % (query, name, node.number, reply))
+    ask(first, "FT.CREATE", "old", "SCHEMA", "w", "TEXT")
+    changes = ["FT.CREATE json ON JSON SCHEMA $.t TAG", "FT.ALTER old SCHEMA ADD t TAG", "FT.ALIASADD alias mixed", "FT.AGGREGATE old * WITHCURSOR"]
+    for node in cluster.nodes:
+        write_and_find("Əli stone", ["old"] if node is first else ["old", "mixed"])
+        expect(all(isinstance(ask(first, *change.split()), Error) for change in changes), "a feature of level 20 in a mixed cluster")
+        node.terminate()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"])
+        cluster.wait_ready()
+        expect(node is not first or ask(first, "FT.CREATE", "mixed", "SCHEMA", "w", "TEXT") == b"OK", "FT.CREATE in a mixed cluster")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    for change in changes + ["FT.CREATE new SCHEMA w TEXT"]:
+        expect(not isinstance(ask(first, *change.split()), Error), change + " at the new level")
+    write_and_find("Əli stone", ["old", "alias", "new"])
+    write_and_find("əli", ["new"])
+    write_and_find("əli", ["old", "alias"], 0)
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -242,6 +275,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_machines", lambda workspace, _: machines(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
     runner.finish()
 
 

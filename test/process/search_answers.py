@@ -12,10 +12,10 @@ RESHAPES = ("split", "split", "merge", "move", "merge", "transfer")
 BATCH = 60
 
 
-def ask_batch(client, documents, scope, count):
+def ask_batch(client, documents, scope, count, kinds=(Aggregation, Search, Search, Search)):
     """Returns how many of the queries had hits."""
     chance = documents.chance
-    questions = [(Aggregation if chance.random() < 0.25 else Search)(documents, scope != "global") for _ in range(count)]
+    questions = [chance.choice(kinds)(documents, scope != "global") for _ in range(count)]
     commands = [[question.command, scope, *question.words, *(["BYSCAN"] if chance.random() < 0.05 else [])] for question in questions]
     for question, command, reply in zip(questions, commands, client.pipeline(commands)):
         if isinstance(reply, Error) or not question.agrees(reply):

@@ -7,6 +7,7 @@ import math
 import re
 import sqlite3
 import statistics
+import struct
 
 from search_cluster import hits_of, hset, rows_of
 
@@ -85,6 +86,7 @@ def first_value(rows):
 
 class Documents:
     """The hashes under the prefix, and their tables."""
+    returned = ["color", "note", "qty", "AS", "pieces"]
 
     def __init__(self, chance, count):
         self.chance, self.hashes = chance, {}
@@ -111,6 +113,13 @@ class Documents:
                  "title": self.sentence(3), "body": self.sentence(12), "note": pick(["short", "long " * 20])}
         return {name: value for name, value in drawn.items() if chance.random() < share} or {"note": "alone"}
 
+    def passes_filter(self, key, fields):
+        return True
+
+    def content(self, fields):
+        """What FT.SEARCH shows of a document without RETURN."""
+        return fields
+
     def put(self, key, fields):
         self.db.execute("DELETE FROM doc WHERE __key = ?", (key,))
         self.db.execute("DELETE FROM term WHERE key = ?", (key,))
@@ -118,6 +127,8 @@ class Documents:
         if not fields:
             return
         self.hashes[key] = fields
+        if not self.passes_filter(key, fields):
+            return
         try:
             numbers = [float(fields[name]) if name in fields else None for name in ("price", "qty", "weight")]
             point = [float(part) for part in fields["place"].split(",")] if "place" in fields else [None, None]
@@ -151,10 +162,69 @@ class Documents:
     def counts(self):
         """(indexed, left out)."""
         indexed = self.ask("SELECT count(*) FROM doc")[0][0]
-        return indexed, len(self.hashes) - indexed
+        return indexed, sum(self.passes_filter(*one) for one in self.hashes.items()) - indexed
 
     def tags(self, field):
         return [term for term, in self.ask("SELECT DISTINCT term FROM term WHERE field = '%s' ORDER BY term" % field)]
+
+
+class FilteredDocuments(Documents):
+    """Hashes with a vector, in an index with a FILTER."""
+    on, filter = "HASH", "!(@weight > 40) && !startswith(@__key, 'd:é1')"
+    schema = PLAIN_SCHEMA + " vec VECTOR FLAT 6 TYPE FLOAT32 DIM 3 DISTANCE_METRIC L2"
+    text_schema = TEXT_SCHEMA
+
+    def vector(self):
+        """The bytes of these numbers are ASCII, so a blob is text too. Their distances are exact, and often equal."""
+        return struct.pack("<3f", *self.chance.choices([0, 0.5, 0.75, 2, 2.5, 3, 8, 10], k=3)).decode()
+
+    def fields(self, share):
+        return {**super().fields(share), **({"vec": self.vector()} if self.chance.random() < share else {})}
+
+    def passes_filter(self, key, fields):
+        return float(fields.get("weight", 0)) <= 40 and not key.startswith("d:é1")
+
+
+class JsonDocuments(FilteredDocuments):
+    """The same values as JSON documents. Some are so large that they have several rows."""
+    on, returned = "JSON", ["color", "$.note", "AS", "note", "qty", "AS", "pieces"]
+    schema = ("$.color AS color TAG SORTABLE INDEXMISSING $.tags[*] AS tags TAG INDEXEMPTY INDEXMISSING $..code AS code TAG CASESENSITIVE "
+              '$["price"] AS cost NUMERIC SORTABLE INDEXMISSING $.qty AS qty NUMERIC $.weight AS weight NUMERIC '
+              "$.place AS place GEO INDEXMISSING $.vec AS vec VECTOR HNSW 8 TYPE FLOAT64 DIM 3 DISTANCE_METRIC L2 M 16")
+    text_schema = " $.title AS title TEXT SORTABLE INDEXMISSING $.body AS body TEXT"
+
+    def fields(self, share):
+        fields = {name: value for name, value in super().fields(share).items() if "inf" not in value or name != "price"}
+        if self.chance.random() < 0.15:
+            fields["body"] = " ".join(self.sentence(12) for _ in range(150))
+        return fields or {"note": "alone"}
+
+    @staticmethod
+    def value(name, text):
+        if name == "tags":
+            return text.split(";")
+        if name == "vec":
+            return list(struct.unpack("<3f", text.encode()))
+        return float(text) if name in ("price", "weight") else int(text) if name == "qty" and text != "many" else text
+
+    def content(self, fields):
+        return {"$": {name: self.value(name, text) for name, text in fields.items()}}
+
+    def change(self, key):
+        """Gives the change of the hash as commands on the document."""
+        def text(value):
+            return json.dumps(value, ensure_ascii=False)
+        *first, (command, _, *words) = super().change(key)
+        if command == "HDEL" and key not in self.hashes:
+            return [["JSON.DEL", key]]
+        if command == "HDEL":
+            return [self.chance.choice([["JSON.DEL", key, "$." + name], ["JSON.MERGE", key, "$", text({name: None})]]) for name in words]
+        if command != "HSET":
+            return [[command, key, *words]]
+        values = {name: self.value(name, value) for name, value in zip(words[::2], words[1::2])}
+        if first:
+            return first + [["JSON.SET", key, "$", text(values)]]
+        return self.chance.choice([[["JSON.MERGE", key, "$", text(values)]], [["JSON.SET", key, "$." + name, text(values[name])] for name in values]])
 
 
 def quoted(value):
@@ -302,18 +372,55 @@ class Search:
         if not self.content:
             options.append("NOCONTENT")
         elif chance.random() < 0.5:
-            options += ["RETURN", 5, "color", "note", "qty", "AS", "pieces"]
+            options += ["RETURN", len(documents.returned), *documents.returned]
             self.returned = {"color": "color", "note": "note", "qty": "pieces"}
         self.command, self.words = "FT.SEARCH", [clause.query, *options, *query.options()]
         self.sql = "SELECT __key FROM doc WHERE %s ORDER BY %s" % (where, order)
         keys = [key for key, in documents.ask(self.sql)]
-        self.wanted = len(keys), [(key, self.shown(documents.hashes[key])) if self.content else key for key in keys[offset:offset + count]]
+        self.wanted = len(keys), [(key, self.shown(documents, key)) if self.content else key for key in keys[offset:offset + count]]
 
-    def shown(self, fields):
-        return fields if self.returned is None else {shown: fields[name] for name, shown in self.returned.items() if name in fields}
+    def shown(self, documents, key):
+        fields = documents.hashes[key]
+        return documents.content(fields) if self.returned is None else {shown: fields[name] for name, shown in self.returned.items() if name in fields}
 
     def agrees(self, reply):
-        return hits_of(reply, self.content) == self.wanted
+        total, hits = hits_of(reply, self.content)
+        if self.content:
+            hits = [(key, {name: json.loads(value) if name == "$" else value for name, value in fields.items()}) for key, fields in hits]
+        return (total, hits) == self.wanted
+
+
+class Nearest:
+    """KNN or VECTOR_RANGE behind a random filter, in FT.SEARCH or FT.AGGREGATE. The answer is the total, and keys with distances."""
+
+    def __init__(self, documents, with_text):
+        chance, query = documents.chance, Query(documents, with_text)
+        clause, point = query.draw(), struct.unpack("<3f", documents.vector().encode())
+        query.parameters += ["point", struct.pack("<3d" if documents.on == "JSON" else "<3f", *point)]
+        self.sql = "SELECT __key FROM doc WHERE " + clause.sql
+        vectors = {key: documents.hashes[key].get("vec") for key, in documents.ask(self.sql)}
+        hits = sorted((sum((a - b) ** 2 for a, b in zip(point, struct.unpack("<3f", vector.encode()))), key.encode())
+                      for key, vector in vectors.items() if vector)
+        if chance.random() < 0.6:
+            k = chance.choice([0, 1, 3, 10, 40, 1000])
+            text, hits = "(%s)=>[KNN %s @vec $point AS far]" % (clause.query, query.literal(str(k))), hits[:k]
+        else:
+            radius = chance.choice([0, 4, 30.25, 100])
+            text = "(%s) @vec:[VECTOR_RANGE %s $point]=>{$YIELD_DISTANCE_AS: far}" % (clause.query, query.literal(str(radius)))
+            hits = [hit for hit in hits if hit[0] <= radius]
+        offset, count = chance.choice([(0, 1000), (0, 5), (2, 7)])
+        self.command, options = chance.choice([("FT.SEARCH", ["SORTBY", "far", "RETURN", 1, "far"]),
+                                               ("FT.AGGREGATE", ["LOAD", 1, "@__key", "SORTBY", 1, "@far"])])
+        self.words = [text, *options, "LIMIT", offset, count, *query.options()]
+        self.wanted = len(hits), [(distance, key.decode()) for distance, key in hits[offset:offset + count]]
+
+    def agrees(self, reply):
+        if self.command == "FT.SEARCH":
+            total, hits = hits_of(reply)
+        else:
+            total, rows = rows_of(reply)
+            hits = [(row["__key"], row) for row in rows]
+        return (total, [(float(fields["far"]), key) for key, fields in hits]) == self.wanted
 
 
 class Aggregation:

@@ -32,6 +32,8 @@ UNNAMED = [["TS.MRANGE", "-", "+", "WITHLABELS", "FILTER", "kind=s"], ["TS.MREVR
            ["CAIRN.RANGE", "-", "+", "WITHVALUES"], ["CAIRN.RANGE", "s:{a}", "s:{a}z", "WITHVALUES"],
            ["SORT", "own:{a}", "BY", "nosort", "GET", "s:{a}*"], ["SORT_RO", "own:{a}", "BY", "s:{a}*", "ALPHA"],
            ["FT.CREATE", "other", "PREFIX", 1, "s:", "SCHEMA", "tag", "TAG"], ["FT.CREATE", "other", "SCHEMA", "tag", "TAG"],
+           ["FT.ALTER", "index", "SCHEMA", "ADD", "m", "TAG"], ["FT.ALIASADD", "other", "index"], ["FT.ALIASUPDATE", "alias", "index"],
+           ["FT.ALIASDEL", "alias"], ["FT.SEARCH", "alias", "*"], ["FT.CURSOR", "READ", "index", 1],
            ["FT.DROPINDEX", "index", "DD"], ["FT.DROP", "index"]]
 EVERYBODY = ("auth", "hello", "quit", "reset")
 CARRIERS = ("multi", "exec", "eval", "fcall", "cairn.with", "cairn.once", "cairn.trace")
@@ -57,6 +59,7 @@ class Stage:
         self.admin("FUNCTION", "LOAD", "REPLACE", LIBRARY), self.admin("SCRIPT", "LOAD", CALL)
         self.fill()
         self.admin("FT.CREATE", "index", "PREFIX", 1, "s:", "SCHEMA", "tag", "TAG")
+        self.admin("FT.ALIASADD", "alias", "index")
 
     def fill(self):
         words = [["DEL", "own:{a}"], ["RPUSH", "own:{a}", "string"]]

@@ -1,4 +1,4 @@
-// node node_om.js PORT: Redis OM with hashes, on the release of node-redis that it brings along.
+// node node_om.js PORT HASH|JSON: Redis OM, on the release of node-redis that it brings along.
 const assert = require('node:assert/strict');
 const home = process.env.CAIRN_NODE_MODULES + '/redis-om';
 const {EntityId, Repository, Schema} = require(home);
@@ -17,7 +17,8 @@ const LODGES = {
 
 async function main() {
   const client = await redis.createClient({url: 'redis://127.0.0.1:' + process.argv[2]}).connect();
-  const repository = fields => new Repository(new Schema('lodge', fields, {dataStructure: 'HASH'}), client);
+  const settings = process.argv[3] === 'HASH' ? {dataStructure: 'HASH'} : undefined;  // JSON is its default.
+  const repository = fields => new Repository(new Schema('lodge', fields, settings), client);
   const lodges = repository(FIELDS), where = field => lodges.search().where(field);
   const finds = async (search, ids) => assert.equal((await search.return.all()).map(lodge => lodge[EntityId]).join(''), ids, search.query);
   await repository({name: FIELDS.name}).createIndex();

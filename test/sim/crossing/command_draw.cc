@@ -121,6 +121,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"timeseries", "filter", "l0=a|l0=(a,b)|l0=(a,b)|l1!=b"},
     {"search", "index", kIndexName},
     {"FT.TAGVALS", "field", "a|b"},
+    {"search", "alias", "first|second"},
     {"", "member", kMembers},
     {"sorted-set", "string", "-|+|[a|(c|[b"},
     {"sorted-set", "double", "0|1|2.5|-inf|+inf|3"},
@@ -268,13 +269,17 @@ Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) 
     words.insert(words.end(), {program, "1", used, "0", "2", std::string(pick("GET|INCR|STRLEN")), used});
     return Command(std::move(words));
   }
-  if (spec.group == "search" && spec.arity < -2 && spec.name != "FT.CREATE") {
+  if (spec.name == "FT.ALTER")
+    return Command({"FT.ALTER", std::string(kIndexName), "SCHEMA", "ADD", std::string(pick("c|d")), "TAG"});
+  if (spec.group == "search" && spec.arity < -2 && spec.name != "FT.CREATE" && spec.name != "FT.CURSOR") {
     const std::string query(pick("*|@a:{0}|@a:{1}|@b:{1} @n:[0 5]|ismissing(@a)|-@b:{abc}|@n:[2 2]|@c:{x}"));
     words.emplace_back(kIndexName);
     if (spec.name == "FT.PROFILE") words.insert(words.end(), {"SEARCH", "QUERY"});
     words.push_back(query);
     const bool groups = spec.name == "FT.AGGREGATE";
     if (groups) words.insert(words.end(), {"GROUPBY", "1", "@a", "REDUCE", "COUNT", "0"});
+    // All groups fit the first reply, so both clusters answer the cursor 0.
+    if (groups && random_.chance(0.3)) words.emplace_back("WITHCURSOR");
     if (!groups) words.insert(words.end(), {"RETURN", "2", "a", "n"});
     return Command(std::move(words));
   }

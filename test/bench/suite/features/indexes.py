@@ -1,10 +1,12 @@
 """What secondary indexes cost, on three nodes."""
+import functools
 import time
+from typing import Any
 
 from cluster import expect, wait_for
 from connection_sections import LoadTool
 
-from ..clients import R, ask, pipe
+from ..clients import R, ask, pipe, seconds
 from ..loads import BILLION, Load
 from ..results import Cell, Figures
 from ..run import Run
@@ -14,6 +16,7 @@ SCOPES = {"local": (), "global": ("SCOPE", "GLOBAL"), "async": ("SCOPE", "GLOBAL
 GET = Load("GET", f"GET plain:{R}", may_miss=True)
 NOTE = "x" * 40
 HITS = 10
+DIMENSIONS, VECTOR_QUERIES = 384, 5
 
 
 def fill(port: int, prefix: str, count: int) -> None:
@@ -85,3 +88,52 @@ def indexes(run: Run) -> None:
     local_indexes(run)
     run.servers.end_servers()
     scopes(run)
+
+
+def json_indexes(run: Run) -> None:
+    """indexed writes and queries of JSON documents beside those of hashes"""
+    def document(mail: str, team: str, age: object) -> str:
+        return f'{{"mail":"{mail}","team":"{team}","age":{age},"name":"Ada","note":"{NOTE}"}}'
+    target, count = run.servers.cairn(3, {"cluster.balance": False})[0], run.options.keys
+    fill(target.port, "hash", count)
+    pipe(target.port, (["JSON.SET", f"json:{n:012}", "$", document(f"{n:012}", f"{n // HITS:012}", n % 90)] for n in range(count)))
+    create(target.port, "hash")
+    ask(target.port, *"FT.CREATE json ON JSON PREFIX 1 json: SCHEMA $.mail AS mail TAG $.team AS team TAG $.age AS age NUMERIC".split())
+    for name in ("json", "hash"):
+        await_index(target.port, name)
+    run.race(f"query with {HITS} hits", [(target, Load(name, f"FT.SEARCH {name} @team:{{{R}}}", keys=count // HITS)) for name in ("json", "hash")])
+    # A number of JSON cannot begin with the zeros of the load's numbers.
+    writes = {"json": f"JSON.SET json:{R} $ '{document(R, R, '1' + R)}'", "hash": f"HSET hash:{R} mail {R} team {R} age 1{R} name Ada note {NOTE}"}
+    run.race("write of three indexed fields", [(target, Load(name, command, keys=BILLION)) for name, command in writes.items()])
+
+
+def vectors(run: Run) -> None:
+    """exact KNN: its hits beside those of NumPy, and its time beside a scan that reads the same field"""
+    import numpy  # Only this section needs it.
+
+    def nearest(metric: str, point: Any) -> list[bytes]:
+        query = ("FT.SEARCH", metric, f"*=>[KNN {HITS} @v $point]", "NOCONTENT", "PARAMS", 2, "point", point.tobytes())
+        return list(ask(port, *query)[1:])
+
+    def nearest_by_numpy(metric: str, point: Any) -> list[bytes]:
+        rows, point = stored.astype(numpy.float64), point.astype(numpy.float64)
+        norms = numpy.linalg.norm(rows, axis=1) * numpy.linalg.norm(point)
+        distances = {"L2": ((rows - point) ** 2).sum(axis=1), "IP": 1 - rows @ point, "COSINE": 1 - rows @ point / norms}[metric]
+        return [b"v:%d" % n for n in numpy.argsort(distances)[:HITS]]
+
+    def knn(metric: str) -> Figures:
+        return {"seconds": sum(seconds(nearest, metric, point) for point in points) / len(points)}
+
+    def scan(metric: str) -> Figures:
+        """Every hit is checked against the schema, so the count reads each vector. It copies and sends none."""
+        return {"seconds": sum(seconds(ask, port, "FT.SEARCH", metric, "*", "BYSCAN", "LIMIT", 0, 0) for _ in points) / len(points)}
+    port, chance = run.servers.cairn(3, {"cluster.balance": False})[0].port, numpy.random.default_rng(1)
+    stored, points = (chance.standard_normal((count, DIMENSIONS), dtype=numpy.float32) for count in (run.options.keys, VECTOR_QUERIES))
+    pipe(port, (["HSET", f"v:{n}", "v", vector.tobytes()] for n, vector in enumerate(stored)))
+    for metric in ("L2", "IP", "COSINE"):
+        ask(port, "FT.CREATE", metric, "SCHEMA", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", DIMENSIONS, "DISTANCE_METRIC", metric)
+        await_index(port, metric)
+        equal = sum(nearest(metric, point) == nearest_by_numpy(metric, point) for point in points)
+        expect(equal == len(points), f"{metric}: only {equal} of {len(points)} queries have the hits of NumPy")
+        run.record(f"{metric}: hits beside NumPy's", {"equal_queries": equal, "queries": len(points)})
+        run.compare(f"{metric}: KNN beside reading the field", {"KNN": functools.partial(knn, metric), "BYSCAN": functools.partial(scan, metric)})

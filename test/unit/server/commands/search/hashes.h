@@ -4,10 +4,13 @@
 #include <algorithm>
 #include <map>
 
+#include "server/commands/json/text_parser.h"
+#include "server/commands/search/json_access.h"
 #include "server/commands/search/query/search_request.h"
 
 namespace cairn::server::search {
 
+// It is a JSON document too, if `json` has one.
 struct TestHash final : Document {
   using Fields = std::map<std::string, std::string, std::less<>>;
   TestHash(std::string name, Fields fields) : name(std::move(name)), fields(std::move(fields)) {}
@@ -21,9 +24,22 @@ struct TestHash final : Document {
     ++visits;
     for (const auto& [field, value] : fields) visit(field, value);
   }
+  std::string walk_json(const JsonWalk& walk) override {
+    WorkBudget work;
+    json::Source source(work);
+    if (json) walk({source, json->value()});
+    return source.error();
+  }
+
+  static TestHash of_json(std::string name, std::string_view text) {
+    TestHash document(std::move(name), {});
+    if (Result<json::Parsed> parsed = json::parse_text(text)) document.json = std::move(*parsed);
+    return document;
+  }
 
   std::string name;
   Fields fields;
+  std::optional<json::Parsed> json;
   int visits = 0;
 };
 

@@ -95,9 +95,9 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
          !is_unique(index, piece_term(1, "x"))));
 
   for (const auto& [words, message] :
-       Cases{{"ON JSON SCHEMA a TAG", "ERR Cairn does not support ON JSON"},
+       Cases{{"ON XML SCHEMA a TAG", "ERR unknown argument 'XML'"},
              {"TEMPORARY 5 SCHEMA a TAG", "ERR Cairn does not support TEMPORARY"},
-             {"SCHEMA a TAG v VECTOR FLAT", "ERR Cairn does not support VECTOR fields"},
+             {"SCHEMA a TAG v GEOSHAPE", "ERR Cairn does not support GEOSHAPE fields"},
              {"SCHEMA a TEXT PHONETIC dm:en", "ERR Cairn does not support PHONETIC"},
              {"SCHEMA a TAG b AS a GEO", "Duplicate field in schema - 'a'"},
              {"SCOPE GLOBAL ASYNC SCHEMA a TAG UNIQUE", "ERR UNIQUE needs SCOPE GLOBAL without ASYNC"},
@@ -114,14 +114,14 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
 TEST_CASE("FT.INFO has the shapes that clients read") {
   const Definition index = created("SCHEMA a AS b TAG SORTABLE").value();
   const IndexFigures figures{.documents = 3, .share_built = 0.5};
-  CHECK(shown_whole(info_reply(index, figures, 3)) ==
-        "{index_name i index_options [] index_definition {key_type HASH prefixes [] default_score 1} attributes "
-        "[{identifier a "
-        "attribute b type TAG SEPARATOR , flags [SORTABLE]}] num_docs 3 hash_indexing_failures 0 indexing 1 "
-        "percent_indexed 0.5 "
-        "Index Errors {indexing failures 0 last indexing error N/A last indexing error key N/A background indexing "
-        "status OK} "
-        "scope LOCAL lag_ms 0}");
+  const std::string info = shown_whole(info_reply(index, figures, 3));
+  CHECK(info.starts_with(
+      "{index_name i index_options [] index_definition {key_type HASH prefixes [] default_score 1} attributes "
+      "[{identifier a attribute b type TAG SEPARATOR , flags [SORTABLE]}] num_docs 3 max_doc_id 0 "));
+  CHECK(info.contains(" hash_indexing_failures 0 indexing 1 percent_indexed 0.5 gc_stats {"));
+  CHECK(info.ends_with(
+      "Index Errors {indexing failures 0 last indexing error N/A last indexing error key N/A background indexing "
+      "status OK} scope LOCAL lag_ms 0 aliases [] vector_search exact}"));
   CHECK(shown_whole(info_reply(index, figures, 2))
             .contains("attributes [[identifier a attribute b type TAG SEPARATOR , SORTABLE]]"));
 }
@@ -136,8 +136,64 @@ TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
   CHECK(piece_term(0, repeated_text("a", 1'000'000)).substr(255) ==
         "a\xcd\xc7\x6e\x5c\x99\x14\xfb\x92\x81\xa1\xc7\xe2\x84\xd7\x3e\x67");
   std::string text = "AZ ÀÞ× ŁŸŽİ ΆΣς ЁЯ Ệ \xC3 \xE1\xB8";
-  fold_case(text);
+  fold_case(text, CaseFolding::kFixedTable);
   CHECK(text == "az àþ× łÿžİ άσσ ёя ệ \xC3 \xE1\xB8");
+}
+
+TEST_CASE_METHOD(Shop, "an index keeps the way to fold case with which it was made") {
+  const Definition old = created("STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT").value();
+  const Definition present =
+      parse_definition(split_at("FT.CREATE i STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT", ' '),
+                       CaseFolding::kUnicode)
+          .value();
+  CHECK((!old.needs_documents_level() && Definition::decode(old.encode())->folding == CaseFolding::kFixedTable));
+  CHECK((present.needs_documents_level() && Definition::decode(present.encode())->folding == CaseFolding::kUnicode));
+  hashes = {{"a", {{"t", "ȺẞXἈς\xFF"}, {"w", "əli ƘASA"}}}};
+  CHECK(terms_of(old, hashes[0]).terms == std::vector{"\0\1Ⱥẞ"s, "\0\1Ἀσ\xFF"s, "\1\1Ƙasa"s, "\1\1əli"s});
+  CHECK(terms_of(present, hashes[0]).terms == std::vector{"\0\1ἀσ\xFF"s, "\0\1ⱥß"s, "\1\1ƙasa"s});
+  index = old;
+  expect("SEARCH", ";NOCONTENT", {{"@t:{Ⱥẞ} ƘASA", "[1 a]"}, {"ƙasa", "[0]"}});
+  index = present;
+  expect("SEARCH", ";NOCONTENT", {{"@t:{Ⱥẞ} ƘASA", "[1 a]"}, {"@t:{ⱥß} ƙas* Əli", "[1 a]"}});
+}
+
+TEST_CASE_METHOD(Shop, "a backslash in a tag escapes only punctuation and blanks") {
+  hashes = {{"with", {{"tags", R"(CORP\anna)"}}}, {"without", {{"tags", "CORPanna,a_b c"}}}};
+  expect("SEARCH", ";NOCONTENT",
+         {{R"(@t:{CORP\anna})", "[1 with]"},
+          {R"(@t:{"CORP\anna"})", "[1 with]"},
+          {R"(@t:{CORP\\anna})", "[1 with]"},
+          {R"(@t:{a\_b\ c})", "[1 without]"}});
+}
+
+TEST_CASE_METHOD(Shop, "DIALECT 1 binds operators in its own order") {
+  hashes = {{"a", {{"w", "red wine"}, {"v", "dry"}, {"n", "1"}}},
+            {"b", {{"w", "red carpet"}, {"v", "wine"}, {"n", "2"}}},
+            {"c", {{"w", "white wine"}, {"n", "3"}}}};
+  const std::tuple<std::string, std::string_view, std::string_view> cases[] = {
+      {"@w:red wine", "[1 a]", "[2 a b]"},
+      {"@w:white | wine", "[2 a c]", "[3 a b c]"},
+      {"-red wine", "[1 c]", "[1 c]"},
+      {"-dry red", "[2 b c]", "[1 b]"},
+      {"@n:[1 1] @n:[1 2] | @n:[3 3]", "[1 a]", "[2 a c]"},
+      {"red carpet | white wine", "[2 b c]", "[2 b c]"},
+      {"@w:red wi* @n:[2 2]", "[1 b]", "[1 b]"}};
+  for (const auto& [query, first, second] : cases) {
+    expect("SEARCH", ";NOCONTENT", {{query + ";DIALECT;1", first}, {query + ";DIALECT;2", second}, {query, second}});
+  }
+  CHECK(ask("SEARCH", "@w:red | @v:dry;DIALECT;1").starts_with("ERR Cairn does not support a TEXT field within"));
+}
+
+TEST_CASE("a definition with JSON, a filter and a vector is stored as it was") {
+  const Definition index =
+      created("ON JSON FILTER @a!='x' SCHEMA $.a AS a TAG $.v VECTOR HNSW 6 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP")
+          .value();
+  CHECK(index.encode() == "\2\0\0\0\0\1i\0\0\0\2\3$.a\1a\0,\x80\3$.v\3$.v\4,\0\3\0\0\0\x08\1\1\1\0\7@a!='x'"s);
+  const std::optional<Definition> stored = Definition::decode(index.encode());
+  REQUIRE(stored == index);
+  CHECK((stored->filter != nullptr && stored->fields[1].path != nullptr));
+  for (size_t bytes = 0; bytes < index.encode().size(); ++bytes)
+    REQUIRE(!Definition::decode(index.encode().substr(0, bytes)));
 }
 
 TEST_CASE_METHOD(Shop, "a query leaves out the documents that the index does") {
@@ -289,14 +345,14 @@ TEST_CASE_METHOD(Shop, "questions beyond the language or its limits are refused"
           {"ismissing(@n)", "ERR the field 'n' needs INDEXMISSING for ismissing()"},
           {"$p", "ERR no such parameter 'p'"},
           {"*;FILTER;n;1", "ERR an argument is missing behind '1'"},
-          {"*=>[KNN 3 @v $b]", "ERR Cairn does not support KNN"},
+          {"*=>[KNN 3 @v $b]", "ERR the field 'v' is not a VECTOR field"},
           {"%fox%", "ERR Cairn does not support fuzzy matching (%word%)"},
           {"*;withscores", "ERR Cairn does not support WITHSCORES"},
           {"*;LIMIT;1;1000000", "ERR more than 1000000 rows up to the end of a LIMIT"},
           {repeated_text("(-", 30'000), "ERR more than 128 levels in the query"},
           {repeated_text("x ", 2049), "ERR more than 4096 clauses in the query"}});
   expect("AGGREGATE", "",
-         {{"*;WITHCURSOR", "ERR Cairn does not support WITHCURSOR"},
+         {{"*;WITHSCHEMA", "ERR Cairn does not support WITHSCHEMA"},
           {"*;FILTER;@other", "ERR the property 'other' is neither loaded nor in the schema"},
           {"*;GROUPBY;1;@t;SORTBY;1;@n", "ERR the property 'n' is not in the groups"},
           {"*;APPLY;abs(1, 2)", "ERR wrong number of arguments for 'abs'"},
