@@ -25,8 +25,8 @@ inline constexpr uint32_t kEvictionLevel = 16;
 inline constexpr uint32_t kTraceLevel = 17;  // Frames between nodes may name the trace of a command.
 // Nodes report their machines, and their records keep them. The rules of a user may name SENTINEL.
 inline constexpr uint32_t kMachinesLevel = 18;
-// Nodes send their reports only where they are needed.
-inline constexpr uint32_t kManyNodesLevel = 19;
+inline constexpr uint32_t kManyNodesLevel = 19;  // Idle nodes of a large cluster send fewer heartbeats and reports.
+inline constexpr uint32_t kUncountedIndexesLevel = 19;  // The indexes of a stream's pending entries keep no counts.
 // JSON documents, Bloom filters, and indexes with the options that docs/operating/upgrading.md lists.
 inline constexpr uint32_t kDocumentsLevel = 20;
 inline constexpr uint32_t kBuildLevel = kDocumentsLevel;

@@ -127,7 +127,7 @@ IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pe
   const std::string name = index_prefix(consumer);
   // No command asks for the rank of a pending id, but older builds check the counts.
   CountedTree::Shape shape = pending.index;
-  shape.counted = shape.counted && rows_.call().ctx.rows.level < kManyNodesLevel;
+  shape.counted = shape.counted && rows_.call().ctx.rows.level < kUncountedIndexesLevel;
   return changed_indexes_.try_emplace(name, rows_, name, shape).first->second;
 }
 

@@ -55,7 +55,8 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   upgraded.sink.rows.cold = true;
   SeededRandom random(pending);
   for (int step = 0; step < 600; ++step) {
-    const uint32_t level = step < 300 ? kCostsLevel : kManyNodesLevel;  // The second drops the counts of indexes.
+    const uint32_t level =
+        step < 300 ? kCostsLevel : kUncountedIndexesLevel;              // The second drops the counts of indexes.
     upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
     upgraded.sink.rows.cool();
     upgraded.sink.rows.now = ++older.sink.rows.now;
