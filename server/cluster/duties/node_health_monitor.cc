@@ -199,10 +199,11 @@ void NodeHealthMonitor::tell(Instant now) {
   }
 }
 
-// Every node needs about one report a second, because it compares its clock with those of the last seconds.
+// ClusterWallClock counts a report for five seconds. With rarer ones, the busy nodes alone would vote on the time.
 uint64_t NodeHealthMonitor::rest_rounds() const {
   const uint32_t rounds = state_.rest_rounds();
-  return rounds == 1 ? 1 : std::min<uint64_t>(rounds, state_.directory.nodes().size() - 1);
+  constexpr uint64_t kReportRoundsMax = 4;
+  return rounds == 1 ? 1 : std::min<uint64_t>({rounds, kReportRoundsMax, state_.directory.nodes().size() - 1});
 }
 
 Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds() * kReportEvery; }
@@ -210,7 +211,9 @@ Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds
 // True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
 bool NodeHealthMonitor::repeats_itself(Instant now) {
   if (rest_rounds() == 1) return false;
-  std::pair gist(own_, hearings_);
+  uint64_t heard = hearings_ << 32;  // A cut between two peers is news too, because they need this node as a witness.
+  for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
+  std::pair gist(own_, heard);
   gist.first.wall_ms = 0;
   if (own_.facts) gist.first.facts = NodeFacts{.version = {}, .users = own_.facts->users};
   const bool serves = own_.facts && own_.facts->commands_per_s != 0;

@@ -86,6 +86,8 @@ void ClusterPubSub::tick(Instant now) {
   const uint32_t rest_rounds = node_.rest_rounds();
   const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
   for (auto& [node, peer] : peers_) {
+    // A stream to a node out of reach does not rest, so that the node sees a gap and tells of its listeners again.
+    if (may_rest && relay_.hop_to(node).value == 0) peer.news_at = now;
     const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
     if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
     if (may_rest && relay_.hop_to(node).value != 0) peer.heard_at = now;

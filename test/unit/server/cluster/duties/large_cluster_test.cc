@@ -81,3 +81,13 @@ TEST_CASE_METHOD(RestingNodes, "streams of notices do not rest while a client ca
   h.run_for(kSecond);
   CHECK(outsider->take().contains("invalidate"));
 }
+
+TEST_CASE_METHOD(RestingNodes, "a subscriber gets messages again soon after its node was out of reach", "[resting]") {
+  REQUIRE(ask(*outsider, "SUBSCRIBE c").contains("subscribe"));
+  h.run_for(5 * kSecond);
+  for (const auto& [address, node] : h.nodes) h.cut.insert({outsider->options.addresses.peer, address});
+  h.run_for(4 * kSecond);
+  h.cut.clear();
+  h.run_for(2500 * kMillisecond);
+  CHECK(ask(*leader, "PUBLISH c m") == ":1\r\n");
+}
