@@ -107,6 +107,8 @@ def aliases(shared):
     for command in ("FT.SEARCH live *", "FT.ALIASADD mine secret", "FT.ALIASUPDATE live own", "FT.ALIASDEL live", "FT.ALTER live SCHEMA ADD u TAG",
                     "FT.CURSOR READ secret %d" % cursor, "FT.CURSOR DEL live %d" % cursor):
         refused(user, "^NOPERM", *command.split())
+    # This stop word fits a definition only when it is folded by Unicode.
+    refused(user, "^NOPERM", "FT.CREATE", "sly", "PREFIX", 1, "secret:", "STOPWORDS", 1, "\u212a" * 6000, "SCHEMA", "t", "TAG")
     refused(user, "^Cursor not found", "FT.CURSOR", "READ", "own", cursor)
     client.must("FT.CURSOR", "DEL", "live", cursor)
     user.must("FT.ALIASADD", "mine", "own")

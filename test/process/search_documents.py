@@ -92,6 +92,13 @@ def json_rules(shared):
     equal(rows_of(client.must("FT.AGGREGATE", "j", "@t:{x}", "LOAD", 4, "t", "$.in.n", "AS", "m", "APPLY", "@m + @n", "AS", "sum", "DIALECT", 3))[1],
           [{"t": '["x"]', "m": "2.5", "n": "5", "sum": "7.5"}], "LOAD")
 
+    keyspace.write([[["JSON.SET", "ranked:%d" % rank, "$", json.dumps({"rank": rank, "on": rank > 9})]] for rank in (100, 9, 10)])
+    client.must(*"FT.CREATE on ON JSON PREFIX 1 ranked: FILTER @on SCHEMA $.on AS on TAG".split())
+    client.finds("on", "*", ["ranked:10", "ranked:100"])
+    client.must("JSON.TOGGLE", "ranked:9", "$.on")
+    equal([row["rank"] for row in rows_of(client.must(*"FT.AGGREGATE on * LOAD 3 $.rank AS rank SORTBY 2 @rank ASC".split()))[1]], ["9", "10", "100"], "SORTBY")
+    client.must("FT.DROPINDEX", "on", "DD")
+
     # The large document takes many log entries. Each way to write it must bring its terms along.
     large = json.dumps({"filler": ["f" * 100] * 30_000, "t": "large", "mails": ["ada", "bob"]})
     client.must("JSON.SET", "large", "$", large)

@@ -124,7 +124,7 @@ void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
     return refuse(call, "ERR unknown argument " + cited(call.argv[is_known ? 3 : 2]));
   const bool deletes = has_option != older;
   const Request dropped{
-      .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
+      .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.lasting_id()};
   if (!deletes) return request(dropped, delivery(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
   auto question = search::SearchRequest::parse(index.definition, words);

@@ -48,7 +48,8 @@ class IndexGrant {
 
   Result<DirectoryChange> drop() {
     const auto goes = [&](const IndexRecord::Index& index) {
-      return request_.serial == 0 ? !index.definition.of_labels() : index.definition.id == request_.serial;
+      if (request_.serial == 0) return !index.definition.of_labels();
+      return index.lasting_id() == request_.serial || index.definition.id == request_.serial;
     };
     const auto first = std::ranges::find_if(record_.indexes, goes);
     if (first == record_.indexes.end()) return request_.serial == 0 ? nothing() : unknown();
@@ -99,6 +100,7 @@ class IndexGrant {
     if (index == nullptr) return Error{ErrorCode::kNotFound, "Unknown index name"};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
+    index->id_before_changes = index->lasting_id();
     if (index->percent == IndexRecord::kBuilt && std::ranges::any_of(index->definition.fields, &search::Field::unique))
       index->predecessor = std::move(index->definition);
     altered.id = ++record_.last_id;

@@ -33,8 +33,8 @@ indexing::Catalog IndexRecord::catalog() const {
 }
 
 std::string IndexRecord::encode() const {
-  const bool extended =
-      std::ranges::any_of(indexes, [](const Index& index) { return !index.aliases.empty() || index.predecessor; });
+  const bool extended = std::ranges::any_of(
+      indexes, [](const Index& index) { return !index.aliases.empty() || index.id_before_changes != 0; });
   std::string out;
   put_u8(out, extended ? kIndexRowVersionWithAliases : kIndexRowVersion);
   put_varint(out, version);
@@ -47,6 +47,7 @@ std::string IndexRecord::encode() const {
     put_varint(out, index.aliases.size());
     for (const std::string& alias : index.aliases) put_bytes(out, alias);
     put_bytes(out, index.predecessor ? index.predecessor->encode() : "");
+    put_varint(out, index.id_before_changes);
   }
   return out;
 }
@@ -65,6 +66,7 @@ std::optional<IndexRecord> IndexRecord::decode(std::string_view bytes) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) index.aliases.emplace_back(in.bytes());
     const std::string_view predecessor = in.bytes();
     index.predecessor = search::Definition::decode(predecessor);
+    index.id_before_changes = static_cast<uint32_t>(in.varint());
     if (!predecessor.empty() && !index.predecessor) return std::nullopt;
   }
   return in.ok() ? std::optional(std::move(record)) : std::nullopt;

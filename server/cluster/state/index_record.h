@@ -17,6 +17,10 @@ struct IndexRecord {
     // FT.ALTER builds the index anew under a new id. Until then the ranges also keep this earlier definition, if it has
     // a UNIQUE field, so that no duplicate can enter meanwhile.
     std::optional<search::Definition> predecessor = {};
+    uint32_t id_before_changes = 0;  // The id that the index had before its first FT.ALTER, or 0.
+
+    // A drop names this id, so that it meets its index in spite of an FT.ALTER.
+    uint32_t lasting_id() const { return id_before_changes != 0 ? id_before_changes : definition.id; }
   };
   uint64_t version = 0;  // The version of the catalog. It rises when an index is made, altered or dropped, or fails.
   uint32_t last_id = 0;

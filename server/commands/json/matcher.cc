@@ -26,6 +26,20 @@ uint64_t steps_to_compile(std::string_view pattern) {
   return steps;
 }
 
+using Patterns = std::map<std::string, std::shared_ptr<const RE2>, std::less<>>;
+constexpr size_t kPatternsKept = 16;
+
+// An index follows the same path for every document, so each thread keeps its last patterns. That changes no result.
+std::shared_ptr<const RE2> compiled_pattern(std::string_view pattern) {
+  thread_local Patterns kept;
+  if (const auto known = kept.find(pattern); known != kept.end()) return known->second;
+  RE2::Options options;
+  options.set_log_errors(false);
+  options.set_max_mem(int64_t{1} << 20);
+  if (kept.size() == kPatternsKept) kept.clear();
+  return kept[std::string(pattern)] = std::make_shared<RE2>(re2::StringPiece(pattern.data(), pattern.size()), options);
+}
+
 class Matcher {
  public:
   Matcher(Source& source, const Value& root) : source_(source), root_(root) {}
@@ -160,15 +174,11 @@ class Matcher {
   }
 
   const RE2* compile(std::string_view pattern) {
-    constexpr size_t kPatternsKept = 16;
     constexpr size_t kPatternBytesMax = 1024;
     if (const auto known = patterns_.find(pattern); known != patterns_.end()) return known->second.get();
     if (pattern.size() > kPatternBytesMax) source_.fail("ERR a pattern may have 1024 bytes");
     if (source_.stopped() || !source_.spend(steps_to_compile(pattern))) return nullptr;
-    RE2::Options options;
-    options.set_log_errors(false);
-    options.set_max_mem(int64_t{1} << 20);
-    auto compiled = std::make_unique<RE2>(re2::StringPiece(pattern.data(), pattern.size()), options);
+    std::shared_ptr<const RE2> compiled = compiled_pattern(pattern);
     if (!compiled->ok()) source_.fail("ERR the pattern " + cited(pattern) + " is invalid: " + cited(compiled->error()));
     if (!compiled->ok() || !source_.spend(kStepsOfInstruction * static_cast<uint64_t>(compiled->ProgramSize())))
       return nullptr;
@@ -179,7 +189,7 @@ class Matcher {
   Source& source_;
   const Value& root_;
   Place place_{0U};
-  std::map<std::string, std::unique_ptr<RE2>, std::less<>> patterns_;
+  Patterns patterns_;  // This search has paid for them.
 };
 
 }  // namespace

@@ -84,6 +84,8 @@ void Source::fail_as_corrupt() { fail(kCorruptRow); }
 
 void Source::allow_for(size_t bytes) { steps_max_ = std::min(steps_max_ + kStepsOfStoredByte * bytes, kStepsMax); }
 
+uint64_t Source::work_done() const { return (paid_steps_ + unpaid_steps_) / kStepsOfWorkUnit; }
+
 void Source::pay() {
   paid_steps_ += unpaid_steps_;
   if (paid_steps_ > steps_max_)

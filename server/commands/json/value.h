@@ -84,6 +84,7 @@ class Source {
   bool spend_on_bytes(size_t bytes) { return spend(1 + bytes / kBytesOfStep); }
   // The limit on the steps of a command grows with the bytes of its document and of its arguments.
   void allow_for(size_t bytes);
+  uint64_t work_done() const;  // Returns the steps so far, in units of the WorkBudget.
 
   std::optional<std::string_view> piece(uint64_t id);  // None: the piece is not in memory, or the walk has failed.
   // Returns all bytes of a string. `joined` holds them if the string is split.

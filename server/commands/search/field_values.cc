@@ -95,17 +95,20 @@ void FieldValues::read(Document& document, const Field& field) {
   if (!document.walk_json(std::ref(walk)).empty()) fault_ = " cannot be followed in the document";
 }
 
-Result<std::optional<std::string>> shown_at(Document& document, const JsonPath& path, bool all_matches) {
-  std::optional<std::string> shown;
+Result<Shown> shown_at(Document& document, const JsonPath& path, bool all_matches) {
+  Shown shown;
   const auto first = [&](const JsonRoot& root) {
     json::visit_matches(root.source, root.value, path.steps,
                         [&](const json::Value& value, const json::Place& /*place*/) {
-                          shown = shown_alone(root.source, value);
+                          shown.text = shown_alone(root.source, value);
+                          if (value.is_number()) shown.number = value.number();
+                          if (value.is_boolean()) shown.number = value.kind == json::Kind::kTrue ? 1 : 0;
                           return false;
                         });
+    shown.work = root.source.work_done();
   };
   const auto all = [&](const JsonRoot& root) {
-    json::Printer printer(root.source, shown.emplace());
+    json::Printer printer(root.source, shown.text.emplace());
     bool found = false;
     printer.begin(json::Kind::kArray);
     json::visit_matches(root.source, root.value, path.steps,
@@ -115,7 +118,8 @@ Result<std::optional<std::string>> shown_at(Document& document, const JsonPath& 
                           return found = true;
                         });
     printer.end(json::Kind::kArray);
-    if (!found) shown.reset();
+    if (!found) shown.text.reset();
+    shown.work = root.source.work_done();
   };
   std::string error = all_matches ? document.walk_json(std::ref(all)) : document.walk_json(std::ref(first));
   if (!error.empty()) return Error{ErrorCode::kInvalidArgument, std::move(error)};

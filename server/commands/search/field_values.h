@@ -40,7 +40,12 @@ class FieldValues {
 };
 
 // Returns what RETURN and LOAD show for a path: its first match, or with `all_matches` a JSON array of all of them.
-// None: the path has no match, or its first match is null.
-Result<std::optional<std::string>> shown_at(Document& document, const JsonPath& path, bool all_matches);
+// There is no text if the path has no match, or its first match is null.
+struct Shown {
+  std::optional<std::string> text;
+  std::optional<double> number;  // The first match alone is shown, and it is a number or a boolean.
+  uint64_t work = 0;             // The cost of the walk, in units of 0.1 us.
+};
+Result<Shown> shown_at(Document& document, const JsonPath& path, bool all_matches);
 
 }  // namespace cairn::server::search

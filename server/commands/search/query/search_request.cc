@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/commands/search/json_access.h"
 #include "server/commands/search/query/query_matcher.h"
 #include "server/commands/search/query/reply.h"
 #include "server/commands/search/text.h"
@@ -68,11 +69,16 @@ class PlanPageMaker final : public SearchPageBuilder {
   }
 
   Value read_path(const Source& source, Document& document, Work& work) {
-    if (source.path == nullptr) return {};
+    if (source.path == nullptr || !work.ok()) return {};
     auto shown = shown_at(document, *source.path, source.kind == Source::Kind::kAllMatches);
     if (!shown) work.failure = path_error_ = shown.error().message;
-    if (!shown || !*shown || !has_room((*shown)->size(), work)) return {};
-    return {Value::Kind::kText, 0, std::move(**shown)};
+    // The whole document may be returned, however large it is.
+    if (!shown || (!source.path->steps.empty() && !work.add(shown->work))) return {};
+    if (!shown->text || !has_room(shown->text->size(), work)) return {};
+    // An aggregation sorts and computes with numbers. An integer that a double would round stays text.
+    if (shown->number && plan_.form == Plan::Form::kAggregate && number_text(*shown->number) == *shown->text)
+      return Value::of_number(*shown->number);
+    return {Value::Kind::kText, 0, std::move(*shown->text)};
   }
 
   Value read_tags(size_t field, Work& work) {
