@@ -294,6 +294,10 @@ bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Comma
   const Reply plain = repeat(*line.plain, form, unit, manner, wrote).sent.back();
   if (plain.type != last.type || plain.text != last.text)
     throw Violation(fmt::format("{} gets {}; on the plain path: {}", text_of(unit), to_text(last), to_text(plain)));
+  for (const Command& command : unit) {
+    if ((command.spec().flags & server::kNoMulti) != 0 && last.text.starts_with("EXECABORT"))
+      find(command, Verdict::kRefused);
+  }
   give_up(GiveUp::kUnitFailed);
   return true;
 }
