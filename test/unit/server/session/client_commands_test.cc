@@ -364,7 +364,7 @@ TEST_CASE("MEMORY, MODULE, ACL, LOLWUT and the slots' keys") {
   CHECK(h({"CLUSTER", "MEET", "1.2.3.4", "1"}).find("--join") != std::string::npos);
   CHECK(h({"MEMORY", "STATS"}).find("peak.allocated") != std::string::npos);
   CHECK(h({"MEMORY", "DOCTOR"}).starts_with("$"));
-  CHECK(h({"MODULE", "LIST"}).starts_with("*2\r\n*8\r\n$4\r\nname\r\n$10\r\ntimeseries\r\n$3\r\nver\r\n:11206\r\n"));
+  CHECK(h({"MODULE", "LIST"}).starts_with("*4\r\n*8\r\n$4\r\nname\r\n$10\r\ntimeseries\r\n$3\r\nver\r\n:11206\r\n"));
   CHECK(h({"ACL", "WHOAMI"}) == bulk("default"));
   CHECK(h({"ACL", "LIST"}) == "*1\r\n" + bulk("user default on nopass ~* &* +@all"));
   CHECK(h({"ACL", "CAT", "foo"}) == err("Unknown category 'foo'"));
