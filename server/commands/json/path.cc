@@ -11,6 +11,8 @@
 namespace cairn::server::json {
 namespace {
 
+Expression expression_of(Expression::Kind kind) { return {.kind = kind, .steps = {}}; }
+
 // A parser by recursive descent. Its first fault drops the rest of the text, which ends every loop.
 class PathParser {
  public:
@@ -146,7 +148,7 @@ class PathParser {
   }
 
   Expression chain(Operator kind, std::string_view symbol, Expression (PathParser::*next)()) {
-    Expression all{kind};
+    Expression all = expression_of(kind);
     do all.operands.push_back((this->*next)());
     while (take_token(symbol));
     return all.operands.size() == 1 ? std::move(all.operands[0]) : std::move(all);
@@ -157,7 +159,7 @@ class PathParser {
   Expression condition() {
     const bool negated = take_token("!");
     if (!negated && !take("(")) return comparison();
-    Expression inner{Operator::kNot};
+    Expression inner = expression_of(Operator::kNot);
     if (expect(++parentheses_ <= kParenthesesMax, "at most 32 parentheses within each other"))
       inner.operands.push_back(negated ? condition() : any_of());
     --parentheses_;
@@ -172,7 +174,7 @@ class PathParser {
     Expression left = operand();
     for (const auto& [symbol, kind] : kOperators) {
       if (!take_token(symbol)) continue;
-      Expression compared{kind};
+      Expression compared = expression_of(kind);
       compared.operands.push_back(std::move(left));
       compared.operands.push_back(operand());
       return compared;

@@ -35,7 +35,7 @@ struct Expression {
   };
   Kind kind = Kind::kLiteral;
   std::string literal = {};  // The binary form of a literal.
-  std::vector<Step> steps = {};
+  std::vector<Step> steps;
   std::vector<Expression> operands = {};
 };
 
