@@ -22,7 +22,7 @@ using server::Cost;
 
 constexpr uint64_t kFactor = 10;
 constexpr uint64_t kDrawsAForm = 12;
-constexpr size_t kRunsOfRandomPicks = 9;
+constexpr size_t kRunsOfRandomPicks = 15;
 constexpr size_t kTextBytes = 110;
 constexpr double kTolerance = 1.5;  // Trees get deeper.
 // Less than this counts as this much: some pages of rows, a HyperLogLog, and a turn that spends its whole budget.

@@ -170,6 +170,8 @@ void GrowthKeys::delete_most() {
     for_each_piece({"EVAL", "for _, i in ipairs(ARGV) do redis.call('LSET', KEYS[1], i, 'gone') end", "1", list}, kKept,
                    items_ - kKept, [](uint64_t i) { return Words{std::to_string(i)}; });
     node_.require({"LREM", list, "0", "gone"});
+    node_.require({"DEL", key_of("filter", number)});  // A filter cannot lose items.
+    fill("filter", key_of("filter", number), 0, 2 * kKept);
     node_.require({"JSON.DEL", key_of("document", number), "$.names.*"});
     node_.require({"JSON.ARRTRIM", key_of("document", number), "$.list", "0", std::to_string(2 * kKept)});
     node_.require({"JSON.SET", key_of("document", number), "$.text", R"("x")"});
