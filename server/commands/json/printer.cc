@@ -17,6 +17,25 @@ constexpr auto kEscapes = [] {
   return letters;
 }();
 
+// Looks at eight bytes at a time. A byte below a bound borrows its high bit when that bound is subtracted.
+[[gnu::always_inline]] inline bool needs_escape(std::string_view text) {
+  constexpr uint64_t kEach = 0x0101010101010101;
+  const auto below = [](uint64_t word, uint64_t bound) { return (word - bound * kEach) & ~word & 0x80 * kEach; };
+  uint64_t found = 0;
+  const char *at = text.data(), *const end = at + text.size();
+  for (; end - at >= 8; at += 8) {
+    const auto word = get_fixed<uint64_t>(at);
+    found |= below(word, ' ') | below(word ^ '"' * kEach, 1) | below(word ^ '\\' * kEach, 1);
+  }
+  for (; at != end; ++at) found |= static_cast<uint8_t>(kEscapes[static_cast<uint8_t>(*at)]);
+  return found != 0;
+}
+
+// Appends a text that needs no escape, in quotes.
+[[gnu::always_inline]] inline void put_quoted(std::string& out, std::string_view text) {
+  write_fixed(write_raw(write_fixed(extend(out, text.size() + 2), '"'), text), '"');
+}
+
 void print_double(double number, std::string& out) {
   constexpr double kPlainLeast = 1e-5, kPlainBound = 1e16;
   std::array<char, 48> digits{};
@@ -49,7 +68,7 @@ bool Printer::has_room(size_t bytes) {
   return source_.spend_on_bytes(bytes);
 }
 
-void Printer::escape(std::string_view text) {
+[[gnu::noinline]] void Printer::escape(std::string_view text) {
   if (!has_room(text.size())) return;
   const char* plain = text.data();
   for (const char& c : text) {
@@ -65,7 +84,11 @@ void Printer::escape(std::string_view text) {
   put_raw(out_, {plain, text.data() + text.size()});
 }
 
-void Printer::print_string(const Value& string) {
+[[gnu::flatten]] void Printer::print_string(const Value& string) {
+  if (!string.split && !needs_escape(string.content)) {
+    if (has_room(string.count)) put_quoted(out_, string.content);
+    return;
+  }
   put_u8(out_, '"');
   if (!string.split) escape(string.content);
   for (Decoder list(string.split ? string.content : ""); !list.at_end() && !source_.stopped();)
@@ -91,11 +114,10 @@ void Printer::item() {
   break_line();
 }
 
-void Printer::member(std::string_view name) {
+[[gnu::flatten]] void Printer::member(std::string_view name) {
   item();
-  put_u8(out_, '"');
-  escape(name);
-  put_raw(out_, "\":");
+  print_string({.kind = Kind::kString, .count = name.size(), .content = name, .encoded = {}});
+  put_u8(out_, ':');
   if (!layout_.space.empty() && has_room(layout_.space.size())) out_ += layout_.space;
 }
 

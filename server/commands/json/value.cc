@@ -80,13 +80,13 @@ void Source::fail(std::string_view error) {
   stopped_ = true;
 }
 
-void Source::fail_as_corrupt() { fail(kCorruptRow); }
+[[gnu::noinline]] void Source::fail_as_corrupt() { fail(kCorruptRow); }
 
 void Source::allow_for(size_t bytes) { steps_max_ = std::min(steps_max_ + kStepsOfStoredByte * bytes, kStepsMax); }
 
 uint64_t Source::work_done() const { return (paid_steps_ + unpaid_steps_) / kStepsOfWorkUnit; }
 
-void Source::pay() {
+[[gnu::noinline]] void Source::pay() {
   paid_steps_ += unpaid_steps_;
   if (paid_steps_ > steps_max_)
     fail("ERR the command looks at the values of the document too often; simplify its path");
@@ -124,7 +124,7 @@ Items::Items(Source& source, const Value& container, uint64_t first)
   if (!container.split) run_end_ = container.count;
 }
 
-bool Items::enter_run() {
+[[gnu::noinline]] bool Items::enter_run() {
   while (!runs_.at_end() && source_.spend(1)) {
     const Run run = read_run(runs_);
     next_index_ = run_end_;
@@ -139,7 +139,7 @@ bool Items::enter_run() {
   return false;
 }
 
-bool Items::next() {
+[[gnu::flatten]] bool Items::next() {
   do {
     if (next_index_ == run_end_ && !enter_run()) return false;
     if (named_) name = items_.bytes();

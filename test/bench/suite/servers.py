@@ -1,7 +1,5 @@
 """The servers that benchmarks start, and the programs of Redis and etcd that load them."""
 import contextlib
-import csv
-import io
 import os
 import pathlib
 import re
@@ -43,7 +41,9 @@ class RedisTarget:
         command = ["redis-benchmark", "-p", str(self.port), "-n", str(requests), "-c", str(clients), "-P", str(pipeline), "-d", "64",
                    "-r", str(keys), "--csv", *self.options, *(["--cluster"] if self.clustered else []), *words]
         done = subprocess.run(command, capture_output=True, text=True, timeout=limit)
-        rows = [r for r in csv.reader(io.StringIO(done.stdout)) if len(r) >= 8 and r[0].upper().startswith(first)]
+        # The first column is the command, whose own quotes redis-benchmark does not escape.
+        lines = (line.strip('"').rsplit('","', 7) for line in done.stdout.splitlines())
+        rows = [r for r in lines if len(r) == 8 and r[0].upper().startswith(first)]
         expect(rows and done.returncode == 0, "%s: %s" % (self.name, (done.stdout + done.stderr)[-300:].strip()))
         return {"rps": float(rows[-1][1]), "p50_ms": float(rows[-1][4]), "p99_ms": float(rows[-1][6])}
 

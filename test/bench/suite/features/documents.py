@@ -42,10 +42,11 @@ def documents(run: Run) -> None:
         return metrics(cluster.nodes[0].admin)["cairn_log_written_bytes_total"]
 
     def logged(path: str, size: int) -> Figures:
-        """A pipeline shares the padding of the log's writes. So the count is that of the commands themselves."""
+        """Each command has a write of the log to itself, with its padding. In a pipeline they would share their rows."""
         before = written()
-        rate(target.port, f"JSON.NUMINCRBY large {path} 1", 20_000)
-        return {"log bytes / size": (written() - before) / 20_000 / size}
+        for _ in range(200):
+            ask(target.port, "JSON.NUMINCRBY", "large", path, 1)
+        return {"log bytes / size": (written() - before) / 200 / size}
     shapes = {"an array": (lambda count: [item(i) for i in range(count)], "$.items[-1].sold"),
               "a wide object, last member": (lambda count: {f"k{count - 1 - i}": item(i) for i in range(count)}, "$.items.k0.sold")}
     for name, (make, path) in shapes.items():
