@@ -26,7 +26,8 @@ inline constexpr uint32_t kTraceLevel = 17;  // Frames between nodes may name th
 // Nodes report their machines, and their records keep them. The rules of a user may name SENTINEL.
 inline constexpr uint32_t kMachinesLevel = 18;
 inline constexpr uint32_t kManyNodesLevel = 19;  // Idle nodes of a large cluster send fewer heartbeats and reports.
-inline constexpr uint32_t kUncountedIndexesLevel = 19;  // The indexes of a stream's pending entries keep no counts.
+// The indexes of a stream's pending entries keep no counts, and a group's only consumer has no index of its own.
+inline constexpr uint32_t kPlainIndexesLevel = 19;
 // JSON documents, Bloom filters, and indexes with the options that docs/operating/upgrading.md lists.
 inline constexpr uint32_t kDocumentsLevel = 20;
 inline constexpr uint32_t kBuildLevel = kDocumentsLevel;

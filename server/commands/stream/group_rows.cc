@@ -8,6 +8,8 @@ constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kInde
 constexpr uint64_t kDeliveriesAtFirst = 256;
 constexpr uint64_t kIndexedInOneStep = 256;
 constexpr uint8_t kWithoutCounts = 0x80;  // This bit is added to the height of an index.
+constexpr uint8_t kOwnIndexIsComplete =
+    1;  // This byte ends the row of a group whose consumers' indexes alone lack ids.
 
 void put_pending(std::string& out, const Pending& pending) {
   put_varint(out, pending.count);
@@ -83,6 +85,7 @@ Group::Group(Stream& stream, std::string_view name)
     pending_.index = get_shape(in);
     indexed_ = in.at_end() ? Indexed::kAll : Indexed::kPartly;
     if (indexed_ == Indexed::kPartly) unindexed_ = get_id(in);
+    if (!in.at_end() && in.u8() == kOwnIndexIsComplete) indexed_ = Indexed::kGroup;
   }
   if (!in.ok()) rows_.call().refuse(kCorruptRow);
 }
@@ -91,10 +94,11 @@ void Group::save() {
   // A leader that has not yet heard of the level keeps up the indexes that another one has begun.
   if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kCostsLevel) indexed_ = Indexed::kPartly;
   if (indexed_ == Indexed::kPartly) extend_indexes();
-  if (lowest_gone_ && indexed_ != Indexed::kAll) {
+  if (lowest_gone_ && !is_complete(std::nullopt)) {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
   }
   write_index(std::nullopt, pending_);
+  if (indexed_ == Indexed::kGroup && consumer_count_ > 1) extend_indexes();  // It walks the index just written.
   std::string value;
   put_varint(value, number_);
   put_id(value, last_id);
@@ -102,7 +106,8 @@ void Group::save() {
   put_varint(value, consumer_count_);
   put_pending(value, pending_);
   if (indexed_ != Indexed::kNone) put_shape(value, pending_.index);
-  if (indexed_ == Indexed::kPartly) put_id(value, unindexed_);
+  if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kGroup) put_id(value, unindexed_);
+  if (indexed_ == Indexed::kGroup) put_u8(value, kOwnIndexIsComplete);
   rows_.put(row_, value);
   for (auto& [name, consumer] : loaded_) {
     write_index(name, consumer.pending);
@@ -127,20 +132,26 @@ IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pe
   const std::string name = index_prefix(consumer);
   // No command asks for the rank of a pending id, but older builds check the counts.
   CountedTree::Shape shape = pending.index;
-  shape.counted = shape.counted && rows_.call().ctx.rows.level < kUncountedIndexesLevel;
+  shape.counted = shape.counted && rows_.call().ctx.rows.level < kPlainIndexesLevel;
   return changed_indexes_.try_emplace(name, rows_, name, shape).first->second;
 }
 
+bool Group::is_complete(std::optional<std::string_view> consumer) const {
+  return indexed_ == Indexed::kAll || (indexed_ == Indexed::kGroup && !consumer);
+}
+
 void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {
-  if (indexed_ != Indexed::kAll && delivery.id >= unindexed_) return;
+  const bool reached = indexed_ == Indexed::kAll || delivery.id < unindexed_;
+  if (of_group && (reached || is_complete(std::nullopt))) changed_index(std::nullopt, pending_).toggle(delivery.id);
+  if (!reached) return;
   const Consumer* holder = find(delivery.consumer);
   if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
   changed_index(delivery.consumer, holder->pending).toggle(delivery.id);
-  if (of_group) changed_index(std::nullopt, pending_).toggle(delivery.id);
 }
 
 // A step takes more deliveries than its command has added, so the indexes catch up.
 void Group::extend_indexes() {
+  const bool of_group = !is_complete(std::nullopt);
   const uint64_t step = kIndexedInOneStep + added_;
   std::vector<Delivery> next = deliveries({.low = unindexed_, .limit = step + 1});
   if (next.size() > step) {
@@ -149,12 +160,12 @@ void Group::extend_indexes() {
   } else {
     indexed_ = Indexed::kAll;
   }
-  for (const Delivery& delivery : next) toggle_in_indexes(delivery, true);
+  for (const Delivery& delivery : next) toggle_in_indexes(delivery, of_group);
 }
 
 void Group::write_index(std::optional<std::string_view> consumer, Pending& pending) {
   if (auto changed = changed_indexes_.extract(index_prefix(consumer))) pending.index = changed.mapped().write();
-  if (indexed_ == Indexed::kAll && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
+  if (is_complete(consumer) && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
 }
 
 std::string Group::prefix(char part) const {
@@ -166,7 +177,8 @@ std::string Group::prefix(char part) const {
 void Group::create() {
   number_ = ++stream_.groups_made;
   ++stream_.groups;
-  if (rows_.call().ctx.rows.level >= kCostsLevel) indexed_ = Indexed::kAll;
+  const uint32_t level = rows_.call().ctx.rows.level;
+  if (level >= kCostsLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kGroup : Indexed::kAll;
 }
 
 void Group::destroy() {
@@ -212,9 +224,14 @@ std::map<std::string, Consumer> Group::consumers() {
   return all;
 }
 
+// Without pending ids the consumers' indexes have nothing to catch up on.
+void Group::count_new_consumer() {
+  if (++consumer_count_ > 1 && indexed_ == Indexed::kGroup && pending_.count == 0) indexed_ = Indexed::kAll;
+}
+
 void Group::see_consumer(std::string_view name) {
   if (find(name) == nullptr) {
-    ++consumer_count_;
+    count_new_consumer();
     rows_.announce("xgroup-createconsumer");
   }
   loaded_[std::string(name)].seen_ms = rows_.call().ctx.rows.now_ms();
@@ -225,7 +242,7 @@ void Group::note_activity(std::string_view name) {
 }
 
 void Group::restore_consumer(std::string_view name, const Consumer& times) {
-  consumer_count_ += loaded_.emplace(name, times).second;
+  if (loaded_.emplace(name, times).second) count_new_consumer();
 }
 
 uint64_t Group::remove_consumer(std::string_view name) {
@@ -256,7 +273,7 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
     if (held && age_ms(delivery.time_ms) >= filter.idle_ms) found.push_back(std::move(delivery));
     return found.size() < bounded.limit;
   };
-  indexed_ == Indexed::kAll ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
+  is_complete(std::nullopt) ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
   return found;
 }
 
@@ -272,14 +289,17 @@ void Group::scan_deliveries(const Filter& filter, const Pending& among, const Se
 // Once a delivery is missing, the walk only asks for further ones: for as many as are wanted and were passed.
 void Group::walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
   uint64_t left = filter.limit;
-  IdIndex index(rows_, index_prefix(filter.consumer), among.index);
-  index.walk(filter.low, filter.high, filter.from, filter.limit, [&](StreamId id) {
+  const std::optional<std::string_view> owner = is_complete(filter.consumer) ? filter.consumer : std::nullopt;
+  const bool passes_some = filter.idle_ms != 0 || (!owner && among.count < pending_.count);
+  IdIndex index(rows_, index_prefix(owner), owner ? among.index : pending_.index);
+  const StreamId low = std::max(filter.low, among.low), high = std::min(filter.high, among.high);
+  index.walk(low, high, filter.from, filter.limit, [&](StreamId id) {
     std::optional<Delivery> found = delivery(id);
     if (!found) {
       rows_.call().refuse(kCorruptRow);
       return --left > 0;
     }
-    left += filter.idle_ms != 0;
+    left += passes_some;
     return see(std::move(*found));
   });
 }

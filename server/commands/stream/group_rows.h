@@ -41,7 +41,8 @@ std::vector<std::string> group_names(Stream& stream);
 
 // One consumer group. From the cluster feature level kCostsLevel on, a group and each of its consumers have an index of
 // their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until the
-// indexes are complete.
+// indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. With the
+// second one the consumers get indexes of their own, in the same steps.
 class Group {
  public:
   Group(Stream& stream, std::string_view name);
@@ -82,16 +83,19 @@ class Group {
   std::optional<uint64_t> entries_read;
 
  private:
-  enum class Indexed : uint8_t { kNone, kPartly, kAll };
+  // With kPartly all indexes lack the ids from unindexed_ on. With kGroup only those of the consumers do.
+  enum class Indexed : uint8_t { kNone, kPartly, kGroup, kAll };
   using SeeDelivery = std::function<bool(Delivery)>;
 
   std::string prefix(char part) const;
   Consumer* find(std::string_view name);
+  void count_new_consumer();
   void release(const Delivery& delivery);
   void put_delivery(const Delivery& delivery);
   void scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
   void walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
   std::string index_prefix(std::optional<std::string_view> consumer) const;
+  bool is_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
   IdIndex& changed_index(std::optional<std::string_view> consumer, const Pending& pending);
   void toggle_in_indexes(const Delivery& delivery, bool of_group);
   void extend_indexes();
@@ -105,7 +109,7 @@ class Group {
   Pending pending_;
   bool lowest_gone_ = false;
   Indexed indexed_ = Indexed::kNone;
-  StreamId unindexed_;                                   // With kPartly, the indexes have the ids below this one.
+  StreamId unindexed_;
   uint64_t added_ = 0;                                   // The number of deliveries that this command has added.
   std::map<std::string, IdIndex> changed_indexes_;       // The key is the prefix of the index.
   std::map<std::string, Consumer, std::less<>> loaded_;  // The consumers that save() writes.

@@ -22,8 +22,8 @@ std::string field_in(const std::string& reply, const std::string& name) {
   return reply.substr(at, reply.find('\r', at) - at);
 }
 
-std::string drawn_group_command(SeededRandom& random, uint64_t& ids) {
-  const uint64_t who = random.below(4), id = random.below(ids + 1), count = 1 + random.below(40);
+std::string drawn_group_command(SeededRandom& random, uint64_t& ids, uint64_t consumers = 4) {
+  const uint64_t who = random.below(consumers), id = random.below(ids + 1), count = 1 + random.below(40);
   switch (random.below(12)) {
     case 0: return fmt::format("XADD s {} f v", ++ids);
     case 1: return fmt::format("XREADGROUP GROUP g c{} COUNT {} STREAMS s >", who, count);
@@ -55,9 +55,8 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   upgraded.sink.rows.cold = true;
   SeededRandom random(pending);
   for (int step = 0; step < 600; ++step) {
-    const uint32_t level =
-        step < 300 ? kCostsLevel : kUncountedIndexesLevel;              // The second drops the counts of indexes.
-    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
+    const uint32_t level = step < 300 ? kCostsLevel : kPlainIndexesLevel;  // The second drops the counts of indexes.
+    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;     // as under a leader that lags
     upgraded.sink.rows.cool();
     upgraded.sink.rows.now = ++older.sink.rows.now;
     const std::string line = drawn_group_command(random, ids);
@@ -72,8 +71,35 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   CHECK(rows_of(upgraded) == rows_of(older));
 }
 
+TEST_CASE("a group answers the same before, while and after its first consumer gets an index of its own") {
+  const uint64_t pending = GENERATE(0U, 5U, 6000U), alone = GENERATE(0U, 150U);
+  SessionHarness scanning, indexed;
+  scanning.sink.rows.level = kCostsLevel - 1;
+  uint64_t ids = pending + 100;
+  for (SessionHarness* h : {&scanning, &indexed}) {
+    add_entries(*h, 1, ids);
+    run_line(*h, "XGROUP CREATE s g 0");
+    for (uint64_t i = 0; i < pending / 5; ++i) run_line(*h, "XREADGROUP GROUP g c0 COUNT 5 STREAMS s >");
+  }
+  indexed.sink.rows.cold = true;
+  SeededRandom random(pending + alone);
+  for (uint64_t step = 0; step < alone + 300; ++step) {
+    indexed.sink.rows.level = random.chance(0.2) ? kPlainIndexesLevel - 1 : kPlainIndexesLevel;  // A leader may lag.
+    indexed.sink.rows.cool();
+    indexed.sink.rows.now = ++scanning.sink.rows.now;
+    const std::string line = drawn_group_command(random, ids, step < alone ? 1 : 4);
+    INFO(line);
+    REQUIRE(run_line(indexed, line) == run_line(scanning, line));
+  }
+  CHECK(run_line(indexed, "DUMP s") == run_line(scanning, "DUMP s"));
+  for (SessionHarness* h : {&scanning, &indexed}) {
+    for (int who = 0; who < 4; ++who) run_line(*h, fmt::format("XGROUP DELCONSUMER s g c{}", who));
+  }
+  CHECK(rows_of(indexed) == rows_of(scanning));
+}
+
 TEST_CASE("a consumer does not pay for the pending entries of others, also in a group of a lower level") {
-  const uint32_t level = GENERATE(kCostsLevel - 1, kCostsLevel);
+  const uint32_t level = GENERATE(kCostsLevel - 1, kCostsLevel, kPlainIndexesLevel);
   SessionHarness h;
   h.sink.rows.level = level;
   add_entries(h, 1, 5002);
@@ -96,7 +122,10 @@ TEST_CASE("an acknowledgement among many pending entries writes one leaf of each
   run_line(h, "XGROUP CREATE s g 0");
   run_line(h, "XREADGROUP GROUP g me STREAMS s >");
   CHECK(run_line(h, "XACK s g 12345") == ":1\r\n");
-  CHECK(h.sink.rows.effects() == 5);  // The others are the delivery, the group and the consumer.
+  CHECK(h.sink.rows.effects() == 4);  // The others are the delivery, the group and the consumer.
+  for (int step = 0; step < 80; ++step) run_line(h, "XREADGROUP GROUP g other STREAMS s 0");
+  CHECK(run_line(h, "XACK s g 19345") == ":1\r\n");
+  CHECK(h.sink.rows.effects() == 5);  // Beside a second consumer, the first one has an index of its own.
   run_line(h, "XGROUP SETID s g 0");
   CHECK(h.sink.rows.effects() == 2);  // The write of the meta row wakes the blocked readers.
   for (int i = 0; i < 1000; ++i) run_line(h, fmt::format("ZADD z {} member:{:05}", 10 * i, i));
