@@ -7,9 +7,8 @@ namespace {
 constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i';
 constexpr uint64_t kDeliveriesAtFirst = 256;
 constexpr uint64_t kIndexedInOneStep = 256;
-constexpr uint8_t kWithoutCounts = 0x80;  // This bit is added to the height of an index.
-constexpr uint8_t kOwnIndexIsComplete =
-    1;  // This byte ends the row of a group whose consumers' indexes alone lack ids.
+constexpr uint64_t kPassedCountedMax = 65'536;  // This limit keeps the log entry of a step small.
+constexpr uint8_t kWithoutCounts = 0x80;        // This bit is added to the height of an index.
 
 void put_pending(std::string& out, const Pending& pending) {
   put_varint(out, pending.count);
@@ -85,7 +84,10 @@ Group::Group(Stream& stream, std::string_view name)
     pending_.index = get_shape(in);
     indexed_ = in.at_end() ? Indexed::kAll : Indexed::kPartly;
     if (indexed_ == Indexed::kPartly) unindexed_ = get_id(in);
-    if (!in.at_end() && in.u8() == kOwnIndexIsComplete) indexed_ = Indexed::kGroup;
+    if (!in.at_end()) {
+      indexed_ = Indexed::kButFirst;
+      first_consumer_ = in.bytes();
+    }
   }
   if (!in.ok()) rows_.call().refuse(kCorruptRow);
 }
@@ -98,7 +100,7 @@ void Group::save() {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
   }
   write_index(std::nullopt, pending_);
-  if (indexed_ == Indexed::kGroup && consumer_count_ > 1) extend_indexes();  // It walks the index just written.
+  if (indexed_ == Indexed::kButFirst && consumer_count_ > 1) extend_indexes();  // It walks the index just written.
   std::string value;
   put_varint(value, number_);
   put_id(value, last_id);
@@ -106,8 +108,8 @@ void Group::save() {
   put_varint(value, consumer_count_);
   put_pending(value, pending_);
   if (indexed_ != Indexed::kNone) put_shape(value, pending_.index);
-  if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kGroup) put_id(value, unindexed_);
-  if (indexed_ == Indexed::kGroup) put_u8(value, kOwnIndexIsComplete);
+  if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kButFirst) put_id(value, unindexed_);
+  if (indexed_ == Indexed::kButFirst) put_bytes(value, first_consumer_);
   rows_.put(row_, value);
   for (auto& [name, consumer] : loaded_) {
     write_index(name, consumer.pending);
@@ -137,29 +139,31 @@ IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pe
 }
 
 bool Group::is_complete(std::optional<std::string_view> consumer) const {
-  return indexed_ == Indexed::kAll || (indexed_ == Indexed::kGroup && !consumer);
+  return indexed_ == Indexed::kAll || (indexed_ == Indexed::kButFirst && consumer != first_consumer_);
 }
 
 void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {
-  const bool reached = indexed_ == Indexed::kAll || delivery.id < unindexed_;
+  const bool reached = delivery.id < unindexed_;
   if (of_group && (reached || is_complete(std::nullopt))) changed_index(std::nullopt, pending_).toggle(delivery.id);
-  if (!reached) return;
+  if (!reached && !is_complete(delivery.consumer)) return;
   const Consumer* holder = find(delivery.consumer);
   if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
   changed_index(delivery.consumer, holder->pending).toggle(delivery.id);
 }
 
-// A step takes more deliveries than its command has added, so the indexes catch up.
+// A step takes more deliveries than its command has added or moved, so the indexes catch up. It also grows with those
+// that the command has passed over, so that few commands pay for the lack of an index.
 void Group::extend_indexes() {
-  const bool of_group = !is_complete(std::nullopt);
-  const uint64_t step = kIndexedInOneStep + added_;
+  const uint64_t step = kIndexedInOneStep + handled_;
   std::vector<Delivery> next = deliveries({.low = unindexed_, .limit = step + 1});
-  if (next.size() > step) {
+  const bool is_last = next.size() <= step;
+  if (!is_last) {
     unindexed_ = next.back().id;
     next.pop_back();
-  } else {
-    indexed_ = Indexed::kAll;
   }
+  const bool of_group = !is_complete(std::nullopt);
+  std::erase_if(next, [this](const Delivery& delivery) { return is_complete(delivery.consumer); });
+  if (is_last) indexed_ = Indexed::kAll;
   for (const Delivery& delivery : next) toggle_in_indexes(delivery, of_group);
 }
 
@@ -178,7 +182,7 @@ void Group::create() {
   number_ = ++stream_.groups_made;
   ++stream_.groups;
   const uint32_t level = rows_.call().ctx.rows.level;
-  if (level >= kCostsLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kGroup : Indexed::kAll;
+  if (level >= kCostsLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kButFirst : Indexed::kAll;
 }
 
 void Group::destroy() {
@@ -224,14 +228,20 @@ std::map<std::string, Consumer> Group::consumers() {
   return all;
 }
 
-// Without pending ids the consumers' indexes have nothing to catch up on.
-void Group::count_new_consumer() {
-  if (++consumer_count_ > 1 && indexed_ == Indexed::kGroup && pending_.count == 0) indexed_ = Indexed::kAll;
+void Group::count_new_consumer(std::string_view name) {
+  ++consumer_count_;
+  if (indexed_ != Indexed::kButFirst) return;
+  if (consumer_count_ == 1) {
+    first_consumer_ = name;
+    unindexed_ = {};
+  } else if (pending_.count == 0) {
+    indexed_ = Indexed::kAll;  // The first consumer's index has nothing to catch up on.
+  }
 }
 
 void Group::see_consumer(std::string_view name) {
   if (find(name) == nullptr) {
-    count_new_consumer();
+    count_new_consumer(name);
     rows_.announce("xgroup-createconsumer");
   }
   loaded_[std::string(name)].seen_ms = rows_.call().ctx.rows.now_ms();
@@ -242,7 +252,7 @@ void Group::note_activity(std::string_view name) {
 }
 
 void Group::restore_consumer(std::string_view name, const Consumer& times) {
-  if (loaded_.emplace(name, times).second) count_new_consumer();
+  if (loaded_.emplace(name, times).second) count_new_consumer(name);
 }
 
 uint64_t Group::remove_consumer(std::string_view name) {
@@ -250,7 +260,7 @@ uint64_t Group::remove_consumer(std::string_view name) {
   for (const Delivery& delivery : held) acknowledge(delivery);
   if (auto gone = loaded_.extract(std::string(name))) write_index(name, gone.mapped().pending);
   rows_.remove(prefix(kConsumerPart).append(name));
-  --consumer_count_;
+  if (--consumer_count_ > 0 && indexed_ == Indexed::kButFirst && name == first_consumer_) indexed_ = Indexed::kAll;
   return held.size();
 }
 
@@ -270,6 +280,7 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
   std::vector<Delivery> found;
   const auto see = [&](Delivery delivery) {
     const bool held = !filter.consumer || delivery.consumer == *filter.consumer;
+    handled_ += !held && handled_ < kPassedCountedMax;
     if (held && age_ms(delivery.time_ms) >= filter.idle_ms) found.push_back(std::move(delivery));
     return found.size() < bounded.limit;
   };
@@ -286,22 +297,37 @@ void Group::scan_deliveries(const Filter& filter, const Pending& among, const Se
              });
 }
 
-// Once a delivery is missing, the walk only asks for further ones: for as many as are wanted and were passed.
+// For the ids that the first consumer's index still lacks, the group's index serves.
 void Group::walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
+  if (is_complete(filter.consumer)) {
+    walk_index(filter.consumer, among.index, filter, see);
+    return;
+  }
+  Filter rest = filter;
+  rest.low = std::max({filter.low, among.low, unindexed_});
+  rest.high = std::min(filter.high, among.high);
+  const auto walk_own = [&] { return walk_index(filter.consumer, among.index, filter, see); };
+  const auto walk_rest = [&] { return walk_index(std::nullopt, pending_.index, rest, see); };
+  if (filter.from == End::kLow ? walk_own() : walk_rest()) filter.from == End::kLow ? walk_rest() : walk_own();
+}
+
+// Returns false if the walk was ended early. Once a delivery is missing, the walk only asks for further ones: for as
+// many as are wanted and were passed.
+bool Group::walk_index(std::optional<std::string_view> owner, CountedTree::Shape shape, const Filter& filter,
+                       const SeeDelivery& see) {
   uint64_t left = filter.limit;
-  const std::optional<std::string_view> owner = is_complete(filter.consumer) ? filter.consumer : std::nullopt;
-  const bool passes_some = filter.idle_ms != 0 || (!owner && among.count < pending_.count);
-  IdIndex index(rows_, index_prefix(owner), owner ? among.index : pending_.index);
-  const StreamId low = std::max(filter.low, among.low), high = std::min(filter.high, among.high);
-  index.walk(low, high, filter.from, filter.limit, [&](StreamId id) {
+  bool goes_on = true;
+  IdIndex index(rows_, index_prefix(owner), shape);
+  index.walk(filter.low, filter.high, filter.from, filter.limit, [&](StreamId id) {
     std::optional<Delivery> found = delivery(id);
     if (!found) {
       rows_.call().refuse(kCorruptRow);
-      return --left > 0;
+      return goes_on = --left > 0;
     }
-    left += passes_some;
-    return see(std::move(*found));
+    left += filter.idle_ms != 0 || (filter.consumer && found->consumer != *filter.consumer);
+    return goes_on = see(std::move(*found));
   });
+  return goes_on && rows_.call().ok();
 }
 
 void Group::release(const Delivery& delivery) {
@@ -316,6 +342,7 @@ void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) 
   if (!before) return add_delivery(now);
   release(*before);
   if (before->consumer != now.consumer) {
+    ++handled_;
     toggle_in_indexes(*before, false);
     toggle_in_indexes(now, false);
   }
@@ -323,7 +350,7 @@ void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) 
 }
 
 void Group::add_delivery(const Delivery& delivery) {
-  ++added_;
+  ++handled_;
   toggle_in_indexes(delivery, true);
   put_delivery(delivery);
 }

@@ -41,8 +41,8 @@ std::vector<std::string> group_names(Stream& stream);
 
 // One consumer group. From the cluster feature level kCostsLevel on, a group and each of its consumers have an index of
 // their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until the
-// indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. With the
-// second one the consumers get indexes of their own, in the same steps.
+// indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. Once
+// there is a second one, it gets an index of its own in the same steps.
 class Group {
  public:
   Group(Stream& stream, std::string_view name);
@@ -83,17 +83,19 @@ class Group {
   std::optional<uint64_t> entries_read;
 
  private:
-  // With kPartly all indexes lack the ids from unindexed_ on. With kGroup only those of the consumers do.
-  enum class Indexed : uint8_t { kNone, kPartly, kGroup, kAll };
+  // With kPartly all indexes lack the ids from unindexed_ on. With kButFirst only that of the first consumer does.
+  enum class Indexed : uint8_t { kNone, kPartly, kButFirst, kAll };
   using SeeDelivery = std::function<bool(Delivery)>;
 
   std::string prefix(char part) const;
   Consumer* find(std::string_view name);
-  void count_new_consumer();
+  void count_new_consumer(std::string_view name);
   void release(const Delivery& delivery);
   void put_delivery(const Delivery& delivery);
   void scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
   void walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
+  bool walk_index(std::optional<std::string_view> owner, CountedTree::Shape shape, const Filter& filter,
+                  const SeeDelivery& see);
   std::string index_prefix(std::optional<std::string_view> consumer) const;
   bool is_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
   IdIndex& changed_index(std::optional<std::string_view> consumer, const Pending& pending);
@@ -110,7 +112,8 @@ class Group {
   bool lowest_gone_ = false;
   Indexed indexed_ = Indexed::kNone;
   StreamId unindexed_;
-  uint64_t added_ = 0;                                   // The number of deliveries that this command has added.
+  std::string first_consumer_;                           // It counts with kButFirst, while the group has a consumer.
+  uint64_t handled_ = 0;                                 // The deliveries that this command has added, moved or passed.
   std::map<std::string, IdIndex> changed_indexes_;       // The key is the prefix of the index.
   std::map<std::string, Consumer, std::less<>> loaded_;  // The consumers that save() writes.
 };

@@ -116,6 +116,25 @@ TEST_CASE("a consumer does not pay for the pending entries of others, also in a 
   CHECK(rows_of(h) == 1 + 5002);
 }
 
+TEST_CASE("consumers that join a lone one with a large backlog do not pay for it") {
+  SessionHarness h;
+  add_entries(h, 1, 20'010);
+  for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g first COUNT 20000 STREAMS s >"})
+    run_line(h, line);
+  for (const char* name : {"second", "third"}) {
+    run_line(h, fmt::format("XAUTOCLAIM s g {} 0 {} COUNT 1000", name, name[0] == 's' ? 0 : 1001));
+    run_line(h, fmt::format("XREADGROUP GROUP g {} COUNT 1 STREAMS s >", name));
+  }
+  for (const char* line : {"XPENDING s g 1000 + 10 second", "XPENDING s g - + 10 first", "XINFO STREAM s FULL COUNT 2"})
+    CHECK(test::work_of(h, line) < 400);
+  // The first consumer passes the ids of another one once: a command that writes then indexes as many.
+  std::string claim = "XCLAIM s g second 0";
+  for (int id = 15'000; id < 20'000; ++id) claim += fmt::format(" {}", id);
+  run_line(h, claim + " JUSTID");
+  for (int step = 0; step < 3; ++step) run_line(h, "XREADGROUP GROUP g first STREAMS s 14999");
+  CHECK(test::work_of(h, "XPENDING s g 15000 + 10 first") < 400);
+}
+
 TEST_CASE("an acknowledgement among many pending entries writes one leaf of each index, and a new score no meta row") {
   SessionHarness h;
   add_entries(h, 1, 20'000);
