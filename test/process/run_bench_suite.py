@@ -84,7 +84,7 @@ def headline_has_the_range(workspace):
     pages.write(tree, [measured("one-node", REDIS_8, VALKEY_9)])
     pages.write(tree, [measured("more", VALKEY_9)])
     readme = (tree / pages.README).read_text()
-    spread = " | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2 of 5 |\n"
+    spread = " | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2 of 5 | 1.10 |\n"
     expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in readme, "the ranges")
     expect("the median of the rounds' ratios" in readme, "what a ratio is")
     said = pages.write(tree, [measured("one-node", REDIS_7)])

@@ -1,6 +1,7 @@
 """Writes results into the page on performance, the README and its chart."""
 import dataclasses
 import pathlib
+from statistics import geometric_mean
 
 from . import tables
 from .chart import Panel, chart
@@ -13,11 +14,11 @@ RATIO = ("A ratio is Cairn's commands a second divided by the other server's, so
          "in rounds, and each figure is the median of the rounds' ratios.")
 
 
-def commands(page: str, place: str, title: str) -> Panel:
-    rows = [row for row in rows_of(page, place) if row.get("ratio")]
+def commands(page: str, places: tuple[str, ...], title: str, column: str = "ratio") -> Panel:
+    rows = [row for place in places for row in rows_of(page, place) if row.get(column)]
     rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(side) for row in rows)]
     return Panel(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals),
-                 {row["command"]: float(row["ratio"]) for row in rows})
+                 {row["command"]: float(row[column]) for row in rows})
 
 
 def writes(page: str, title: str) -> Panel:
@@ -28,20 +29,24 @@ def writes(page: str, title: str) -> Panel:
 
 def spread(panel: Panel) -> list[str]:
     ends = [f"{number(panel.ratios[name])} ({name})" for name in (pick(panel.ratios, key=panel.ratios.__getitem__) for pick in (min, max))]
-    return [panel.title, panel.other, *ends, f"{sum(value < 1 for value in panel.ratios.values())} of {len(panel.ratios)}"]
+    values = panel.ratios.values()
+    return [panel.title, panel.other, *ends, f"{sum(value < 1 for value in values)} of {len(values)}", f"{geometric_mean(values):.2f}"]
 
 
 def headline(page: str) -> str:
     """The range of every table in which the page on performance compares Cairn with another server."""
-    panels = [commands(page, "one-node", f"one node, common commands under `{REDIS_BENCHMARK}`"),
-              commands(page, "more", "one node, further commands"), writes(page, "three nodes, 64 clients that write")]
-    figures = table(["what", "beside", "lowest ratio", "highest ratio", "Cairn is slower in"], [spread(panel) for panel in panels if panel.ratios])
+    panels = [commands(page, ("one-node",), f"one node, common commands under `{REDIS_BENCHMARK}`"),
+              commands(page, ("more",), "one node, further commands"),
+              commands(page, ("one-node", "more"), "all of these with the Debian package", "ratio of the package"),
+              writes(page, "three nodes, 64 clients that write")]
+    figures = table(["what", "beside", "lowest ratio", "highest ratio", "Cairn is slower in", "geometric mean"],
+                    [spread(panel) for panel in panels if panel.ratios])
     return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
 
 
 def summaries(page: str, readme: str) -> dict[str, str]:
     """The README and its chart, with the figures of the page on performance. There are none if a panel of the chart lacks figures."""
-    drawn = [commands(page, "one-node", "One node, 50 clients, pipeline 16; every write is synced"),
+    drawn = [commands(page, ("one-node",), "One node, 50 clients, pipeline 16; every write is synced"),
              writes(page, "Three nodes, 64 clients that write")]
     if not all(panel.ratios for panel in drawn):
         return {}
