@@ -190,7 +190,7 @@ def soft_output(workspace):
 
 
 def before_login(workspace):
-    node = single_ready(workspace, {"requirepass": "secret", "client.login_timeout": "1s"})
+    node = single_ready(workspace, {"requirepass": "secret"})
     for sent, wanted in ((b"*11\r\n", "ERR Protocol error: unauthenticated multibulk length"),
                          (b"*2\r\n$4\r\nAUTH\r\n$16385\r\n", "ERR Protocol error: unauthenticated bulk length")):
         with Client(node.client) as client:
@@ -209,9 +209,11 @@ def before_login(workspace):
     except OSError:
         pass
     wait_for(lambda: closed(node, "output_buffer") == 1, "a stranger who does not read is closed")
-    idle = socket.create_connection(("127.0.0.1", node.client), 10)
     logged_in = Client(node.client)
     expect(logged_in("AUTH", "secret") == b"OK", "AUTH")
+    # The short timeout begins only here, because a slow node needs more than a second to fill the deaf client's socket.
+    expect(logged_in("CONFIG", "SET", "client.login_timeout", "1s") == b"OK", "a shorter timeout")
+    idle = socket.create_connection(("127.0.0.1", node.client), 10)
     began = time.monotonic()
     expect(ended(idle, 5), "a stranger who says nothing")
     expect(0.5 < time.monotonic() - began < 3, "after %.2f s" % (time.monotonic() - began))
