@@ -103,6 +103,9 @@ def table_of_a_feature(_):
     sides = {"ours": [{"ms": ms} for ms in (400, 250, 300)], "theirs": [{"ms": ms} for ms in (200, 200, 300)]}
     lines = tables.table_of(Result("tls", cells={"pair": sides, "alone": {CAIRN: sides["ours"]}})).splitlines()
     expect(lines[2:] == ["| pair: ours / theirs | ratio of ms | 1.25 | 1 | 2 | 300 / 200 |", "| alone | ms | 300 | 250 | 400 |  |"], lines)
+    sides["theirs"][0]["ms"] = 0
+    lines = tables.table_of(Result("tls", cells={"once": sides, "always": {"ours": [{"ms": 1}], "theirs": [{"ms": 0}]}})).splitlines()
+    expect("| ratio of ms | 1.12 | 1 | 1.25 |" in lines[2] and "| ratio of ms |  |  |  | 1 / 0 |" in lines[3], lines)
 
 
 def choosing(_):

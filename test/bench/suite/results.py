@@ -32,14 +32,16 @@ def middle(cell: Cell, side: str, figure: str = "rps") -> float | None:
 
 
 def ratios(cell: Cell, ours: str, theirs: str, figure: str) -> list[float]:
-    return [a[figure] / b[figure] for a, b in zip(cell[ours], cell[theirs])]
+    """A round in which the other side has measured 0 has no ratio. That happens to figures which the kernel counts in ticks."""
+    return [a[figure] / b[figure] for a, b in zip(cell[ours], cell[theirs]) if b[figure]]
 
 
 def ratio(cell: Cell, ours: str, theirs: str | None, figure: str = "rps") -> float | None:
     """The median of the rounds' ratios."""
     if ours not in cell or theirs is None or theirs not in cell:
         return None
-    return median(ratios(cell, ours, theirs, figure))
+    values = ratios(cell, ours, theirs, figure)
+    return median(values) if values else None
 
 
 def fastest(cell: Cell, sides: tuple[str, ...] = (REDIS_8, VALKEY_9)) -> str | None:

@@ -75,7 +75,7 @@ def counted(result: Result) -> str:
 
 def spread(values: list[float]) -> Row:
     ends = [significant(pick(values)) if len(values) > 1 else None for pick in (min, max)]
-    return [significant(median(values)), *ends]
+    return [significant(median(values)) if values else None, *ends]
 
 
 def feature_rows(name: str, cell: Cell) -> Iterator[Row]:
