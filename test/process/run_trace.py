@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """CAIRN.TRACE and `cairnd trace` on real nodes: their replies, rights, refusals and limits. The simulator checks the steps themselves."""
 import json
+import re
 import signal
 
 from cluster import Cluster, Runner, expect, wait_for
@@ -103,7 +104,8 @@ def limits(node, client):
 def command_line(node):
     address = ("--address", "127.0.0.1:%d" % node.admin)
     text = cairnd("trace", *address, "SET", "a key", 'quo"te\n\x1b')
-    expect("WATERFALL" in text and text.count("on its disk") == 3 and "->" in text and text.endswith("reply: OK\n"), text)
+    expect("WATERFALL" in text and text.count("on its disk") == 3 and text.endswith("reply: OK\n"), text)
+    expect(re.search(r"\| *-*> *\| +gets the entry", text), "a message has no arrow: " + text)
     expect(cairnd("trace", *address, "GET", "a key").endswith('reply: "quo"te\\x0a\\x1b"\n'), "the value is shown safely")
     named = json.loads(cairnd("trace", *address, "--json", "LRANGE", "none", 0, -1))
     expect(named["steps"][0]["kind"] == "received" and named["reply"] == {"type": "array", "items": []}, str(named))
