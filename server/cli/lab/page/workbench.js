@@ -109,8 +109,10 @@ async function look() {
   setStill(stillOf(subject, now));
   if (!hasCommitted(leader)) return;
   bench.steady = now;
-  const elected = steady && leader.term > leaderIn(steady).term;
-  if (elected && !bench.busy && !isReplaying()) replay(recordEvents(subject, "An election", steady, now), goLive);
+  if (!steady || leader.term <= leaderIn(steady).term) return;
+  const after = await snapshot(subject); // The votes can be missing in `now`, as in awaitElection().
+  if (subject.ranges[0] === bench.subject.ranges[0] && !bench.busy && !isReplaying())
+    replay(recordEvents(subject, "An election", steady, after), goLive);
 }
 
 // Runs `work` while no other button works.
@@ -160,13 +162,15 @@ async function transact() {
   throw new NodeError("no key of another range was found");
 }
 
-// Waits until a replica leads a later term than the leader in `before`. Returns the snapshot that shows it.
+// Waits until a replica leads a later term than the leader in `before`. Returns a snapshot that shows it.
+// Nodes answer at different moments, so the first snapshot with that leader can lack the votes for it. The next has them.
 export function awaitElection(subject, before) {
-  return until("a new leader", async () => {
+  const withNewLeader = async () => {
     const now = await snapshot(subject),
       leader = leaderIn(now);
     return hasCommitted(leader) && leader.term > leaderIn(before).term && now;
-  });
+  };
+  return until("a new leader", async () => (await withNewLeader()) && withNewLeader());
 }
 
 async function elect() {
