@@ -308,7 +308,11 @@ void Group::walk_deliveries(const Filter& filter, const Pending& among, const Se
   rest.high = std::min(filter.high, among.high);
   const auto walk_own = [&] { return walk_index(filter.consumer, among.index, filter, see); };
   const auto walk_rest = [&] { return walk_index(std::nullopt, pending_.index, rest, see); };
-  if (filter.from == End::kLow ? walk_own() : walk_rest()) filter.from == End::kLow ? walk_rest() : walk_own();
+  if (filter.from == End::kLow) {
+    if (walk_own()) walk_rest();
+  } else {
+    if (walk_rest()) walk_own();
+  }
 }
 
 // Returns false if the walk was ended early. Once a delivery is missing, the walk only asks for further ones: for as
