@@ -55,6 +55,8 @@ struct HealthMessage {
   std::string name;
   bool error = false;  // The problem keeps some commands from being served.
   std::string text, hint;
+  // The nodes that the message blames: the ill node, or the two ends of an ill link. Empty: it tells only an effect.
+  std::vector<NodeId> nodes = {};
 };
 
 struct HealthSummary {

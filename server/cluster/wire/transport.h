@@ -32,6 +32,12 @@ struct PeerIdentity {
   Incarnation incarnation;
 };
 
+// The bytes that one channel has carried between this process and a peer, over all its connections. Both only grow.
+struct Traffic {
+  uint64_t sent = 0;      // The network has taken so many. What waits in a queue or was dropped does not count.
+  uint64_t received = 0;  // The first bytes of a frame that is still arriving count too.
+};
+
 // Thread safety: on its loop. Two instances exist in a node: one on the link loop, one on the range loop.
 class Transport {
  public:
@@ -49,6 +55,7 @@ class Transport {
   virtual void flush() = 0;
   // Bytes queued for a peer on a channel and not yet taken by the kernel.
   virtual uint64_t queued_bytes(NodeId to, Channel channel) const = 0;
+  virtual Traffic traffic(NodeId /*peer*/, Channel /*channel*/) const { return {}; }
   // One request to whoever listens at `address`, one answer. For joining, before node ids are known.
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
 };
@@ -96,6 +103,9 @@ class TransportEvents {
   // A channel that carries forwards: no connection could be made. Nothing that was queued since the last one was lost
   // has left; it was dropped.
   virtual void on_unsent(NodeId, Channel) {}
+  // A process listens at the peer's address, but the handshake of the link channel fails: the two have different
+  // secrets or certificates, or another node runs there. Each failed attempt is told.
+  virtual void on_rejected(NodeId) {}
   // Serves call(). Must call `done` once.
   virtual void on_call(std::string request, Transport::CallDone done) = 0;
 };
