@@ -44,6 +44,12 @@ inline bool is_indeterminate(Outcome outcome) {
   return outcome == Outcome::kUnknown || outcome == Outcome::kShortOfCopies;
 }
 
+// Whether an error says that the cluster has failed a command which was in order.
+inline bool tells_of_failure(std::string_view reply) {
+  const Outcome outcome = outcome_of(reply);
+  return outcome == Outcome::kNotApplied || is_indeterminate(outcome) || reply.starts_with("-MISCONF");
+}
+
 // ---- commands that run in several parts ----
 
 // Whether the error `next` of one part should replace the error `first` of another, because only `next` says that the

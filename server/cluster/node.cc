@@ -11,6 +11,14 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTick = 50 * kMillisecond;
 constexpr Duration kRestingTick = 100 * kMillisecond;
+
+std::string reachability_line(const PeerReport& report) {
+  std::string_view cause;
+  if (report.contact == PeerReport::Contact::kUnanswered) cause = ": its heartbeats come, but it answers none";
+  if (report.contact == PeerReport::Contact::kNoData) cause = ": heartbeats pass, but data does not";
+  if (report.stands_still) cause = ": its disk or its range loop stands still";
+  return fmt::format("node {} is {}reachable{}", report.node.value, report.liveness.reachable ? "" : "un", cause);
+}
 }  // namespace
 
 Node::Node(const NodeEnvironment& env, NodeOptions options)
@@ -30,6 +38,8 @@ void Node::tick() {
     loop_.note(LogLevel::kWarn, *news);
   for (const auto& shard : shards_) shard->tick(now);
   link_waker_.tick(now);
+  outcomes_.tick(now);
+  network_.tick(now);
   joining_.announce();
   reports_.tick(now);
   recovery_.tick(now);
@@ -90,20 +100,23 @@ void Node::on_liveness(const PeerReport& report) {
   if (met) health_.greet(report.node);
   for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
   if (met) reports_.met();
-  if (before.reachable && !now.reachable) {
-    loop_.note(LogLevel::kWarn, fmt::format("node {} is unreachable{}", report.node.value,
-                                            report.stands_still ? ": its disk or its range loop stands still" : ""));
-    for (const auto& shard : shards_) shard->peer_lost(report.node);
-    joining_.update_peers();
-  } else if (!before.reachable && now.reachable) {
-    loop_.note(LogLevel::kInfo, fmt::format("node {} is reachable", report.node.value));
+  if (before.reachable == now.reachable) return;
+  // A slow node comes and goes, and the log has said so once.
+  if (!state_.is_slow(state_.identity.node, report.node))
+    loop_.note(now.reachable ? LogLevel::kInfo : LogLevel::kWarn, reachability_line(report));
+  if (now.reachable) {
     reachable_since_ms_[report.node] = env_.clock->wall_ms();
+    return;
   }
+  for (const auto& shard : shards_) shard->peer_lost(report.node);
+  joining_.update_peers();
 }
 
 bool Node::on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) {
   switch (kind) {
-    case FrameKind::kHealth: health_.on_frame(from, frame); return true;
+    case FrameKind::kHealth: health_.on_frame(from, frame, network_.is_delayed(from.node)); return true;
+    case FrameKind::kProbe:
+    case FrameKind::kProbeAnswer: network_.on_frame(from, frame); return true;
     case FrameKind::kLeaving: on_leaving(from, frame); return true;
     case FrameKind::kRangeFacts: reports_.on_frame(from.node, frame); return true;
     case FrameKind::kClusterClient: on_cluster_client(frame); return true;

@@ -17,7 +17,9 @@
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/link_waker.h"
 #include "server/cluster/duties/memory_governor.h"
+#include "server/cluster/duties/network_monitor.h"
 #include "server/cluster/duties/node_health_monitor.h"
+#include "server/cluster/duties/outcome_monitor.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/duties/scrub_scheduler.h"
@@ -82,9 +84,9 @@ class Node final : private ShardHost {
   bool draining() const { return state_.draining; }
   bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
   uint64_t reserve_bytes() const { return reserve_->bytes(); }  // of disk, kept back for when it is full
-  // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and knows a leader. A node
-  // whose cluster waits for its initial nodes is not ready: it could serve nothing. `why` (may be null) gets what is
-  // missing.
+  // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and has a way to a leader.
+  // A node whose cluster waits for its initial nodes is not ready: it could serve nothing. Nor is one that is slow or
+  // cut off. `why` (may be null) gets what is missing.
   bool ready(std::string* why) const;
   // Stronger, for the demo: group 0 has all its voters too.
   bool cluster_ready(std::string* why) const;
@@ -102,6 +104,7 @@ class Node final : private ShardHost {
   bool use_reserve() override;
   void check_reserve() override;
   void hear_links() override;
+  void connection_lost(NodeId peer, Channel channel) override { network_.connection_lost(peer, channel); }
   Topology topology() const override;
   InfoSections info_sections() const override;
   bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) override;
@@ -128,6 +131,8 @@ class Node final : private ShardHost {
   BootstrapCheck founding_{part_, joining_};
   ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
   LinkWaker link_waker_{part_, links_};
+  NetworkMonitor network_{part_, links_};
+  OutcomeMonitor outcomes_{part_};
   NodeHealthMonitor health_{part_};
   RangeStatsReporter reports_{part_, health_};
   PlannerDriver planner_{part_, health_, reports_};

@@ -74,9 +74,18 @@ bool Node::ready(std::string* why) const {
       }
     }
   }
+  if (const Ailment ailment = state_.network.of(state_.identity.node); ailment != Ailment::kNone) {
+    return missing(why, ailment == Ailment::kSlow ? "this node keeps answering the others late"
+                                                  : "this node is cut off from most others");
+  }
   size_t leaderless = 0;
+  // A leader may be behind a broken link. Then the commands reach it through another node.
+  const auto is_relayed_to = [this](const consensus::Member& voter) {
+    return state_.network.of(state_.identity.node, voter.node) != Ailment::kNone;
+  };
   for (const auto& [id, replica] : replicas()) {
-    leaderless += replica->core().leader().value == 0 && shards_.of(id).ranges().established(*replica) ? 1 : 0;
+    if (replica->core().leader().value != 0 || !shards_.of(id).ranges().established(*replica)) continue;
+    leaderless += std::ranges::none_of(replica->core().configuration().voters, is_relayed_to) ? 1 : 0;
   }
   if (leaderless == 0) return true;
   if (why == nullptr) return false;

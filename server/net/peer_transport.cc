@@ -185,6 +185,7 @@ void PeerTransport::hello_refused(const std::shared_ptr<Outgoing>& out) {
 void PeerTransport::refused(const Outgoing& out, const std::string& reason) {
   if (out.key.second != Channel::kLink || reason == kNotYetMember) return;  // the other channels fare alike
   const NodeId node = out.key.first;
+  if (events_ != nullptr && out.role == Outgoing::Role::kCurrent) events_->on_rejected(node);
   const std::string& address = addresses_[node];
   if (!refusals_.note(address, reason, RealClock().now())) return;
   const bool of_tls = out.socket.tls() != nullptr && out.nonce.empty();
@@ -411,6 +412,7 @@ void PeerTransport::write(const std::shared_ptr<Outgoing>& out) {
   while (sent == Sent::kAll && !out->queue.empty())
     sent = send_pieces(out->socket.next().native_handle(), out->socket.tls(), out->queue, bytes);
   metrics_.bytes_sent.add_owned(bytes);
+  traffic_[out->key].sent += bytes;
   if (sent == Sent::kFailed) {
     loop_.post([this, out] { lost(out, false); });
     return;
@@ -438,6 +440,11 @@ void PeerTransport::close_forwards_of(NodeId peer) {
 uint64_t PeerTransport::queued_bytes(NodeId to, Channel channel) const {
   const auto found = outgoing_.find({to, channel});
   return found == outgoing_.end() ? 0 : found->second->queue.size();
+}
+
+Traffic PeerTransport::traffic(NodeId peer, Channel channel) const {
+  const auto found = traffic_.find({peer, channel});
+  return found == traffic_.end() ? Traffic() : found->second;
 }
 
 // ---- accepted connections ----
@@ -544,6 +551,7 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
     }
     if (error) return close();
     metrics_.bytes_received.add_owned(bytes);
+    if (!in->call) traffic_[in->key()].received += bytes;
     in->frames.add(std::string_view(in->space).substr(0, bytes));
     while (auto frame = in->frames.next()) {
       if (frame->view().empty() && in->is_plain_channel()) return continue_behind(in);

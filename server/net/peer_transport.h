@@ -42,6 +42,7 @@ class PeerTransport final : public Transport {
   void send(NodeId to, Channel channel, std::string frame) override;
   void flush() override;
   uint64_t queued_bytes(NodeId to, Channel channel) const override;
+  Traffic traffic(NodeId peer, Channel channel) const override;
   void call(const std::string& address, std::string request, CallDone done) override;
 
   // Makes a handshake of TLS with the present certificates, and hangs up. `done` gets why one side refuses the other,
@@ -111,6 +112,7 @@ class PeerTransport final : public Transport {
   std::map<NodeId, std::string> addresses_;
   std::map<Key, std::shared_ptr<Outgoing>> outgoing_;
   std::set<std::shared_ptr<Incoming>> incoming_;
+  std::map<Key, Traffic> traffic_;
   // Accepted connections for forwards that the peer was not seen to close. It may still write into them.
   std::map<Key, Incarnation> open_at_peer_;
   // Accepted connections that wait for the end of the plain one before them; null: that end has come first.

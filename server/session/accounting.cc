@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/call/outcome.h"
 #include "server/commands/acl/secrets.h"
 #include "server/resp/reply_parser.h"
 #include "server/session/users/audited.h"
@@ -76,6 +77,7 @@ void CommandAccounting::note_time(Instant served_at) {
 [[gnu::always_inline]] inline void CommandAccounting::account(const CommandTrace& trace, std::string_view reply,
                                                               Duration took) {
   const bool failed = is_error(reply);
+  if (failed && tells_of_failure(reply)) hub_.failures.add_owned();
   const bool timing = hub_.settings.timing();
   if (stats_ != nullptr) {
     CommandStats::Entry& entry = stats_->of(*trace.spec, trace.subcommand);
@@ -176,6 +178,7 @@ void CommandAccounting::late_reply(const CommandTrace& trace, std::string_view r
 }
 
 void CommandAccounting::refused(std::string_view reply) {
+  if (tells_of_failure(reply)) hub_.failures.add_owned();
   if (stats_ == nullptr) return;
   stats_->count_error(reply);
   if (dispatched_ == nullptr) return;

@@ -93,8 +93,9 @@ class SessionHub {
   KeyspaceTimes keyspace_times;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
-  CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts
-  Peers* peers = nullptr;                     // the node sets these three when it has loaded
+  Counter failures;               // The replies that tell of a failure of the cluster, and not of the command.
+  CommandStats* stats = nullptr;  // for the commands of scripts; null: nobody counts
+  Peers* peers = nullptr;         // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
   Tracer* tracer = nullptr;               // Null while the node loads.

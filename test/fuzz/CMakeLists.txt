@@ -37,6 +37,6 @@ cairn_fuzz(rdb_fuzz 2000 cairn_server_core SOURCES transfer/rdb_source.cc transf
            transfer/propagated_forms.cc transfer/definitions.cc transfer/module_indexes.cc)
 cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wire.cc cluster/forward/relay.cc
   cluster/wire/peer_frames.cc cluster/wire/range_facts.cc cluster/wire/replica_report.cc cluster/wire/snapshot_frames.cc
-  cluster/convergent/values/notes.cc cluster/convergent/values/versioned_row.cc)
+  cluster/wire/probe_frames.cc cluster/convergent/values/notes.cc cluster/convergent/values/versioned_row.cc)
 cairn_fuzz(http_fuzz 20000 cairn_server_core nlohmann_json::nlohmann_json
   SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc)

@@ -9,6 +9,7 @@
 #include "server/cluster/convergent/values/versioned_row.h"
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
@@ -51,6 +52,9 @@ void decode_all(std::string_view payload) {
   }
   round_trip<HeartbeatFrame>(payload, "heartbeat");
   round_trip<HeartbeatReplyFrame>(payload, "heartbeat reply");
+  round_trip<Findings>(payload, "findings");
+  round_trip<ProbeFrame>(payload, "probe");
+  round_trip<ProbeAnswerFrame>(payload, "probe answer");
   round_trip<ForwardFrame>(payload, "forward");
   round_trip<KnownLogFrame>(payload, "known log");
   round_trip<ForwardReplyFrame>(payload, "forward reply");

@@ -98,7 +98,10 @@ inline std::vector<std::string_view> plants() {
           "follower-read-after-split",
           "clear-drops-intent",
           "built-before-published",
-          "evicts-locked-key"};
+          "evicts-locked-key",
+          "heard-is-reached",
+          "heartbeats-stand-for-data",
+          "late-answers-ignored"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a

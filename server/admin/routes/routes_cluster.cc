@@ -23,8 +23,11 @@ namespace {
 
 using nlohmann::json;
 
-json message(std::string_view name, bool error, std::string_view text, std::string_view hint) {
-  return {{"name", name}, {"severity", error ? "error" : "warning"}, {"text", text}, {"hint", hint}};
+json message(std::string_view name, bool error, std::string_view text, std::string_view hint,
+             const std::vector<NodeId>& blamed = {}) {
+  json nodes = json::array();
+  for (const NodeId node : blamed) nodes.push_back(node.value);
+  return {{"name", name}, {"severity", error ? "error" : "warning"}, {"text", text}, {"hint", hint}, {"nodes", nodes}};
 }
 
 json status_note(std::string_view name, std::string_view text, std::string_view hint) {
@@ -58,9 +61,9 @@ json notes_of(const Advice& advice) {
 json messages_of(const NodeAdmin& node, const Advice& advice, const std::string& not_ready) {
   json list = json::array();
   for (const HealthMessage& m : node.health().messages) {
-    list.push_back(message(m.name, m.error, m.text, m.hint));
+    list.push_back(message(m.name, m.error, m.text, m.hint, m.nodes));
   }
-  for (const HealthMessage& m : advice.warnings) list.push_back(message(m.name, m.error, m.text, m.hint));
+  for (const HealthMessage& m : advice.warnings) list.push_back(message(m.name, m.error, m.text, m.hint, m.nodes));
   if (!not_ready.empty()) {
     list.push_back(message("not_ready", false, not_ready, "It passes by itself once enough nodes are up."));
   }

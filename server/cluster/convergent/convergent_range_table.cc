@@ -214,14 +214,14 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   const Quorum::Nodes heard = reached(range);
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
   NodeId best;
-  std::tuple<bool, bool, bool, bool> best_rank;
+  std::tuple<bool, bool, bool, bool, bool> best_rank;
   for (size_t i = 0; i < present.size(); ++i) {
     const NodeId node = present[(range.id.value + i) % present.size()];
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
     const std::tuple rank(!range.has_sites() || quorum_in(node, range, count, false).met_by(heard),
-                          node_.has_room(node, loop_.now()), hinted, near);
+                          node_.has_room(node, loop_.now()), node == self || !node_.is_slow(self, node), hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;
     best_rank = rank;

@@ -32,6 +32,9 @@ void LinkDriver::tick() {
   still_for_ += std::min(now - std::exchange(ticked_at_, now), kTickMax);
   if (std::exchange(progress_seen_, progress) != progress) still_for_ = 0;
   const bool healthy = still_for_ <= kStandstill;
+  if (still_for_ > kLoopLag) lags_until_ = now + kLoopLagHolds;
+  findings_.told.loop_lags = now < lags_until_;
+  links_.set_findings(findings_);
   links_.set_rest_rounds(shared_->rest_rounds.load());
   const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
@@ -83,6 +86,18 @@ void LinkDriver::wake(NodeId peer) {
   });
 }
 
+void LinkDriver::set_findings(LoopFindings findings) {
+  env_.link_loop->post([this, shared = shared_, findings = std::move(findings)]() mutable {
+    if (!shared->stopped) findings_ = std::move(findings);
+  });
+}
+
+void LinkDriver::shun(NodeId peer, Duration time) {
+  env_.link_loop->post([this, shared = shared_, peer, time] {
+    if (!shared->stopped) links_.shun(peer, env_.clock->now() + time);
+  });
+}
+
 void LinkDriver::stop(bool relinquish) {
   if (relinquish) links_.relinquish();
   shared_->stopped = true;
@@ -94,6 +109,10 @@ void LinkDriver::on_frame(const PeerIdentity& from, Channel channel, SharedBytes
 
 void LinkDriver::on_disconnected(NodeId peer, Channel channel, bool refused) {
   if (channel == Channel::kLink && !shared_->stopped) links_.on_disconnected(env_.clock->now(), peer, refused);
+}
+
+void LinkDriver::on_rejected(NodeId peer) {
+  if (!shared_->stopped) links_.on_rejected(peer);
 }
 
 void LinkDriver::on_call(std::string request, Transport::CallDone done) {

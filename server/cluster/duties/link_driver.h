@@ -39,11 +39,14 @@ class LinkDriver final : public TransportEvents {
   void stop(bool relinquish);                              // link loop
   void set_rest_rounds(uint32_t rounds) { shared_->rest_rounds = rounds; }  // Any loop. See NodeLinks.
   void wake(NodeId peer);                                                   // Any loop. See NodeLinks.
+  void set_findings(LoopFindings findings);                                 // Any loop. See NodeLinks.
+  void shun(NodeId peer, Duration time);                                    // Any loop. See NodeLinks.
   // Range loop, at the end of each turn. Heartbeats that change nothing wait for it: they do not wake an idle loop.
   void deliver();
 
   void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) override;
   void on_disconnected(NodeId peer, Channel channel, bool refused) override;
+  void on_rejected(NodeId peer) override;
   void on_call(std::string request, Transport::CallDone done) override;
 
  private:
@@ -64,6 +67,8 @@ class LinkDriver final : public TransportEvents {
   static constexpr Duration kStandstill =
       2 * kSecond;  // a range loop or log without progress for so long loses support
   static constexpr Duration kTickMax = 100 * kMillisecond;  // more between two ticks was a pause of the whole process
+  static constexpr Duration kLoopLag = 125 * kMillisecond;  // A range loop without progress for so long lags.
+  static constexpr Duration kLoopLagHolds = kSecond;
   Environment env_;
   std::function<void(const PeerReport&)> report_;
   std::function<Pulse()> pulse_;
@@ -72,6 +77,8 @@ class LinkDriver final : public TransportEvents {
   std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop
   Instant progress_seen_ = 0, ticked_at_ = 0;            // link loop
   Duration still_for_ = 0;                               // link loop
+  Instant lags_until_ = 0;                               // link loop
+  LoopFindings findings_;                                // link loop
 };
 
 }  // namespace cairn::server

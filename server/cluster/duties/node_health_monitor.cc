@@ -245,15 +245,17 @@ void NodeHealthMonitor::greet(NodeId node) {
 
 // ---- the others' reports ----
 
-void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame) {
+void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame, bool delayed) {
   auto report = HealthReport::decode(frame);
   Peer& peer = peers_[from.node];
   if (!report || from.incarnation < peer.incarnation) return;
   if (from.incarnation != peer.incarnation) peer.clocks.clear();
   peer.incarnation = from.incarnation;
   peer.reported_at = loop_.now();
-  state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-  peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - env_.clock->wall_ms()));
+  if (!delayed) {
+    state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
+    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - env_.clock->wall_ms()));
+  }
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
@@ -317,6 +319,7 @@ bool NodeHealthMonitor::is_slower(NodeId node) const {
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
+  if (state_.network.on_probation(node)) return false;
   const Peer* peer = fresh(node);
   if (peer == nullptr) return true;  // of a build that says nothing
   if (!peer->report.has_room || peer->report.draining) return false;
@@ -329,7 +332,8 @@ bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
 // To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
 // the load, a change of leaders helps nobody.
 void NodeHealthMonitor::hand_away(Instant now) {
-  const bool slow = own_.disk >= DiskPace::kSlow;  // as the others have heard it
+  // The disk counts as the others have heard it.
+  const bool slow = own_.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
   if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
   if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
@@ -385,6 +389,7 @@ HealthView NodeHealthMonitor::view() const {
   view.now = loop_.now();
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
+  view.ill_links = state_.network.ill_links();
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
@@ -398,10 +403,20 @@ HealthView NodeHealthMonitor::view() const {
     node.reachable = state_.reaches(id);
     const auto link = state_.liveness.find(id);
     node.stands_still = link != state_.liveness.end() && link->second.stands_still;
+    node.ailment = state_.network.of(id);
+    if (link != state_.liveness.end()) {
+      node.contact = link->second.contact;
+      if (link->second.heard() && link->second.findings) {
+        node.outcomes = link->second.findings->outcomes;
+        node.bypasses = link->second.findings->bypassed;
+      }
+    }
     if (heard != heard_.end()) node.changed_at = heard->second.second;
     if (id == view.self) {
       if (own_at_ != 0) node.report = &own_;
       node.reported_at = own_at_;
+      node.outcomes = state_.outcomes;
+      node.bypasses = state_.bypassed;
     } else if (const auto peer = peers_.find(id); peer != peers_.end()) {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;

@@ -1,6 +1,6 @@
 // Exchanges health reports with the other nodes: about disks, clocks, and the replicas of the ranges that each node
-// leads. So every node can say how the cluster is. It also hands leaderships away if the local disk is full or slow,
-// and has writes refused that no majority has room for.
+// leads. So every node can say how the cluster is. It also hands leaderships away if the local disk is full or slow
+// or this node is on probation, and has writes refused that no majority has room for.
 #pragma once
 
 #include <deque>
@@ -21,11 +21,13 @@ class NodeHealthMonitor : NodePart {
   explicit NodeHealthMonitor(const NodePart& part) : NodePart(part) {}
 
   void tick(Instant now);
-  void on_frame(const PeerIdentity& from, std::string_view frame);  // FrameKind::kHealth
+  // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
+  void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed);
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
   void greet(NodeId node);
 
-  // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
+  // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop. Or it
+  // is on probation.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
   bool is_slower(NodeId node) const;  // Whether the node's disk is slow or hangs, and is worse than the local one.
 

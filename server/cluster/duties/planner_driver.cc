@@ -147,6 +147,8 @@ PlannerFacts PlannerDriver::facts() const {
   for (const auto& [id, record] : state_.directory.nodes()) {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
+    node.on_probation = state_.network.on_probation(id);
+    node.heard = state_.hears(id);
     node.level = health_.level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
     if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {

@@ -50,6 +50,7 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
   const NodeId id = record.id;
   const bool is_self = id == state_.identity.node;
   if (is_self ? state_.draining : state_.leaving.leaving(id)) return State::kDown;
+  if (state_.network.of(id) != Ailment::kNone) return State::kDown;
   if (!state_.reaches(id)) return is_heard_by_a_peer(id) ? State::kUnseen : State::kDown;
   const auto hears = [&](NodeId other) {
     if (is_self) return state_.reaches(other);

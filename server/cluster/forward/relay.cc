@@ -72,12 +72,22 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 }
 
 NodeId Relay::hop_to(NodeId to) const {
-  if (node_.peer(to).reachable) return to;
+  if (node_.peer(to).reachable) {
+    if (node_.network.ill_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
+    const NodeId detour = go_between(to, false);
+    return detour.value != 0 ? detour : to;
+  }
   const auto since = unreached_since_.find(to);
   if (since == unreached_since_.end() || loop_.now() < since->second + kCutOffAfter) return {};
+  const NodeId quick = go_between(to, false);
+  return quick.value != 0 ? quick : go_between(to, true);
+}
+
+NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
     if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
-    if (std::find(report.reachable.begin(), report.reachable.end(), to) != report.reachable.end()) return id;
+    if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
+    if (std::ranges::find(report.reachable, to) != report.reachable.end()) return id;
   }
   return {};
 }

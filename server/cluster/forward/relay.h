@@ -1,5 +1,5 @@
-// Carries forwarded commands and their answers between two nodes. If the two do not reach each other, a third node that
-// both of them reach passes the frames on.
+// Carries forwarded commands and their answers between two nodes. If the two do not reach each other, or their link is
+// slow, a third node that both of them reach passes the frames on.
 #pragma once
 
 #include <map>
@@ -72,6 +72,7 @@ class Relay : ShardPart {
   void peer_lost(NodeId peer);  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
 
  private:
+  NodeId go_between(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
   void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
   // The optional kinds of frames that each peer understands, with its boot counter at the time when it said so.

@@ -174,7 +174,9 @@ void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
   const auto self = nodes.find(state_.identity.node);
   const bool moved = self != nodes.end() && self->second.addresses.peer != own;
   if (moved || state_.identity.node.value == 0) facts.own_address_doubt = wrong_address_;
-  const auto is_heard = [&](const auto& node) { return state_.peer(node.first).reachable; };
+  const auto is_heard = [&](const auto& node) {
+    return node.first != state_.identity.node && state_.hears(node.first);
+  };
   facts.own_address = own;
   facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
   if (self != nodes.end() || shards_.hears_system_leader()) return;
@@ -411,7 +413,7 @@ void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
   const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
   for (auto [id, other] : directory.nodes()) {
     if (!replaces || other.addresses.peer != record.addresses.peer || other.membership == Membership::kLost) continue;
-    if (state_.reaches(id)) return done(ask_other());
+    if (state_.hears(id)) return done(ask_other());
     other.membership = Membership::kLost;
     other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
         directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));

@@ -8,6 +8,7 @@
 
 #include "base/plant.h"  // quorum.h has a planted bug
 #include "consensus/quorum.h"
+#include "server/cluster/planner/network_messages.h"
 
 namespace cairn::server {
 namespace {
@@ -32,6 +33,9 @@ using Copy = HealthReport::Copy;
 constexpr Duration kHeardElsewhere = 2 * kSecond;  // then a leader that hears a node is believed
 constexpr size_t kNamesMax = 3;
 
+// Whether a node that is not reachable has a process all the same.
+bool runs(const ViewedNode& node) { return node.contact != PeerReport::Contact::kSilent && !node.stands_still; }
+
 struct Claim {
   const HealthReport::Group* group = nullptr;
   const ViewedNode* leader = nullptr;
@@ -49,7 +53,9 @@ class Summary {
   HealthSummary take() {
     out_.ranges = view_.ranges.size();
     tell_ranges();
+    std::ranges::move(network_messages(view_), std::back_inserter(out_.messages));
     tell_nodes();
+    std::ranges::move(outcome_messages(view_), std::back_inserter(out_.messages));
     tell_next_failure();
     tell_clocks();
     return std::move(out_);
@@ -60,10 +66,7 @@ class Summary {
   bool reports(const ViewedNode& node) const {
     return node.report != nullptr && view_.now <= std::max(node.reported_at, node.unchanged_at) + kReportGood;
   }
-  const ViewedNode* find(NodeId id) const {
-    const auto found = std::ranges::find(view_.nodes, id, &ViewedNode::id);
-    return found == view_.nodes.end() ? nullptr : &*found;
-  }
+  const ViewedNode* find(NodeId id) const { return view_.find(id); }
   bool reachable(NodeId id) const {
     const ViewedNode* node = find(id);
     return node != nullptr && (id == view_.self || node->reachable);
@@ -204,18 +207,16 @@ class Summary {
   void tell(const char* name, std::string text, std::string hint, bool error = false) {
     out_.messages.push_back({name, error, std::move(text), std::move(hint)});
   }
-  static std::string name_of(const ViewedNode& node) {
-    return fmt::format("node {} ({})", node.id.value, node.address);
+  void blame(std::vector<NodeId> nodes, const char* name, std::string text, std::string hint) {
+    out_.messages.push_back({name, false, std::move(text), std::move(hint), std::move(nodes)});
   }
-  static std::string names_of(const std::vector<const ViewedNode*>& nodes) {
-    std::string text;
-    for (size_t i = 0; i < nodes.size() && i < kNamesMax; ++i) {
-      const bool last = i + 1 == nodes.size();
-      text += (i == 0 ? "" : last ? " and " : ", ") + name_of(*nodes[i]);
-    }
-    if (nodes.size() > kNamesMax) text += fmt::format(" and {} more", nodes.size() - kNamesMax);
-    return text;
+  static std::vector<NodeId> ids_of(const std::vector<const ViewedNode*>& nodes) {
+    std::vector<NodeId> ids;
+    std::ranges::transform(nodes, std::back_inserter(ids), &ViewedNode::id);
+    return ids;
   }
+  std::string name_of(const ViewedNode& node) const { return view_.name_of(node.id); }
+  std::string names_of(const std::vector<const ViewedNode*>& nodes) const { return view_.names_of(ids_of(nodes)); }
   template <class Predicate>
   std::vector<const ViewedNode*> nodes_that(Predicate predicate) const {
     std::vector<const ViewedNode*> found;
@@ -250,6 +251,10 @@ class Summary {
       return fmt::format("It runs: {} hears it, and passes commands on. Look at the network between this node and {}.",
                          name_of(*witness), addresses.front());
     }
+    if (std::ranges::all_of(silent, [](const ViewedNode* node) { return runs(*node); })) {
+      return fmt::format("Heartbeats still come from there. Look at the firewalls and the MTU on the way to {}.",
+                         fmt::join(addresses, ", "));
+    }
     const auto staying = std::ranges::find(silent, false, &ViewedNode::leaves);
     if (stranded_ > 0 || staying == silent.end()) return hint;
     const size_t left = nodes_that([&](const ViewedNode& node) { return !node.leaves && reachable(node.id); }).size();
@@ -263,8 +268,12 @@ class Summary {
     const bool recovers = std::ranges::any_of(view_.nodes, &ViewedNode::given_up);
     const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
     std::string hint;
-    if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
-    if (!silent.empty() && stranded_ > 0) hint += " " + recovery_hint();
+    if (std::ranges::any_of(silent, [](const ViewedNode* node) { return runs(*node); })) {
+      hint = "Nodes run, but do not reach each other. The other messages say why; nothing is lost.";
+    } else if (!silent.empty()) {
+      hint = "Start " + names_of(silent) + " again, or look at the network.";
+      if (stranded_ > 0) hint += " " + recovery_hint();
+    }
     if (hint.empty() && !halted_.empty()) hint = "`replica_halted` names the nodes whose logs say why.";
     if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
@@ -287,39 +296,42 @@ class Summary {
   }
 
   void tell_nodes() {
-    auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.stands_still; });
+    auto silent = nodes_that([&](const ViewedNode& node) {
+      return !reachable(node.id) && !node.stands_still && !explains_silence(view_, node);
+    });
     if (!silent.empty()) {
       std::string text = fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do");
+      std::vector<NodeId> blamed = ids_of(silent);
       std::erase_if(silent, [](const ViewedNode* node) { return node->given_up; });
-      tell("node_unreachable", std::move(text),
-           silent.empty()
-               ? "A node that was given up or replaced stays off. It leaves when other nodes have its copies."
-               : silence_hint(silent));
+      blame(std::move(blamed), "node_unreachable", std::move(text),
+            silent.empty()
+                ? "A node that was given up or replaced stays off. It leaves when other nodes have its copies."
+                : silence_hint(silent));
     }
     for (const ViewedNode& node : view_.nodes) {
       if (!reports(node) || !reachable(node.id)) continue;
       if (!node.report->has_room) {
-        tell("disk_full", name_of(node) + " has no disk space left: it takes no writes",
-             "Make room on the file system of its data_dir; it takes its part again by itself.");
+        blame({node.id}, "disk_full", name_of(node) + " has no disk space left: it takes no writes",
+              "Make room on the file system of its data_dir; it takes its part again by itself.");
       }
       if (const auto halted = halted_.find(node.id); halted != halted_.end()) {
-        tell("replica_halted",
-             fmt::format("{} is elected for {}, but has taken no commands there for seconds", name_of(node),
-                         ranges_text(halted->second)),
-             "A split or a merge may not come to its end. `cairnd job list` and the log of that node say why.");
+        blame({node.id}, "replica_halted",
+              fmt::format("{} is elected for {}, but has taken no commands there for seconds", name_of(node),
+                          ranges_text(halted->second)),
+              "A split or a merge may not come to its end. `cairnd job list` and the log of that node say why.");
       }
       for (const auto& part : node.report->unwell) {
         if (part.state == CopyState::kHalted) continue;
         const bool damaged = part.state == CopyState::kDamaged;
-        tell(damaged ? "replica_damaged" : "replica_read_only",
-             fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
-                         damaged ? "are damaged" : "cannot be written to its disk"),
-             damaged ? fmt::format("`cairnd storage levels --node {}` names them and the damage. Their leaders make "
-                                   "them whole by themselves, if other nodes have copies; the log of that node says "
-                                   "where there is none.",
-                                   node.id.value)
-                     : fmt::format("`cairnd storage levels --node {}` says why. It is tried again by itself.",
-                                   node.id.value));
+        blame({node.id}, damaged ? "replica_damaged" : "replica_read_only",
+              fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
+                          damaged ? "are damaged" : "cannot be written to its disk"),
+              damaged ? fmt::format("`cairnd storage levels --node {}` names them and the damage. Their leaders make "
+                                    "them whole by themselves, if other nodes have copies; the log of that node says "
+                                    "where there is none.",
+                                    node.id.value)
+                      : fmt::format("`cairnd storage levels --node {}` says why. It is tried again by itself.",
+                                    node.id.value));
       }
     }
     tell_slow_nodes();
@@ -340,13 +352,14 @@ class Summary {
       const bool is_there = reachable(node.id) || node.stands_still;
       const DiskPace pace = is_there && reports(node) ? node.report->disk : DiskPace::kFine;
       if (pace == DiskPace::kHung || (pace == DiskPace::kSlow && 2 * fine >= heard.size())) {
-        tell("disk_slow",
-             fmt::format("the disk of {} {}", name_of(node),
-                         pace == DiskPace::kHung ? "hangs" : "is much slower than the others"),
-             "Look at that disk and at what else uses it. Other nodes lead its ranges until it is well again.");
+        blame({node.id}, "disk_slow",
+              fmt::format("the disk of {} {}", name_of(node),
+                          pace == DiskPace::kHung ? "hangs" : "is much slower than the others"),
+              "Look at that disk and at what else uses it. Other nodes lead its ranges until it is well again.");
       } else if (node.stands_still) {
-        tell("node_stands_still", name_of(node) + " runs, but its disk or its range loop has stood still for seconds",
-             "Look at its disk, and restart it if that is well. Other nodes lead its ranges meanwhile.");
+        blame({node.id}, "node_stands_still",
+              name_of(node) + " runs, but its disk or its range loop has stood still for seconds",
+              "Look at its disk, and restart it if that is well. Other nodes lead its ranges meanwhile.");
       }
     }
   }
@@ -354,8 +367,9 @@ class Summary {
   void tell_lags() {
     std::map<NodeId, HealthReport::Lag> worst;
     for (const ViewedNode& node : view_.nodes) {
-      if (!reports(node)) continue;
+      if (!reports(node) || node.ailment != Ailment::kNone) continue;  // To an ill leader all followers seem slow.
       for (const HealthReport::Lag& lag : node.report->lags) {
+        if (view_.ill_links.contains(NetworkDiagnosis::link(node.id, lag.node))) continue;
         HealthReport::Lag& known = worst[lag.node];
         known = {lag.node, std::max(known.entries, lag.entries), std::max(known.ms, lag.ms)};
       }
@@ -363,11 +377,11 @@ class Summary {
     for (const auto& [id, lag] : worst) {
       const ViewedNode* node = find(id);
       if (node == nullptr || !reachable(id)) continue;
-      tell("replica_lags",
-           fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
-                       lag.entries),
-           fmt::format("Its disk or network is too slow, or it receives snapshots: `cairnd job list --node {}`.",
-                       id.value));
+      blame({id}, "replica_lags",
+            fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
+                        lag.entries),
+            fmt::format("Its disk or network is too slow, or it receives snapshots: `cairnd job list --node {}`.",
+                        id.value));
     }
   }
 
@@ -393,11 +407,11 @@ class Summary {
     const int64_t middle = clocks[(clocks.size() - 1) / 2].first;
     for (const auto& [ms, node] : clocks) {
       if (std::abs(ms - middle) <= kClockTolerance) continue;
-      tell("clock_differs",
-           fmt::format("the clock of {} is {:.1f} s {} {}", name_of(*node), std::abs(ms - middle) / 1000.0,
-                       ms > middle ? "ahead of" : "behind",
-                       clocks.size() == 2 ? "that of the other node" : "the others"),
-           "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
+      blame({node->id}, "clock_differs",
+            fmt::format("the clock of {} is {:.1f} s {} {}", name_of(*node), std::abs(ms - middle) / 1000.0,
+                        ms > middle ? "ahead of" : "behind",
+                        clocks.size() == 2 ? "that of the other node" : "the others"),
+            "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
     }
   }
 
@@ -414,6 +428,26 @@ class Summary {
 };
 
 }  // namespace
+
+const HealthView::Node* HealthView::find(NodeId id) const {
+  const auto found = std::ranges::find(nodes, id, &Node::id);
+  return found == nodes.end() ? nullptr : &*found;
+}
+
+std::string HealthView::name_of(NodeId id) const {
+  const Node* node = find(id);
+  return node == nullptr ? fmt::format("node {}", id.value) : fmt::format("node {} ({})", id.value, node->address);
+}
+
+std::string HealthView::names_of(const std::vector<NodeId>& ids) const {
+  std::string text;
+  for (size_t i = 0; i < ids.size() && i < kNamesMax; ++i) {
+    const bool last = i + 1 == ids.size();
+    text += (i == 0 ? "" : last ? " and " : ", ") + name_of(ids[i]);
+  }
+  if (ids.size() > kNamesMax) text += fmt::format(" and {} more", ids.size() - kNamesMax);
+  return text;
+}
 
 HealthSummary summarize(const HealthView& view) { return Summary(view).take(); }
 

@@ -10,7 +10,9 @@
 #include <vector>
 
 #include "server/cluster/state/keyspace_record.h"
+#include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/node_links.h"
 
 namespace cairn::server {
 
@@ -34,6 +36,10 @@ struct HealthView {
     bool given_up = false;
     // An idle node of a large cluster repeats its report rarely. Until this time its silence has meant "no change".
     Instant unchanged_at = 0;
+    PeerReport::Contact contact = PeerReport::Contact::kSilent;  // It says why a peer is not reachable.
+    Ailment ailment = Ailment::kNone;
+    Outcomes outcomes = {};
+    std::vector<NodeId> bypasses = {};  // See Findings::bypassed.
   };
   struct Range {
     RangeId id;
@@ -49,6 +55,12 @@ struct HealthView {
   uint32_t copies = 1;     // The default replication factor.
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges are sorted by id.
+  std::map<NetworkDiagnosis::Link, Ailment> ill_links = {};
+
+  const Node* find(NodeId id) const;  // Null: the node is no member.
+  // These name nodes in messages.
+  std::string name_of(NodeId id) const;
+  std::string names_of(const std::vector<NodeId>& ids) const;
 };
 
 struct HealthMessage {

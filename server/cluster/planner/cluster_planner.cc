@@ -292,8 +292,8 @@ std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
   return SystemRows{{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster rises to level {}", level)}};
 }
 
-// Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk or is drained, and back
-// when that has been over for a while.
+// Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk, is on probation or is
+// drained, and back when that has been over for a while.
 std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   size_t alive = 0;
@@ -303,7 +303,7 @@ std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& f
     const PlannedNode& node = facts.node(id);
     // Heard by most of those that this node hears, itself counted with those it hears.
     const bool reached = id == facts.self || (node.reachable && !node.leaving && 2 * (heard_by[id] + 1) > alive);
-    const bool serves = reached && node.has_room && record.membership == Membership::kUp;
+    const bool serves = reached && node.has_room && !node.on_probation && record.membership == Membership::kUp;
     const auto [since, fresh] = serving_.try_emplace(id, std::pair(serves, facts.now));
     if (!fresh && since->second.first != serves) since->second = {serves, facts.now};
     states[id] = {serves, facts.now - since->second.second};

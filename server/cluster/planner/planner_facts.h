@@ -27,6 +27,8 @@ struct PlannedNode {
   Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
   std::optional<std::string> zone = {};  // The zone that the node has reported.
   std::string machine = {};              // The machine that the node has reported together with its zone.
+  bool on_probation = false;             // See NetworkDiagnosis.
+  bool heard = false;                    // The node runs, even if it is not reachable.
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }

@@ -196,7 +196,7 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
     return refusal(fmt::format("the cluster is below level {}, or this node has not read its rows", kOrdersLevel));
   for (const NodeId id : lost) {
     if (!directory.all_nodes().contains(id)) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
-    if (facts.reaches(id)) return refusal(fmt::format("node {} answers", id.value));
+    if (facts.reaches(id) || facts.node(id).heard) return refusal(fmt::format("node {} answers", id.value));
     for (const auto& [other, node] : facts.nodes) {
       if (node.reachable && std::ranges::count(node.hears, id) > 0)
         return refusal(fmt::format("node {} still hears node {}", other.value, id.value));

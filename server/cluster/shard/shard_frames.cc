@@ -8,11 +8,15 @@
 
 namespace cairn::server {
 
-void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) {
+void Shard::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
   if (loop_.stopped() || !storage_.has_log() || node_.given_up(from.node)) return;
-  if (channel == Channel::kBulk) return snapshots_.on_frame(from.node, std::move(frame));
   switch (const auto kind = static_cast<FrameKind>(frame_kind(frame.view()))) {
     case FrameKind::kConsensus: return on_consensus(from, frame);
+    case FrameKind::kSnapshotBegin:
+    case FrameKind::kSnapshotChunk:
+    case FrameKind::kSnapshotReply:
+    case FrameKind::kSnapshotRequest:
+    case FrameKind::kSnapshotResume: return snapshots_.on_frame(from.node, std::move(frame));
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
     case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
     case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
@@ -63,6 +67,8 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   auto message = consensus::decode_message(consensus->message);
   Replica* replica = message ? ranges_.addressed(from.node, *consensus, *message) : nullptr;
   if (replica == nullptr || replica->convergent()) return;
+  // The appends of a slow leader may trickle in for minutes, and each would put the election off.
+  if (node_.network.of(from.node) == Ailment::kSlow && !node_.reaches(from.node) && !replica->is_elected()) return;
   auto* append = std::get_if<consensus::AppendRequest>(&*message);
   // An append can outlive its process. The follower would take the node's next process for the leader, and sleep.
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
@@ -80,21 +86,33 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
 }
 
 void Shard::on_unsent(NodeId peer, Channel channel) {
+  const bool bypassed = sender_.is_bypassed(peer, Channel::kLarge);
+  if (!loop_.stopped()) host_.connection_lost(peer, channel);
+  if (bypassed && channel == Channel::kLarge) return;  // Only probes were queued there.
   relay_.connection_lost(peer, channel);
+  if (bypassed) relay_.connection_lost(peer, Channel::kLarge);
   if (loop_.stopped()) return;
   range_router_.forwarding().peer_unsent(peer, channel == Channel::kLarge);
+  if (bypassed) range_router_.forwarding().peer_unsent(peer, true);
   convergent_.peer_lost(peer);
   cuts_.calls().peer_lost(peer);
 }
 
 void Shard::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
   if (loop_.stopped()) return;
-  if (channel == Channel::kBulk) snapshots_.peer_lost(peer);
+  host_.connection_lost(peer, channel);
+  const auto is_lost = [&](Channel carried) {
+    return carried == channel || (channel == Channel::kData && sender_.is_bypassed(peer, carried));
+  };
+  if (is_lost(Channel::kBulk)) snapshots_.peer_lost(peer);
   if (!carries_forwards(channel)) return;
   cuts_.calls().peer_lost(peer);
   relay_.peer_lost(peer);
-  relay_.connection_lost(peer, channel);
-  range_router_.peer_commands().connection_lost(peer, channel);
+  for (const Channel carried : {Channel::kData, Channel::kLarge}) {
+    if (!is_lost(carried)) continue;
+    relay_.connection_lost(peer, carried);
+    range_router_.peer_commands().connection_lost(peer, carried);
+  }
   range_router_.peer_lost(peer);
 }
 

@@ -14,6 +14,7 @@
 #include "server/cluster/state/follower_pressure.h"
 #include "server/cluster/state/identity.h"
 #include "server/cluster/state/leaving_peers.h"
+#include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/state/node_options.h"
 #include "server/cluster/wire/node_links.h"
 
@@ -49,6 +50,9 @@ struct NodeState final : consensus::LivenessView {
   Directory directory;
   bool directory_loaded = false;
   std::map<NodeId, PeerReport> liveness;
+  NetworkDiagnosis network;      // NetworkMonitor writes it.
+  std::vector<NodeId> bypassed;  // See Findings. NetworkMonitor writes it.
+  Outcomes outcomes;             // OutcomeMonitor writes it.
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   ClusterWallClock time;
@@ -77,6 +81,16 @@ struct NodeState final : consensus::LivenessView {
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
   bool reaches(NodeId node) const { return node == identity.node || peer(node).reachable; }
+  // The node runs. It may be unreachable all the same.
+  bool hears(NodeId node) const {
+    const auto found = liveness.find(node);
+    return node == identity.node || (found != liveness.end() && found->second.heard());
+  }
+  // Whether frames between the two nodes keep being late, because of one of them or of their link.
+  bool is_slow(NodeId from, NodeId to) const {
+    return network.of(from) == Ailment::kSlow || network.of(to) == Ailment::kSlow ||
+           network.of(from, to) == Ailment::kSlow;
+  }
   bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
   AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
   // The compaction strategy and the compression are the keyspace's own choice, or else those of the configuration.

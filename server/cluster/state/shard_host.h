@@ -31,6 +31,8 @@ class ShardHost {
 
   // Takes in the heartbeat reports about peers that were not urgent enough to wake the event loop.
   virtual void hear_links() = 0;
+  // A connection to or from the peer was lost, or could not be made.
+  virtual void connection_lost(NodeId peer, Channel channel) = 0;
   virtual Topology topology() const = 0;
   virtual InfoSections info_sections() const = 0;
 

@@ -12,6 +12,13 @@ constexpr Duration kGapsRemembered = 30 * kSecond;
 constexpr uint64_t kGapsTolerated = 4;       // times the longest recent one
 constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a long way too
 constexpr uint64_t kSmoothing = 8;
+// An answer needs two directions, and perhaps a new connection, so it may take so many times as long as a heartbeat.
+constexpr uint64_t kSilencesForAnswer = 2;
+constexpr Duration kAnswerLateAfter = 100 * kMillisecond;  // Beyond twice the distance.
+constexpr Duration kDistanceMax = 300 * kMillisecond;      // A round trip around the world.
+constexpr uint32_t kRejectionsMin = 3;                     // A process that ends just now hangs up too.
+constexpr Duration kFindingsHold = 500 * kMillisecond;     // Findings end if heartbeats come without them for so long.
+constexpr Duration kIntroduceFor = 2 * kSecond;
 
 std::vector<NodeId> nodes_without(std::vector<NodeId> nodes, std::vector<NodeId> left_out) {
   std::ranges::sort(left_out);
@@ -33,6 +40,16 @@ NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& op
   CAIRN_ASSERT(options.suspicion >= options.promise);
 }
 
+PeerReport::Contact NodeLinks::Peer::contact() const {
+  using Contact = PeerReport::Contact;
+  if (!heard) return rejections >= kRejectionsMin ? Contact::kRejected : Contact::kSilent;
+  if (unanswered) return Contact::kUnanswered;
+  if (no_data) return Contact::kNoData;
+  return shunned_until != 0 ? Contact::kShunned : Contact::kWhole;
+}
+
+Duration NodeLinks::Peer::distance() const { return std::min(shortest_round_trip, kDistanceMax); }
+
 void NodeLinks::set_peers(const std::vector<NodeId>& peers) {
   for (auto& [id, peer] : peers_) peer.member = false;
   for (NodeId id : peers) {
@@ -47,8 +64,12 @@ void NodeLinks::report(NodeId node, const Peer& peer) {
   report.liveness.granted = peer.granted;
   report.liveness.held = peer.held;
   report.liveness.held_until = peer.held_until;
-  report.liveness.reachable = peer.reachable && !peer.stands_still;
-  report.stands_still = peer.reachable && peer.stands_still;
+  report.liveness.reachable = peer.reachable();
+  report.stands_still = peer.heard && peer.stands_still;
+  report.contact = peer.contact();
+  report.findings = peer.findings;
+  report.slow = peer.lateness.slow();
+  report.distance = peer.distance();
   report.reachable = peer.hears;
   report.write_delay_ps = peer.write_delay_ps;
   report_(report);
@@ -64,7 +85,11 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.held_until = 0;
   peer.names_lengths = false;
   peer.last_heard = peer.excused_until = peer.unhealthy_since = 0;
-  peer.stands_still = peer.confirmed = false;
+  peer.stands_still = peer.confirmed = peer.unanswered = peer.no_data = peer.heard = false;
+  peer.asked_since = peer.shunned_until = 0;
+  peer.findings.reset();
+  peer.shortest_round_trip = kNever;
+  peer.lateness = {};
   withdraw(peer);
 }
 
@@ -74,8 +99,8 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   Peer& peer = found->second;
   if (from.incarnation < peer.incarnation) return;  // a message of a dead life
   const auto told = [](const Peer& p) {
-    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.reachable, p.stands_still, p.write_delay_ps,
-                      p.hears);
+    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.contact(), p.stands_still, p.write_delay_ps,
+                      p.hears, p.findings);
   };
   const auto before = told(peer);
   notice_incarnation(peer, from.incarnation);
@@ -83,8 +108,14 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   const Duration gap = now - std::min(now, peer.silent_since());
   if (gap < options_.suspicion) peer.gaps.note(now, gap);
   peer.last_heard = now;
-  peer.reachable = true;
+  if (!peer.heard || peer.unanswered) peer.introduce_until = now + kIntroduceFor;
+  peer.heard = true;
   peer.refused = false;
+  peer.rejections = 0;
+  if (auto findings = Findings::decode(frame)) {
+    peer.findings = std::move(findings);
+    peer.findings_at = now;
+  }
   const auto heartbeat = HeartbeatFrame::decode(frame);
   const auto reply = heartbeat ? std::nullopt : HeartbeatReplyFrame::decode(frame);
   const bool timed = heartbeat ? heartbeat->promise != 0 : reply && reply->promise != 0;
@@ -109,11 +140,12 @@ void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, 
     // A lost node that the peer has found again is asked too, so that all nodes notice its return together.
     for (const NodeId id : nodes_without(frame.reachable, peer.hears)) {
       const auto found = peers_.find(id);
-      if (found == peers_.end() || found->second.reachable) continue;
+      if (found == peers_.end() || found->second.heard) continue;
       found->second.awake_until = std::max(found->second.awake_until, now + options_.suspicion);
     }
   }
   peer.hears = frame.reachable;
+  if (peer.findings && now > peer.findings_at + kFindingsHold) peer.findings = Findings();
   peer.write_delay_ps = frame.write_delay_ps;
   if (frame.healthy) {
     peer.unhealthy_since = 0;
@@ -126,7 +158,7 @@ void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, 
   reply.sent_at = frame.sent_at;
   reply.to_incarnation = from.incarnation;
   reply.promise = std::min(frame.promise, options_.promise);
-  if (now >= silent_until_ && frame.healthy && !relinquished_) {
+  if (now >= silent_until_ && frame.healthy && !relinquished_ && !peer.cut()) {
     if (peer.granted.value == 0) {
       peer.last_epoch = peer.last_epoch.next();
       peer.granted = peer.last_epoch;
@@ -138,8 +170,21 @@ void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, 
   transport_.flush();
 }
 
+void NodeLinks::time_answer(Instant now, Peer& peer, const HeartbeatReplyFrame& frame) {
+  peer.asked_since = 0;
+  peer.unanswered = false;
+  const Duration round_trip = now - std::min(now, frame.sent_at);
+  peer.shortest_round_trip = std::min(peer.shortest_round_trip, round_trip);
+  const Duration allowed = kAnswerLateAfter + 2 * peer.distance();
+  if (round_trip <= allowed) return;
+  peer.lateness.note(now, round_trip - allowed);
+  peer.awake_until = std::max(peer.awake_until, now + kIntroduceFor);  // A resting link would give too few samples.
+}
+
 void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame) {
-  if (frame.to_incarnation != incarnation_ || frame.epoch.value == 0) return;
+  if (frame.to_incarnation != incarnation_) return;
+  time_answer(now, peer, frame);
+  if (frame.epoch.value == 0) return;
   if (frame.epoch < peer.held) return;  // an old answer
   // Counted from when the heartbeat left, shortened by the drift: it ends here before it ends there.
   const bool named = frame.promise != 0 && !CAIRN_PLANTED("promise-length-ignored");
@@ -165,6 +210,20 @@ void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
   // A refused reconnect says that no process listens; the promise still has to end by itself.
   if (refused) found->second.refused = true;
   found->second.confirmed = false;
+  if (refused && std::exchange(found->second.rejections, 0) >= kRejectionsMin) report(node, found->second);
+}
+
+void NodeLinks::on_rejected(NodeId peer) {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end() || found->second.rejections == kRejectionsMin) return;
+  if (++found->second.rejections == kRejectionsMin) report(peer, found->second);
+}
+
+void NodeLinks::shun(NodeId peer, Instant until) {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end()) return;
+  found->second.shunned_until = until;
+  report(peer, found->second);
 }
 
 void NodeLinks::set_rest_rounds(uint32_t rounds) {
@@ -191,22 +250,36 @@ Duration NodeLinks::patience(const Peer& peer) const {
   return std::min(std::max(kGapsTolerated * gap, options_.short_suspicion), options_.suspicion);
 }
 
+// Judges what the silence of a peer does not show: whether it hears this node, gets its data, and answers in time.
+void NodeLinks::judge_way(Instant now, NodeId id, Peer& peer) const {
+  const auto has = [](const std::vector<NodeId>& nodes, NodeId node) {
+    return std::ranges::binary_search(nodes, node);
+  };
+  if (peer.asked_since != 0 && now >= peer.asked_since + kSilencesForAnswer * patience(peer))
+    peer.unanswered = !CAIRN_PLANTED("heard-is-reached");
+  peer.no_data = has(findings_.told.stalled, id) || (peer.findings && has(peer.findings->stalled, self_));
+  if (CAIRN_PLANTED("heartbeats-stand-for-data") || CAIRN_PLANTED("heard-is-reached")) peer.no_data = false;
+  if (now >= peer.shunned_until) peer.shunned_until = 0;
+  if (has(findings_.late, id)) peer.lateness.note(now, 0);
+  if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now);
+}
+
 // Returns when the judgement may change. The time in which this node stands still itself counts against nobody.
 Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer, bool healthy) {
   if (!healthy && peer.unhealthy_since != 0) peer.unhealthy_since = now;
-  const bool stops =
-      !peer.stands_still && peer.unhealthy_since != 0 && now >= peer.unhealthy_since + options_.standstill;
-  if (stops) peer.stands_still = true;
+  const auto told = [&] { return std::tuple(peer.contact(), peer.stands_still, peer.granted, peer.lateness.slow()); };
+  const auto before = told();
+  if (peer.unhealthy_since != 0 && now >= peer.unhealthy_since + options_.standstill) peer.stands_still = true;
+  judge_way(now, id, peer);
   const Instant lost_at = peer.refused ? now : peer.silent_since() + patience(peer);
-  const Instant free_at = std::max(peer.stands_still ? now : lost_at, peer.promised_until + 1);
-  const bool loses = peer.reachable && now >= lost_at, withdraws = peer.granted.value != 0 && now >= free_at;
-  if (loses) {
-    peer.reachable = peer.confirmed = false;
+  const Instant free_at = std::max(peer.stands_still || peer.cut() ? now : lost_at, peer.promised_until + 1);
+  if (peer.heard && now >= lost_at) {
+    peer.heard = peer.confirmed = false;
     peer.awake_until = now + options_.awake_for;
   }
-  if (withdraws) withdraw(peer);
-  if (stops || loses || withdraws) report(id, peer);
-  return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
+  if (now >= free_at) withdraw(peer);
+  if (told() != before) report(id, peer);
+  return std::min(peer.heard ? lost_at : kNever, peer.granted.value != 0 ? free_at : kNever);
 }
 
 Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
@@ -216,8 +289,9 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
   if (late < options_.suspicion) own_pauses_.note(now, late);
   tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
-    if (peer.reachable && peer.excused_until > peer.last_heard) peer.excused_until += late;
-    if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
+    if (peer.heard && peer.excused_until > peer.last_heard) peer.excused_until += late;
+    if (peer.heard) peer.last_heard = std::min(now, peer.last_heard + late);
+    if (peer.asked_since != 0) peer.asked_since = std::min(now, peer.asked_since + late);
     tick_at_ = std::min(tick_at_, judge(now, id, peer, healthy));
   }
   if (now >= heartbeat_at_) {
@@ -230,7 +304,15 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
 // The turns of the resting links are spread over the rounds, so some node asks every node in nearly every round.
 bool NodeLinks::rests(Instant now, NodeId id, const Peer& peer) const {
   const bool has_turn = (round_ + id.value) % rest_rounds_ == 0;
-  return !has_turn && now >= peer.awake_until && (peer.confirmed || !peer.reachable);
+  return !has_turn && now >= peer.awake_until && (peer.confirmed || !peer.heard);
+}
+
+Findings NodeLinks::own_findings() const {
+  Findings findings = findings_.told;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.member && peer.lateness.slow()) findings.slow.push_back(id);
+  }
+  return findings;
 }
 
 void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
@@ -239,20 +321,27 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
   heartbeat.healthy = healthy;
   heartbeat.write_delay_ps = write_delay_ps;
   for (const auto& [id, peer] : peers_) {
-    if (peer.member && peer.reachable && !peer.stands_still) heartbeat.reachable.push_back(id);
+    if (peer.member && peer.reachable()) heartbeat.reachable.push_back(id);
   }
   ++round_;
-  // Every peer learns at once that this node stands still, needs slower writes, or has lost or found a node.
-  const bool has_news =
-      !healthy || write_delay_ps != last_heartbeat_.write_delay_ps || heartbeat.reachable != last_heartbeat_.reachable;
+  const Findings findings = own_findings();
+  if (std::exchange(last_findings_, findings) != findings) findings_changed_at_ = now;
+  const bool has_findings = findings != Findings() || now < findings_changed_at_ + kFindingsHold;
+  // Every peer learns at once that this node stands still, needs slower writes, has lost or found a node, or has other
+  // findings.
+  const bool has_news = !healthy || write_delay_ps != last_heartbeat_.write_delay_ps ||
+                        heartbeat.reachable != last_heartbeat_.reachable || findings_changed_at_ == now;
   last_heartbeat_ = heartbeat;
   for (auto& [id, peer] : peers_) {
     if (!peer.member) continue;
     if (!has_news && rests(now, id, peer)) {
-      if (peer.reachable) peer.excused_until = now + peer.last_round_trip;
+      if (peer.heard) peer.excused_until = now + peer.last_round_trip;
       continue;
     }
     peer.confirmed = false;
+    if (peer.asked_since == 0) peer.asked_since = now;
+    if (peer.heard && (has_findings || now < peer.introduce_until))
+      transport_.send(id, Channel::kLink, findings.encode());
     heartbeat.sequence = ++sequence_;
     heartbeat.to_incarnation = peer.incarnation;
     if (options_.short_promise != 0) {
@@ -261,7 +350,7 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
       transport_.send(id, Channel::kLink, heartbeat.encode());
     }
     heartbeat.promise = 0;
-    if (!peer.names_lengths || !peer.reachable) transport_.send(id, Channel::kLink, heartbeat.encode());
+    if (!peer.names_lengths || !peer.heard) transport_.send(id, Channel::kLink, heartbeat.encode());
   }
   transport_.flush();
 }

@@ -5,6 +5,9 @@
 // let any of its replicas vote against groups led from the supported node. Support has an epoch; it ends only by
 // withdrawal, which is irrevocable: the next grant has a higher epoch.
 //
+// To hear a peer is not to reach it. The peer must also answer this node's heartbeats, and data must flow in both
+// directions. Otherwise it is unreachable, and loses support as if it were dead.
+//
 // In a large cluster a link that nobody uses *rests*: the node asks that peer only in every few rounds of heartbeats.
 // Promises are as long as ever, so leases over a resting link lapse between two heartbeats. Each node decides alone
 // which of its links rest, because a peer answers every heartbeat at once.
@@ -14,13 +17,16 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/random.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
+#include "server/cluster/wire/late_answers.h"
 #include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
@@ -44,18 +50,39 @@ struct LinkOptions {
   Duration awake_for = 3 * kSecond;  // A link does not rest for so long after it was used, or its peer was lost.
 };
 
-// What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer hears.
+// What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer reaches.
 struct PeerReport {
+  enum class Contact : uint8_t {
+    kSilent,      // Nothing comes from the peer.
+    kRejected,    // Nothing comes from the peer, and the process at its address refuses the handshake.
+    kUnanswered,  // The peer's heartbeats come, but it does not answer those of this node.
+    kNoData,      // Heartbeats pass both ways, but data does not.
+    kShunned,     // This node ignores the peer for a moment: see NodeLinks::shun.
+    kWhole,
+  };
+
   NodeId node;
   consensus::PeerLiveness liveness;
   std::vector<NodeId> reachable;
   uint64_t write_delay_ps = 0;  // see HeartbeatFrame
   bool stands_still = false;    // its heartbeats come, but it counts as unreachable: see LinkOptions::standstill
+  Contact contact = Contact::kSilent;
+  std::optional<Findings> findings = {};  // None: the peer's build tells none, and has no probes.
+  bool slow = false;                      // The peer's answers keep coming late.
+  Duration distance = 0;                  // The shortest round trip to the peer.
 
-  bool renews(const consensus::PeerLiveness& before) const {  // only a promise has become longer
+  bool heard() const { return contact >= Contact::kUnanswered; }  // The peer runs, whether it is reachable or not.
+  bool renews(const consensus::PeerLiveness& before) const {      // only a promise has become longer
     return before.incarnation == liveness.incarnation && before.granted == liveness.granted &&
            before.held == liveness.held && before.reachable == liveness.reachable;
   }
+};
+
+// What the range loop has found out, for the links to act on and to tell. The lists are ascending.
+struct LoopFindings {
+  Findings told;             // The links add the slow peers.
+  std::vector<NodeId> late;  // The peers whose answer to a probe is overdue.
+  friend bool operator==(const LoopFindings&, const LoopFindings&) = default;
 };
 
 // Pure apart from the transport it sends through: no clock, no threads. Thread safety: on the link loop.
@@ -69,6 +96,10 @@ class NodeLinks {
   void set_peers(const std::vector<NodeId>& peers);
   void on_frame(Instant now, const PeerIdentity& from, std::string_view frame);
   void on_disconnected(Instant now, NodeId peer, bool refused);
+  void on_rejected(NodeId peer);
+  void set_findings(LoopFindings findings) { findings_ = std::move(findings); }  // The next tick() acts on them.
+  // The peer counts as unreachable until the given time. So its support ends, and its ranges elect other leaders.
+  void shun(NodeId peer, Instant until);
   // Sends heartbeats, withdraws support, notices silence. Returns when it shall be called again. `healthy`: the range
   // loop and the log of this node have made progress within the last two seconds. `write_delay_ps`: see HeartbeatFrame.
   // `calm`: see LinkOptions.
@@ -102,7 +133,17 @@ class NodeLinks {
     bool names_lengths = false;  // in this life
     Duration round_trip = 0;     // smoothed
     RecentGaps gaps;
-    bool reachable = false;
+    bool heard = false;
+    Instant asked_since = 0;  // When the first heartbeat after the peer's last answer has left. 0: none has.
+    bool unanswered = false;  // That was too long ago.
+    bool no_data = false;     // One of the two nodes misses the data of the other.
+    Instant shunned_until = 0;
+    uint32_t rejections = 0;  // The handshakes that have failed since the peer was last heard, or its port was closed.
+    std::optional<Findings> findings;
+    Instant findings_at = 0;
+    Instant introduce_until = 0;  // Until then the peer gets this node's findings even if they are empty.
+    Duration shortest_round_trip = kNever;
+    LateAnswers lateness;
     Instant unhealthy_since = 0;  // by its heartbeats; 0: it is healthy
     bool stands_still = false;
     std::vector<NodeId> hears;
@@ -113,12 +154,19 @@ class NodeLinks {
     Instant awake_until = 0;
     Instant excused_until = 0;  // The peer was not asked, so its silence before this time does not count.
     Instant silent_since() const { return std::max(last_heard, excused_until); }
+    PeerReport::Contact contact() const;
+    bool reachable() const { return contact() == PeerReport::Contact::kWhole && !stands_still; }
+    bool cut() const { return unanswered || no_data || shunned_until != 0; }  // The peer gets no new promise.
+    Duration distance() const;
   };
 
   void doubt_those_lost_by(const Peer& witness, const std::vector<NodeId>& still_heard);
   bool rests(Instant now, NodeId id, const Peer& peer) const;
   void on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame);
   void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
+  static void time_answer(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
+  void judge_way(Instant now, NodeId id, Peer& peer) const;
+  Findings own_findings() const;
   Duration patience(const Peer& peer) const;
   Instant judge(Instant now, NodeId id, Peer& peer, bool healthy);
   void send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm);
@@ -140,6 +188,9 @@ class NodeLinks {
   uint64_t round_ = 0;
   uint32_t rest_rounds_ = 1;
   HeartbeatFrame last_heartbeat_;
+  LoopFindings findings_;
+  Findings last_findings_;
+  Instant findings_changed_at_ = 0;
   bool relinquished_ = false;
 };
 

@@ -20,6 +20,7 @@ enum class FrameKind : uint8_t {
   kHeartbeatReply = 2,
   kTimedHeartbeat = 3,
   kTimedHeartbeatReply = 4,
+  kFindings = 5,  // probe_frames.h
   kConsensus = 16,
   kForward = 17,
   kForwardReply = 18,
@@ -43,6 +44,8 @@ enum class FrameKind : uint8_t {
   kSnapshotResume = 36,
   kReportRequest = 37,  // replica_report.h
   kReport = 38,
+  kProbe = 39,  // probe_frames.h
+  kProbeAnswer = 40,
   kRangeSizes = 43,  // range_sizes.h
   kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
@@ -62,7 +65,7 @@ struct HeartbeatFrame {
   Instant sent_at = 0;            // sender's clock; only echoed
   Incarnation to_incarnation;     // of the receiver, as the sender knows it; 0 = unknown
   bool healthy = true;            // false: the sender's range loop or log stands still; do not renew support
-  std::vector<NodeId> reachable;  // whom the sender hears
+  std::vector<NodeId> reachable;  // whom the sender reaches: see PeerReport::Contact
   uint64_t write_delay_ps =
       0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
   Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none

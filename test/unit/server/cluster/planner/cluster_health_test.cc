@@ -300,3 +300,40 @@ TEST_CASE("the one clock that is wrong is named, by every node") {
   c.view.nodes[2].clock_ms = -700;
   CHECK_FALSE(find(c.look(), "clock_differs"));
 }
+
+TEST_CASE("a node that is refused by all others blames itself, and advises no recovery") {
+  ReportedCluster cluster;
+  for (const uint64_t id : {2, 3}) {
+    cluster.lose(id, 10 * kSecond);
+    cluster.view.nodes[id - 1].contact = PeerReport::Contact::kRejected;
+  }
+  const HealthSummary summary = cluster.look();
+  REQUIRE(find(summary, "node_rejects") != nullptr);
+  CHECK(find(summary, "node_rejects")->hint.contains("peer.secret"));
+  for (const HealthMessage& message : summary.messages) {
+    CHECK_FALSE(message.hint.contains("recover"));
+    CHECK((message.nodes.empty() || message.nodes == std::vector<NodeId>{{1}}));
+  }
+}
+
+TEST_CASE("the followers of a slow leader are not blamed for their lag") {
+  ReportedCluster cluster;
+  cluster.reports[{3}].lags = {{{2}, 100, 5000}};
+  CHECK(find(cluster.look(), "replica_lags") != nullptr);
+  cluster.view.nodes[2].ailment = Ailment::kSlow;
+  const HealthSummary summary = cluster.look();
+  REQUIRE(summary.messages.size() == 1);
+  CHECK(summary.messages[0].name == "node_slow");
+  CHECK(summary.messages[0].nodes == std::vector<NodeId>{{3}});
+}
+
+TEST_CASE("failing commands and stalled commits are told although no cause is known") {
+  ReportedCluster cluster;
+  cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true};
+  const HealthSummary summary = cluster.look();
+  for (const char* name : {"commands_fail", "range_stuck"}) {
+    REQUIRE(find(summary, name) != nullptr);
+    CHECK(find(summary, name)->text.contains("node 2"));
+    CHECK(find(summary, name)->nodes.empty());
+  }
+}

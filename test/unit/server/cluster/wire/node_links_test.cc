@@ -12,7 +12,8 @@ struct LinkEnd final : Transport {
   LinkEnd(uint64_t own, const LinkOptions& options)
       : id{own},
         links(
-            id, {1}, options, *this, [this](const PeerReport& report) { peer = report.liveness; }, kSecond, true) {
+            id, {1}, options, *this, [this](const PeerReport& report) { peer = (last = report).liveness; }, kSecond,
+            true) {
     links.set_peers({{1}, {2}});
   }
   void set_address(NodeId /*node*/, const std::string& /*address*/) override {}
@@ -23,9 +24,11 @@ struct LinkEnd final : Transport {
 
   NodeId id;
   consensus::PeerLiveness peer;
+  PeerReport last;
   std::vector<std::string> sent;
   Instant tick_at = 0;
   bool runs = true;
+  bool deaf = false;
   NodeLinks links;
 };
 
@@ -36,8 +39,9 @@ struct LinkPair {
       for (auto [end_point, other] : {std::pair(&one, &two), std::pair(&two, &one)}) {
         if (!end_point->runs) continue;
         if (now >= end_point->tick_at) end_point->tick_at = end_point->links.tick(now, true, 0, calm);
-        for (const std::string& frame : std::exchange(other->sent, {}))
-          end_point->links.on_frame(now, {other->id, {1}}, frame);
+        for (const std::string& frame : std::exchange(other->sent, {})) {
+          if (!end_point->deaf) end_point->links.on_frame(now, {other->id, {1}}, frame);
+        }
       }
     }
   }
@@ -100,4 +104,52 @@ TEST_CASE("a node does not count its own pause against its peers") {
   pair.now += 5 * kSecond;
   pair.run(kSecond);
   CHECK(pair.one.peer.granted == epoch);
+}
+
+TEST_CASE("a peer that is heard and never answers loses its support, but not before its lease has ended") {
+  LinkPair pair;
+  pair.two.deaf = true;
+  const Instant began = pair.now;
+  while (pair.one.peer.granted.value != 0 && pair.now < began + kSecond) pair.run(kMillisecond);
+  CHECK(pair.one.peer.granted.value == 0);
+  CHECK(pair.two.peer.held_until < pair.now);
+  pair.run(5 * kSecond);
+  CHECK(pair.one.last.contact == PeerReport::Contact::kUnanswered);
+  CHECK((!pair.one.peer.reachable && pair.one.peer.granted.value == 0));
+  pair.two.deaf = false;
+  pair.run(100 * kMillisecond);
+  CHECK((pair.one.peer.reachable && pair.two.peer.reachable && pair.one.peer.granted.value != 0));
+}
+
+TEST_CASE("missing data and a shun end support only after the lease that rests on it") {
+  const bool shuns = GENERATE(false, true);
+  LinkPair pair;
+  shuns ? pair.one.links.shun({2}, pair.now + kSecond)
+        : pair.one.links.set_findings({.told = {.stalled = {{2}}}, .late = {}});
+  for (int ms = 0; ms < 500; ++ms) {
+    pair.run(kMillisecond);
+    REQUIRE((pair.one.peer.granted.value != 0 || pair.two.peer.held_until < pair.now));
+  }
+  CHECK((!pair.one.peer.reachable && pair.one.peer.granted.value == 0));
+  CHECK(pair.two.peer.reachable == shuns);
+  pair.one.links.set_findings({});
+  pair.run(600 * kMillisecond);
+  CHECK((pair.one.peer.reachable && pair.two.peer.reachable));
+}
+
+TEST_CASE("a peer is slow if it keeps pausing, and not for one long pause") {
+  LinkPair pair;
+  const auto pause = [&](Duration stopped, Duration running) {
+    pair.two.runs = false;
+    pair.run(stopped);
+    pair.two.runs = true;
+    pair.run(running);
+  };
+  pause(3 * kSecond, 100 * kMillisecond);
+  CHECK_FALSE(pair.one.last.slow);
+  pair.run(5 * kSecond);
+  for (int i = 0; i < 4; ++i) pause(450 * kMillisecond, 50 * kMillisecond);
+  CHECK(pair.one.last.slow);
+  pair.run(4 * kSecond);
+  CHECK_FALSE(pair.one.last.slow);
 }

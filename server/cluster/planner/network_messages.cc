@@ -1,0 +1,163 @@
+#include "server/cluster/planner/network_messages.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace cairn::server {
+namespace {
+using Contact = PeerReport::Contact;
+
+constexpr size_t kLinksToldMax = 3;
+
+bool rejects(const HealthView::Node& node) { return node.contact == Contact::kRejected && !node.given_up; }
+
+// A node that reaches nobody and is refused by several has the wrong secret itself.
+bool is_rejected_itself(const HealthView& view) {
+  const auto is_peer_reached = [&](const HealthView::Node& node) { return node.id != view.self && node.reachable; };
+  return std::ranges::count_if(view.nodes, rejects) > 1 && std::ranges::none_of(view.nodes, is_peer_reached);
+}
+
+std::string_view cause_of(Contact contact) {
+  switch (contact) {
+    case Contact::kUnanswered: return ": heartbeats pass in one direction only";
+    case Contact::kNoData: return ": heartbeats pass, but data does not";
+    default: return "";
+  }
+}
+
+// What this node has seen itself of a link or node that is cut off.
+std::string_view cause_seen(const HealthView& view, const HealthView::Node& node) {
+  if (node.id != view.self) return cause_of(node.contact);
+  const auto has_cause = [](const HealthView::Node& peer) { return !cause_of(peer.contact).empty(); };
+  const auto peer = std::ranges::find_if(view.nodes, has_cause);
+  return peer == view.nodes.end() ? "" : cause_of(peer->contact);
+}
+
+constexpr const char* kBrokenHint =
+    "Look at the firewalls, the proxies and the MTU on the way: each node must be able to dial the peer port of each "
+    "other one, and large packets must pass.";
+
+void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages) {
+  constexpr const char* kHint =
+      "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.";
+  if (is_rejected_itself(view)) {
+    messages.push_back({"node_rejects",
+                        false,
+                        fmt::format("the other nodes refuse the handshake of {}", view.name_of(view.self)),
+                        kHint,
+                        {view.self}});
+    return;
+  }
+  for (const HealthView::Node& node : view.nodes) {
+    if (!rejects(node)) continue;
+    messages.push_back(
+        {"node_rejects",
+         false,
+         fmt::format("a process runs at the address of {}, but refuses the handshake", view.name_of(node.id)),
+         kHint,
+         {node.id}});
+  }
+}
+
+void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
+  if (node.ailment == Ailment::kSlow) {
+    messages.push_back({"node_slow",
+                        false,
+                        view.name_of(node.id) + " keeps answering late: it lacks processor time, or its network is "
+                                                "slow or loses packets",
+                        "Look at its processor limit and its network. Other nodes lead its ranges until it is well.",
+                        {node.id}});
+  } else if (node.ailment == Ailment::kBroken) {
+    messages.push_back(
+        {"node_cut_off",
+         false,
+         fmt::format("{} runs, but is cut off from most other nodes{}", view.name_of(node.id), cause_seen(view, node)),
+         kBrokenHint,
+         {node.id}});
+  }
+}
+
+void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages) {
+  size_t told = 0;
+  for (const auto& [link, ailment] : view.ill_links) {
+    if (told++ == kLinksToldMax) break;
+    const bool slow = ailment == Ailment::kSlow;
+    const HealthView::Node* other = link.first == view.self    ? view.find(link.second)
+                                    : link.second == view.self ? view.find(link.first)
+                                                               : nullptr;
+    std::string text = fmt::format("the link between {} and {} is {}{}", view.name_of(link.first),
+                                   view.name_of(link.second), slow ? "slow or loses packets" : "broken",
+                                   slow || other == nullptr ? "" : cause_of(other->contact));
+    if (told == kLinksToldMax && view.ill_links.size() > told)
+      text += fmt::format("; {} more links are ill", view.ill_links.size() - told);
+    messages.push_back({slow ? "link_slow" : "link_broken",
+                        false,
+                        std::move(text),
+                        fmt::format("{} Other nodes pass their commands on, and lead their ranges.",
+                                    slow ? "Look at the network between them." : kBrokenHint),
+                        {link.first, link.second}});
+  }
+}
+
+void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>& messages) {
+  size_t told = 0;
+  for (const HealthView::Node& node : view.nodes) {
+    for (const NodeId id : node.bypasses) {
+      const HealthView::Node* peer = view.find(id);
+      const auto is_well = [](const HealthView::Node& end) { return end.reachable && end.ailment == Ailment::kNone; };
+      if (peer == nullptr || !is_well(node) || !is_well(*peer) || told++ >= kLinksToldMax) continue;
+      messages.push_back({"connection_blocked",
+                          false,
+                          fmt::format("the connection for snapshots or large commands from {} to {} is blocked: they "
+                                      "share that of the small commands",
+                                      view.name_of(node.id), view.name_of(id)),
+                          kBrokenHint,
+                          {node.id, id}});
+    }
+  }
+}
+
+std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) {
+  std::vector<NodeId> nodes;
+  for (const HealthView::Node& node : view.nodes) {
+    if (node.outcomes.*outcome) nodes.push_back(node.id);
+  }
+  return nodes;
+}
+}  // namespace
+
+std::vector<HealthMessage> network_messages(const HealthView& view) {
+  std::vector<HealthMessage> messages;
+  add_rejections(view, messages);
+  for (const HealthView::Node& node : view.nodes) add_ill_node(view, node, messages);
+  add_ill_links(view, messages);
+  add_blocked_connections(view, messages);
+  return messages;
+}
+
+bool explains_silence(const HealthView& view, const HealthView::Node& node) {
+  if (rejects(node) || node.ailment != Ailment::kNone) return true;
+  const HealthView::Node* self = view.find(view.self);
+  if (self == nullptr) return false;
+  return self->ailment == Ailment::kSlow || (self->ailment == Ailment::kBroken && node.contact != Contact::kSilent);
+}
+
+std::vector<HealthMessage> outcome_messages(const HealthView& view) {
+  std::vector<HealthMessage> messages;
+  if (const auto nodes = nodes_with(view, &Outcomes::commands_fail); !nodes.empty()) {
+    messages.push_back({"commands_fail", false,
+                        fmt::format("clients of {} have had CLUSTERDOWN, INDETERMINATE or MISCONF in the last seconds",
+                                    view.names_of(nodes)),
+                        "The other messages say why. If there is none, the errors of the clients do."});
+  }
+  if (const auto nodes = nodes_with(view, &Outcomes::commits_stall); !nodes.empty()) {
+    messages.push_back(
+        {"range_stuck", false,
+         fmt::format("a range that is led by {} has committed none of its writes for seconds", view.names_of(nodes)),
+         "The other messages say why. `cairnd range list` shows how far its copies lag."});
+  }
+  return messages;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,17 @@
+// Words what is wrong between the nodes, and with the results of their clients, for the operator.
+#pragma once
+
+#include <vector>
+
+#include "server/cluster/planner/cluster_health.h"
+
+namespace cairn::server {
+
+// The messages about slow and cut-off nodes, refused handshakes, and ill links. Pure.
+std::vector<HealthMessage> network_messages(const HealthView& view);
+// Whether one of those messages says why this node does not reach `node`.
+bool explains_silence(const HealthView& view, const HealthView::Node& node);
+// The messages about failing commands and stalled commits. They tell effects, and blame nobody. Pure.
+std::vector<HealthMessage> outcome_messages(const HealthView& view);
+
+}  // namespace cairn::server

@@ -1,0 +1,144 @@
+#include "server/cluster/state/network_diagnosis.h"
+
+#include <algorithm>
+#include <ranges>
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSlowConfirmedAfter = 500 * kMillisecond;
+constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes have lost a dead one by then.
+constexpr Duration kSlowHolds = 3 * kSecond;
+constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
+constexpr Duration kProbationMin = 5 * kSecond, kProbationMax = 640 * kSecond;
+constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
+
+using LinkViews = std::map<NodeId, LinkView>;
+
+// The ends that are heard here decide, and the worse opinion counts.
+Ailment ailment_of_link(const LinkViews& views, NodeId a, NodeId b) {
+  bool told = false, broken = false;
+  for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
+    const auto view = views.find(from);
+    if (view == views.end()) continue;
+    if (std::ranges::binary_search(view->second.slow, to)) return Ailment::kSlow;
+    told = true;
+    broken = broken || !std::ranges::binary_search(view->second.reaches, to);
+  }
+  return told && !broken ? Ailment::kNone : Ailment::kBroken;
+}
+
+// A node lives if somebody hears it. One that loses many packets is silent at times, but still counts as slow.
+std::set<NodeId> living_nodes(const LinkViews& views) {
+  std::set<NodeId> living;
+  for (const auto& [id, view] : views) {
+    living.insert(id);
+    living.insert(view.reaches.begin(), view.reaches.end());
+    living.insert(view.slow.begin(), view.slow.end());
+  }
+  return living;
+}
+
+// This is the usual case, and it takes no look at single links.
+bool all_reach_all(const LinkViews& views) {
+  const auto reaches_all = [&](const auto& entry) {
+    return entry.second.slow.empty() && entry.second.reaches.size() + 1 == views.size() &&
+           std::ranges::equal(entry.second.reaches, views | std::views::keys | std::views::filter([&](NodeId node) {
+                                                      return node != entry.first;
+                                                    }));
+  };
+  return std::ranges::all_of(views, reaches_all);
+}
+
+struct Found {
+  size_t living = 0;
+  std::map<NodeId, Ailment> nodes;
+  std::map<NetworkDiagnosis::Link, Ailment> links;
+};
+
+Found examine(const LinkViews& views) {
+  if (all_reach_all(views)) return {views.size(), {}, {}};
+  const std::set<NodeId> living = living_nodes(views);
+  Found found{living.size(), {}, {}};
+  for (const NodeId node : living) {
+    size_t good = 1;
+    Ailment worst = Ailment::kNone;
+    for (const NodeId other : living) {
+      if (other == node) continue;
+      const Ailment ailment = ailment_of_link(views, node, other);
+      good += ailment == Ailment::kNone ? 1 : 0;
+      worst = std::max(worst, ailment);
+      if (ailment != Ailment::kNone && (views.contains(node) || views.contains(other)))
+        found.links[NetworkDiagnosis::link(node, other)] = ailment;
+    }
+    if (2 * good <= living.size()) found.nodes[node] = worst;
+  }
+  if (2 * found.nodes.size() >= living.size()) return {living.size(), {}, {}};
+  std::erase_if(found.links, [&](const auto& link) {
+    return found.nodes.contains(link.first.first) || found.nodes.contains(link.first.second);
+  });
+  return found;
+}
+}  // namespace
+
+template <class Subject>
+void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
+  for (const auto& [subject, ailment] : found) {
+    Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
+    if (known.ailment != ailment && !confirmed.contains(subject)) known.first = now;
+    known.ailment = ailment;
+    known.last = now;
+    if (now >= known.first + (ailment == Ailment::kSlow ? kSlowConfirmedAfter : kBrokenConfirmedAfter))
+      confirmed[subject] = ailment;
+  }
+  std::erase_if(seen, [&](const auto& entry) {
+    return now > entry.second.last + (of(entry.first) == Ailment::kSlow ? kSlowHolds : 0);
+  });
+  std::erase_if(confirmed, [&](const auto& entry) { return !seen.contains(entry.first); });
+}
+
+void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
+  Found found = examine(views);
+  nodes_.update(now, found.nodes);
+  // The links of an ill node go bad one after the other, and recover so too.
+  const auto has_ill_end = [&](const auto& link) {
+    return of(link.first.first) != Ailment::kNone || of(link.first.second) != Ailment::kNone;
+  };
+  std::erase_if(found.links, has_ill_end);
+  std::erase_if(links_.seen, has_ill_end);
+  links_.update(now, found.links);
+  update_probations(now, unfit_to_lead(now, found.living), views);
+}
+
+// A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
+// node has no ill link.
+std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
+  std::set<NodeId> unfit;
+  for (const auto& [link, ailment] : links_.confirmed) {
+    const auto& seen = links_.seen.at(link);
+    if (seen.last == now && now >= seen.first + kLinkMovesLeadersAfter) unfit.insert({link.first, link.second});
+  }
+  if (unfit.size() + nodes_.confirmed.size() >= living) unfit.clear();
+  for (const auto& [node, ailment] : nodes_.confirmed) {
+    if (ailment == Ailment::kSlow) unfit.insert(node);
+  }
+  return unfit;
+}
+
+// A restart ends a probation, since it may have mended the cause.
+void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& unfit,
+                                         const std::map<NodeId, LinkView>& views) {
+  for (const NodeId node : unfit) probations_.try_emplace(node);
+  on_probation_.clear();
+  for (auto& [node, probation] : probations_) {
+    if (const auto view = views.find(node); view != views.end() && view->second.life != probation.life)
+      probation = {.life = view->second.life};
+    const bool was_ill = std::exchange(probation.ill, unfit.contains(node));
+    if (probation.ill && !was_ill) probation.length = std::clamp(2 * probation.length, kProbationMin, kProbationMax);
+    if (probation.ill) probation.ill_at = now;
+    if (now < probation.ill_at + probation.length) on_probation_.insert(node);
+  }
+  std::erase_if(probations_,
+                [&](const auto& entry) { return now > entry.second.ill_at + entry.second.length + kRelapseWithin; });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,79 @@
+// Decides who is ill when links are. A bad link has two ends, and neither of them can tell which one is to blame. So
+// every node looks at the links of all nodes: a node is ill if it lacks good links to most others, while most nodes
+// have them. If all links are bad, it is the load or the distance, and nobody is blamed.
+// The diagnosis is advice for leaders, routes and status. No guarantee depends on it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+enum class Ailment : uint8_t {
+  kNone,
+  kBroken,  // The node or the link passes no heartbeats or no data, in one direction at least.
+  kSlow,
+};
+
+// What one running node says of its links.
+struct LinkView {
+  Incarnation life;
+  std::vector<NodeId> reaches, slow;  // Both lists are ascending.
+};
+
+class NetworkDiagnosis {
+ public:
+  using Link = std::pair<NodeId, NodeId>;  // The lower id comes first.
+  static Link link(NodeId a, NodeId b) { return a < b ? Link(a, b) : Link(b, a); }
+
+  // `views` has this node and the members that it hears.
+  void update(Instant now, const std::map<NodeId, LinkView>& views);
+
+  Ailment of(NodeId node) const { return nodes_.of(node); }
+  // Only a link between two nodes that are well has an ailment of its own.
+  Ailment of(NodeId a, NodeId b) const { return links_.of(link(a, b)); }
+  const std::map<NodeId, Ailment>& ill_nodes() const { return nodes_.confirmed; }
+  const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
+  // Whether the node should lead no range: it is slow or at the end of an ill link, or it was so lately. Each relapse
+  // doubles that time, because a weak link often looks well as soon as it carries less.
+  bool on_probation(NodeId node) const { return on_probation_.contains(node); }
+
+ private:
+  // Nodes notice a change one after the other. So a finding counts only when it has lasted, and a slow one for a while
+  // after its end.
+  template <class Subject>
+  struct Lasting {
+    struct Seen {
+      Ailment ailment = Ailment::kNone;
+      Instant first = 0, last = 0;
+    };
+    void update(Instant now, const std::map<Subject, Ailment>& found);
+    Ailment of(const Subject& subject) const {
+      const auto found = confirmed.find(subject);
+      return found == confirmed.end() ? Ailment::kNone : found->second;
+    }
+    std::map<Subject, Seen> seen;
+    std::map<Subject, Ailment> confirmed;
+  };
+  struct Probation {
+    Incarnation life;
+    Instant ill_at = 0;  // When the node was last found ill.
+    Duration length = 0;
+    bool ill = false;
+  };
+
+  std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
+  void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views);
+
+  Lasting<NodeId> nodes_;
+  Lasting<Link> links_;
+  std::map<NodeId, Probation> probations_;
+  std::set<NodeId> on_probation_;
+};
+
+}  // namespace cairn::server

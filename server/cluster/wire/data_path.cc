@@ -1,0 +1,127 @@
+#include "server/cluster/wire/data_path.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kDataSilenceMax = kSecond;  // TCP repeats a lost packet twice within this time.
+constexpr Duration kProbeLateAfter = 400 * kMillisecond;
+constexpr uint64_t kBusyBytesPerMs = 2000;      // A path that moves so much is busy rather than ill.
+constexpr uint64_t kProvingBytes = 64U << 10U;  // So much data does not arrive in small packets alone.
+constexpr Duration kWatchedAfterLateness = 4 * kSecond;
+constexpr Duration kSideInterval = kSecond;
+constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
+constexpr Duration kSideBlockedAfter = 2 * kSecond;
+constexpr size_t kAwaitedProbesMax = 256;
+
+uint64_t bytes_of(const Traffic& traffic) { return traffic.sent + traffic.received; }
+}  // namespace
+
+std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
+  judge(situation);
+  const Instant now = situation.now;
+  std::vector<ProbeFrame> probes;
+  if (now >= probe_at_) probes.push_back(next_probe(situation));
+  for (SideChannel& side : sides_) {
+    // The answers come on the data channel, so its troubles say nothing about the others.
+    if (situation.excused || stalled_ || situation.misses_our_data || delay(now) > kProbeLateAfter)
+      side.unanswered_since = 0;
+    if (now < side.probe_at || situation.excused || !(side.failed || situation.probes_side_channels)) continue;
+    const Duration interval = side.blocked ? kBlockedSideInterval : kSideInterval;
+    side.probe_at = now + interval;
+    if (side.unanswered_since == 0) side.unanswered_since = now;
+    probes.push_back({.channel = side.channel, .sent_at = now, .next_in = interval, .padded = side.failed});
+  }
+  return probes;
+}
+
+void DataPath::pause(const Situation& situation) {
+  CAIRN_ASSERT(situation.excused);
+  awaited_.clear();
+  round_trip_ = 0;
+  for (SideChannel& side : sides_) side.unanswered_since = 0;
+  judge(situation);
+}
+
+void DataPath::judge(const Situation& situation) {
+  const Instant now = situation.now;
+  const bool arrives = situation.traffic.received != received_;
+  received_ = situation.traffic.received;
+  proven_ = proven_ || received_ >= received_at_loss_ + kProvingBytes;
+  if (arrives && proven_) stalled_ = false;
+  if ((arrives && proven_) || situation.excused || flowed_at_ == 0) flowed_at_ = now;
+  if (now > flowed_at_ + peer_interval_ + kDataSilenceMax + 2 * situation.distance) stalled_ = true;
+
+  if (situation.excused) excused_at_ = now;
+  late_ = false;
+  if (awaited_.empty()) return;
+  const Awaited& oldest = awaited_.front();
+  const uint64_t moved = bytes_of(situation.traffic) - oldest.bytes;
+  late_ = now > std::max(oldest.sent_at, excused_at_) + kProbeLateAfter + 2 * situation.distance &&
+          moved < (now - oldest.sent_at) / kMillisecond * kBusyBytesPerMs;
+  if (late_) late_at_ = now;
+}
+
+ProbeFrame DataPath::next_probe(const Situation& situation) {
+  const Instant now = situation.now;
+  const bool doubted = wants_padding_ || situation.misses_our_data;
+  const bool watched = doubted || !awaited_.empty() || (late_at_ != 0 && now < late_at_ + kWatchedAfterLateness);
+  const Duration interval = watched ? kInterval : situation.interval;
+  // On a narrow link the padding itself must not fill the queue.
+  const bool padded = (doubted || now >= padded_at_ + situation.padded_interval) &&
+                      (awaited_.empty() || now >= padded_at_ + kDataSilenceMax);
+  if (padded) padded_at_ = now;
+  probe_at_ = now + interval;
+  if (awaited_.size() < kAwaitedProbesMax) awaited_.push_back({now, bytes_of(situation.traffic)});
+  return {.sent_at = now, .next_in = interval, .padded = padded};
+}
+
+ProbeAnswerFrame DataPath::on_probe(Instant now, const ProbeFrame& probe) {
+  if (probe.channel == Channel::kData) {
+    proven_ = proven_ || probe.padded;
+    if (proven_) {
+      peer_interval_ = std::min(probe.next_in, kIntervalMax);
+      flowed_at_ = now;
+      stalled_ = false;
+    }
+  }
+  return {.channel = probe.channel, .sent_at = probe.sent_at, .wants_padding = !proven_};
+}
+
+void DataPath::on_answer(Instant now, const ProbeAnswerFrame& answer) {
+  if (answer.sent_at > now) return;
+  if (answer.channel != Channel::kData) {
+    SideChannel& side = sides_[side_index(answer.channel)];
+    side.unanswered_since = 0;
+    if (answer.sent_at > side.lost_at) side.failed = side.blocked = false;
+    return;
+  }
+  while (!awaited_.empty() && awaited_.front().sent_at <= answer.sent_at) awaited_.pop_front();
+  round_trip_ = now - answer.sent_at;
+  answered_up_to_ = std::max(answered_up_to_, answer.sent_at);
+  wants_padding_ = answer.wants_padding;
+  if (wants_padding_) probe_at_ = std::min(probe_at_, answer.sent_at + kInterval);
+}
+
+void DataPath::connection_lost(Instant now, Channel channel, const Traffic& traffic) {
+  if (channel != Channel::kData) {
+    SideChannel& side = sides_[side_index(channel)];
+    side.failed = true;
+    side.lost_at = now;
+    side.blocked = side.blocked || (side.unanswered_since != 0 && now >= side.unanswered_since + kSideBlockedAfter);
+    return;
+  }
+  proven_ = false;
+  received_at_loss_ = traffic.received;
+  awaited_.clear();
+  wants_padding_ = true;
+  probe_at_ = std::min(probe_at_, std::max(now, padded_at_ + kInterval));
+}
+
+Duration DataPath::delay(Instant now) const {
+  return std::max(round_trip_, awaited_.empty() ? 0 : now - awaited_.front().sent_at);
+}
+
+}  // namespace cairn::server

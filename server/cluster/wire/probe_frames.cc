@@ -1,0 +1,75 @@
+#include "server/cluster/wire/probe_frames.h"
+
+#include <algorithm>
+
+#include "server/cluster/wire/frame_codec.h"
+
+namespace cairn::server {
+namespace {
+constexpr unsigned kLoopLags = 1, kCommandsFail = 2, kCommitsStall = 4;
+
+Channel get_probed_channel(Decoder& in) {
+  const auto channel = static_cast<Channel>(in.u8());
+  if (channel != Channel::kData && channel != Channel::kBulk && channel != Channel::kLarge) in.fail();
+  return channel;
+}
+}  // namespace
+
+std::string Findings::encode() const {
+  std::string out = begin(FrameKind::kFindings);
+  put_varint(out, (loop_lags ? kLoopLags : 0) | (outcomes.commands_fail ? kCommandsFail : 0) |
+                      (outcomes.commits_stall ? kCommitsStall : 0));
+  for (const std::vector<NodeId>* nodes : {&slow, &bypassed, &stalled}) {
+    put_varint(out, nodes->size());
+    for (const NodeId node : *nodes) put_varint(out, node.value);
+  }
+  return out;
+}
+
+std::optional<Findings> Findings::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kFindings)) return std::nullopt;
+  const uint64_t bits = in.varint();
+  Findings findings{
+      .loop_lags = (bits & kLoopLags) != 0,
+      .outcomes = {.commands_fail = (bits & kCommandsFail) != 0, .commits_stall = (bits & kCommitsStall) != 0}};
+  for (std::vector<NodeId>* nodes : {&findings.slow, &findings.bypassed, &findings.stalled}) {
+    for (uint64_t left = count(in); left > 0; --left) nodes->push_back(in.number<NodeIdTag>());
+    if (!std::ranges::is_sorted(*nodes)) in.fail();
+  }
+  return in.ok() ? std::optional(std::move(findings)) : std::nullopt;
+}
+
+std::string ProbeFrame::encode() const {
+  std::string out = begin(FrameKind::kProbe);
+  put_u8(out, static_cast<uint8_t>(channel));
+  put_u64(out, sent_at);
+  put_varint(out, next_in);
+  if (padded) out.append(kPaddingBytes, '\0');
+  return out;
+}
+
+std::optional<ProbeFrame> ProbeFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kProbe)) return std::nullopt;
+  ProbeFrame probe{.channel = get_probed_channel(in), .sent_at = in.u64(), .next_in = in.varint()};
+  probe.padded = in.remaining() >= kPaddingBytes;
+  return in.ok() ? std::optional(probe) : std::nullopt;
+}
+
+std::string ProbeAnswerFrame::encode() const {
+  std::string out = begin(FrameKind::kProbeAnswer);
+  put_u8(out, static_cast<uint8_t>(channel));
+  put_u64(out, sent_at);
+  put_u8(out, wants_padding ? 1 : 0);
+  return out;
+}
+
+std::optional<ProbeAnswerFrame> ProbeAnswerFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kProbeAnswer)) return std::nullopt;
+  return finish(
+      in, ProbeAnswerFrame{.channel = get_probed_channel(in), .sent_at = in.u64(), .wants_padding = in.u8() != 0});
+}
+
+}  // namespace cairn::server

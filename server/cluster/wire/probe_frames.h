@@ -1,0 +1,60 @@
+// The frames with which nodes examine the ways between them (docs/internals/formats/peer.md). Builds that do not know
+// them drop them, and are judged by their heartbeats alone.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "server/cluster/wire/transport.h"
+
+namespace cairn::server {
+
+// The results of a node, whatever their cause.
+struct Outcomes {
+  bool commands_fail = false;  // Commands of the node's clients have failed lately, through no fault of theirs.
+  bool commits_stall = false;  // A range that the node leads has entries that it does not get committed.
+  friend bool operator==(const Outcomes&, const Outcomes&) = default;
+};
+
+// What a node has found out about itself. It tells all its peers the same.
+struct Findings {
+  bool loop_lags = false;  // The node's range loop is busy, so its probes and answers are late.
+  Outcomes outcomes = {};
+  std::vector<NodeId> slow = {};      // The peers whose answers keep coming late, in ascending order.
+  std::vector<NodeId> bypassed = {};  // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
+  std::vector<NodeId> stalled = {};   // The peers whose heartbeats arrive while their data does not, ascending.
+
+  // The findings travel with the heartbeats, because the data channel may be what is ill.
+  std::string encode() const;  // FrameKind::kFindings
+  // Ignores any bytes after the known fields, because a later version may add fields.
+  static std::optional<Findings> decode(std::string_view frame);
+  friend bool operator==(const Findings&, const Findings&) = default;
+};
+
+// FrameKind::kProbe takes the way of commands and log entries, from range loop to range loop.
+struct ProbeFrame {
+  // A padded probe is larger than any packet, also with jumbo frames.
+  static constexpr size_t kPaddingBytes = 9200;
+
+  Channel channel = Channel::kData;  // The channel on which the probe was sent.
+  Instant sent_at = 0;               // By the sender's clock. The receiver only echoes it.
+  Duration next_in = 0;              // The next probe on this channel leaves after this time at the latest.
+  bool padded = false;
+  std::string encode() const;
+  static std::optional<ProbeFrame> decode(std::string_view frame);
+};
+
+// FrameKind::kProbeAnswer always travels on the data channel.
+struct ProbeAnswerFrame {
+  Channel channel = Channel::kData;
+  Instant sent_at = 0;
+  bool wants_padding = false;  // The receiver has not yet seen a large packet on this connection.
+  std::string encode() const;
+  static std::optional<ProbeAnswerFrame> decode(std::string_view frame);
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,109 @@
+// Who is blamed for bad links, when, and for how long.
+#include "server/cluster/state/network_diagnosis.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+struct DiagnosedCluster {
+  explicit DiagnosedCluster(uint64_t nodes) : count(nodes) { heal(); }
+
+  void heal() {
+    for (uint64_t id = 1; id <= count; ++id) {
+      LinkView& view = views[{id}] = {};
+      for (uint64_t other = 1; other <= count; ++other) {
+        if (other != id) view.reaches.push_back({other});
+      }
+    }
+  }
+  void slow_node(uint64_t ill) {
+    for (auto& [id, view] : views) {
+      if (id.value != ill) view.slow.push_back({ill});
+    }
+  }
+  void run(Duration time) {
+    for (const Instant end = now + time; now < end; now += 50 * kMillisecond) diagnosis.update(now, views);
+  }
+  bool blames_nobody() const { return diagnosis.ill_nodes().empty() && diagnosis.ill_links().empty(); }
+  Duration rest_of_probation(NodeId node) {
+    const Instant began = now;
+    while (diagnosis.on_probation(node)) run(50 * kMillisecond);
+    return now - began;
+  }
+
+  uint64_t count;
+  Instant now = kSecond;
+  std::map<NodeId, LinkView> views;
+  NetworkDiagnosis diagnosis;
+};
+
+using IllNodes = std::map<NodeId, Ailment>;
+
+}  // namespace
+
+TEST_CASE("a node that most others find slow is blamed, and none of its links") {
+  DiagnosedCluster cluster(GENERATE(3, 4, 5));
+  cluster.slow_node(3);
+  cluster.run(400 * kMillisecond);
+  CHECK(cluster.blames_nobody());
+  cluster.run(200 * kMillisecond);
+  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
+  CHECK(cluster.diagnosis.ill_links().empty());
+  CHECK(cluster.diagnosis.on_probation({3}));
+  CHECK_FALSE(cluster.diagnosis.on_probation({1}));
+}
+
+TEST_CASE("nobody is blamed if all links are slow, or if a node is dead") {
+  DiagnosedCluster slow(3), dead(3);
+  for (auto& [id, view] : slow.views) view.slow = view.reaches;
+  dead.views.erase({3});
+  for (auto& [id, view] : dead.views) std::erase(view.reaches, NodeId{3});
+  for (DiagnosedCluster* cluster : {&slow, &dead}) {
+    cluster->run(10 * kSecond);
+    CHECK(cluster->blames_nobody());
+  }
+}
+
+TEST_CASE("a node that is heard and reaches nobody is cut off") {
+  DiagnosedCluster cluster(3);
+  cluster.views[{3}].reaches.clear();
+  cluster.run(2 * kSecond);
+  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kBroken}});
+  cluster.heal();
+  cluster.run(100 * kMillisecond);
+  CHECK(cluster.blames_nobody());
+}
+
+TEST_CASE("the ends of a link that stays broken lead nothing, unless every node has such a link") {
+  DiagnosedCluster cluster(4);
+  std::erase(cluster.views[{1}].reaches, NodeId{2});
+  cluster.run(2 * kSecond);
+  CHECK(cluster.diagnosis.ill_nodes().empty());
+  CHECK(cluster.diagnosis.of({2}, {1}) == Ailment::kBroken);
+  CHECK_FALSE(cluster.diagnosis.on_probation({1}));
+  cluster.run(3 * kSecond);
+  for (uint64_t id = 1; id <= 4; ++id) CHECK(cluster.diagnosis.on_probation({id}) == (id <= 2));
+  std::erase(cluster.views[{3}].reaches, NodeId{4});
+  cluster.run(15 * kSecond);
+  for (uint64_t id = 1; id <= 4; ++id) CHECK_FALSE(cluster.diagnosis.on_probation({id}));
+}
+
+TEST_CASE("each relapse doubles a probation, and a restart ends it") {
+  DiagnosedCluster cluster(3);
+  const auto fall_ill_and_recover = [&] {
+    cluster.slow_node(3);
+    cluster.run(kSecond);
+    cluster.heal();
+    cluster.run(3 * kSecond);
+  };
+  for (const Duration expected : {5, 10, 20}) {
+    fall_ill_and_recover();
+    CHECK(cluster.rest_of_probation({3}) / kSecond == expected);
+  }
+  fall_ill_and_recover();
+  cluster.views[{3}].life = {2};
+  CHECK(cluster.rest_of_probation({3}) < kSecond);
+}
