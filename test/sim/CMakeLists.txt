@@ -5,7 +5,7 @@ add_library(cairn_sim_parts OBJECT ${parts} ${CMAKE_SOURCE_DIR}/server/net/peer_
 target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
 target_compile_options(cairn_sim_parts PRIVATE -O1)  # most of its time goes into the nodes
 target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
-cairn_unity(cairn_sim_parts crossing)
+cairn_unity(cairn_sim_parts crossing stays)
 add_executable(cairn-sim main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
 cairn_link_node(cairn-sim cairn_server_core OpenSSL::Crypto)
 add_executable(cairn-sim-zoo main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
@@ -39,6 +39,8 @@ cairn_lives(directed 1 12 1 QUICK)
 cairn_lives(traces 1 20 2 QUICK)
 cairn_lives(backups 1 12 3 QUICK)
 cairn_lives(backups 13 100 20 REST)
+cairn_lives(stays 1 6 3 QUICK)
+cairn_lives(stays 7 66 30 REST)
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses)
@@ -51,6 +53,8 @@ foreach(mode indexes cuts)
 endforeach()
 
 cairn_add_test(lives_resting sim 10 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
+cairn_add_test(lives_stays_resting sim 6 REST NEEDS cairn-sim
+  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --resting --seeds 67..76)
 cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
 set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)

@@ -16,6 +16,7 @@ struct LifeOptions {
   std::string mode = "mix";
   bool verbose = false;
   bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.
+  std::string fault;     // In the mode `stays`, every fault is of this kind. Empty: the kinds are drawn.
 };
 
 struct LifeReport {

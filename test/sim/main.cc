@@ -17,6 +17,7 @@
 #include "test/sim/life.h"
 #include "test/sim/plants.h"
 #include "test/sim/sizes/sizes.h"
+#include "test/sim/stays/life.h"
 #include "test/sim/traces/traces.h"
 
 using namespace cairn;
@@ -38,7 +39,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|addresses|directed|traces|backups] [--resting] [--pairs] [--trace-hash] "
+               "|addresses|directed|traces|backups|stays] [--fault list|NAME] [--resting] [--pairs] [--trace-hash] "
                "[--verbose]%s\n"
                "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "", name);
@@ -83,6 +84,9 @@ bool parse(int argc, char** argv, Arguments& a) {
     } else if (arg == "--mode") {
       a.life.mode = value;
       ++i;
+    } else if (arg == "--fault") {
+      a.life.fault = value;
+      ++i;
     } else if (arg == "--plant" && sim::kHasPlants) {
       a.plant = value;
       ++i;
@@ -93,6 +97,7 @@ bool parse(int argc, char** argv, Arguments& a) {
   const std::string& mode = a.life.mode;
   const bool has_own_cluster = mode == "crossing" || mode == "directed" || mode == "traces" || mode == "backups";
   if (a.life.resting && has_own_cluster) return false;
+  if (!a.life.fault.empty() && mode != "stays") return false;
   return a.sizes.nodes.empty() ? a.first <= a.last && !a.sizes.all_to_all : a.first == a.last;
 }
 
@@ -107,10 +112,10 @@ struct Totals {
 void print_violation(const char* name, const sim::LifeReport& report, const Arguments& a, FILE* out) {
   std::fprintf(out, "violation seed=%llu\n", static_cast<unsigned long long>(report.seed));
   for (const std::string& text : report.violations) std::fprintf(out, "  %s\n", text.c_str());
-  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s --verbose%s%s\n", name,
+  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s%s%s --verbose%s%s\n", name,
                static_cast<unsigned long long>(report.seed), static_cast<unsigned long long>(report.seed),
-               a.life.mode.c_str(), a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ",
-               a.plant.c_str());
+               a.life.mode.c_str(), a.life.fault.empty() ? "" : " --fault ", a.life.fault.c_str(),
+               a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ", a.plant.c_str());
   std::fflush(out);
 }
 
@@ -148,6 +153,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "stays"    ? sim::stays::run_life(seed, a.life)
                                                                : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);
     if (a.trace_hash) {
@@ -181,6 +187,10 @@ int main(int argc, char** argv) {
   if (!a.plant.empty() && !sim::set_plant(a.plant)) {
     std::fprintf(stderr, "no planted bug of that name; see --plant list\n");
     return 2;
+  }
+  if (!a.life.fault.empty() && !sim::stays::is_fault_name(a.life.fault)) {
+    std::puts(sim::stays::fault_names().c_str());
+    return a.life.fault == "list" ? 0 : 2;
   }
   if (!a.sizes.nodes.empty()) return sim::sizes::run(a.first, a.sizes, a.life.verbose);
   std::optional<sim::crossing::Coverage> coverage;

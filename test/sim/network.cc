@@ -13,12 +13,11 @@ using server::FrameKind;
 namespace {
 constexpr Duration kReconnect = 20 * kMillisecond;
 constexpr Duration kTcpPatience = 3 * kSecond;  // how long a connection holds on while nothing gets through
-
-bool tolerates_loss(std::string_view frame) {
-  const auto kind = static_cast<FrameKind>(server::frame_kind(frame));
-  return kind <= FrameKind::kTimedHeartbeatReply || kind == FrameKind::kConsensus;
-}
 }  // namespace
+
+bool tolerates_loss(Channel channel, std::string_view frame) {
+  return channel == Channel::kLink || static_cast<FrameKind>(server::frame_kind(frame)) == FrameKind::kConsensus;
+}
 
 void SimTransport::set_address(NodeId node, const std::string& address) {
   const std::string before = std::exchange(addresses_[node], address);
@@ -28,6 +27,17 @@ void SimTransport::set_address(NodeId node, const std::string& address) {
 
 void SimTransport::send(NodeId to, Channel channel, std::string frame) {
   if (process_->alive) network_.send(*this, to, channel, std::move(frame));
+}
+
+uint64_t SimTransport::queued_bytes(NodeId to, Channel channel) const {
+  if (network_.carrier == nullptr) return 0;
+  const auto address = addresses_.find(to);
+  return address == addresses_.end() ? 0 : network_.carrier->queued_bytes(address_, address->second, channel);
+}
+
+server::Traffic SimTransport::traffic(NodeId peer, Channel channel) const {
+  const auto found = traffic_.find({peer, channel});
+  return found == traffic_.end() ? server::Traffic() : found->second;
 }
 
 void SimTransport::call(const std::string& address, std::string request, CallDone done) {
@@ -67,8 +77,14 @@ void Network::attach(const std::string& address, SimTransport* data, SimTranspor
   hosts_[address] = {data, link, next_life_++};
 }
 
+SimTransport* Network::listener(const std::string& address, Channel channel) {
+  const auto host = hosts_.find(address);
+  return host == hosts_.end() ? nullptr : transport(host->second, channel);
+}
+
 void Network::detach(const std::string& address) {
   hosts_.erase(address);
+  if (carrier != nullptr) return carrier->process_ended(address);
   // Those that were connected to it see the end of the stream at once, then refusals.
   std::vector<Key> broken;
   for (const auto& [key, connection] : connections_) {
@@ -135,6 +151,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   if (on_frame) on_frame(frame);
   if (channel == Channel::kData && on_send) on_send(from.address_, frame);
   if (channel == Channel::kData && on_data) on_data(from.self_.node, to, frame);
+  if (carrier != nullptr) return carrier->send(from, to, key.to, channel, std::move(frame));
   Connection& connection = connections_[key];
   connection.to_node = to;
   connection.from_node = from.self_.node;
@@ -148,8 +165,9 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
     }
     return;
   }
-  if (tolerates_loss(frame)) {
+  if (tolerates_loss(channel, frame)) {
     if (cuts_.count({key.from, key.to}) != 0) return;
+    from.counted(to, channel).sent += frame.size();
     if (world_.random.chance(faults.drop)) {
       ++fired["drop"];
       return;
@@ -186,6 +204,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
     world_.after(1, [this, key] { break_connection(key, false); });
     return;
   }
+  from.counted(to, channel).sent += frame.size();
   const Instant at = connection.last_delivery =
       std::max(connection.last_delivery + 1, world_.now() + delay(key.from, key.to, channel == Channel::kLink));
   deliver(connection, transport(host->second, channel), channel, from.self_, std::move(frame), at);
@@ -218,12 +237,13 @@ void Network::deliver(const Connection& connection, SimTransport* receiver, Chan
                  to = connection.to_node, frame = std::move(frame)]() mutable {
     if (connection.generation != generation) return;  // the connection is gone, perhaps with the receiver
     // The handshake's checks. The sender of a command learns that a process which is starting has not taken it.
-    if (receiver->process_->alive && receiver->self_.node.value == 0 && !tolerates_loss(frame)) {
+    if (receiver->process_->alive && receiver->self_.node.value == 0 && !tolerates_loss(channel, frame)) {
       const auto address = [](const auto& entry) { return &entry.second; };
       return break_connection(std::ranges::find(connections_, &connection, address)->first, false);
     }
     if (receiver->events_ == nullptr || receiver->self_.node != to || receiver->process_->alive == false) return;
     world_.trace("frame", hash64(frame), frame.size());
+    receiver->counted(from.node, channel).received += frame.size();
     receiver->loop_.post([receiver, from, channel, bytes = SharedBytes(std::move(frame))]() mutable {
       if (receiver->events_ != nullptr) receiver->events_->on_frame(from, channel, std::move(bytes));
     });

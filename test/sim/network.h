@@ -28,6 +28,19 @@ struct NetworkFaults {
 };
 
 class Network;
+class SimTransport;
+
+// Whether the nodes must stand the loss of this frame on a connection that goes on.
+bool tolerates_loss(Channel channel, std::string_view frame);
+
+// Another model of the connections, which carries all frames in place of the Network. Calls stay with the Network.
+class Carrier {
+ public:
+  virtual ~Carrier() = default;
+  virtual void send(SimTransport& from, NodeId to, const std::string& address, Channel channel, std::string frame) = 0;
+  virtual uint64_t queued_bytes(const std::string& from, const std::string& to, Channel channel) const = 0;
+  virtual void process_ended(const std::string& address) = 0;
+};
 
 // The Transport of one loop of one life of a node.
 class SimTransport final : public server::Transport {
@@ -42,8 +55,20 @@ class SimTransport final : public server::Transport {
   void set_address(NodeId node, const std::string& address) override;
   void send(NodeId to, Channel channel, std::string frame) override;
   void flush() override {}
-  uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
+  uint64_t queued_bytes(NodeId to, Channel channel) const override;
+  server::Traffic traffic(NodeId peer, Channel channel) const override;
   void call(const std::string& address, std::string request, CallDone done) override;
+
+  const std::string& address() const { return address_; }
+  const PeerIdentity& identity() const { return self_; }
+  server::Traffic& counted(NodeId peer, Channel channel) { return traffic_[{peer, channel}]; }
+  // Calls `event` with the TransportEvents, in a later turn of the loop.
+  template <class Event>
+  void tell(Event event) {
+    loop_.post([this, event = std::move(event)]() mutable {
+      if (events_ != nullptr) event(*events_);
+    });
+  }
 
  private:
   friend class Network;
@@ -55,6 +80,7 @@ class SimTransport final : public server::Transport {
   std::string cluster_;
   PeerIdentity self_;
   std::map<NodeId, std::string> addresses_;
+  std::map<std::pair<NodeId, Channel>, server::Traffic> traffic_;
 };
 
 class Network {
@@ -65,6 +91,9 @@ class Network {
   void attach(const std::string& address, SimTransport* data, SimTransport* link);
   void detach(const std::string& address);
 
+  SimTransport* listener(const std::string& address, Channel channel);  // Null: no process runs there.
+
+  Carrier* carrier = nullptr;
   NetworkFaults faults;
   Duration distance = 0;  // Every message takes so much longer.
   // Sees every frame of the data channel as it leaves a process.

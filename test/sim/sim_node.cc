@@ -173,6 +173,7 @@ bool SimMachine::start() {
   };
   server::NodeOptions options = options_;
   options.addresses = {address_, address_ + "9", address_ + "8"};
+  if (has_client_port) options.addresses.client += ":6379";
   options.cluster_address = address_ + "7";
   life.node =
       std::make_unique<server::Node>(server::NodeEnvironment{{env}, life.link_loop.get(), life.link.get()}, options);

@@ -86,10 +86,11 @@ class SimMachine {
   void set_wait_for_leader(Duration time);  // in later lives too
   Duration script_time = 0;                 // A script that has left the loop takes so much longer.
 
-  void stop_balancing();    // in later lives too
-  bool retired = false;     // it never starts again: its disk is lost, or it was removed from the cluster
-  bool fragile = false;     // its disk may lie: reads come short
-  bool cold_reads = false;  // nothing is in the page cache: rows come from disk in the background
+  void stop_balancing();         // in later lives too
+  bool retired = false;          // it never starts again: its disk is lost, or it was removed from the cluster
+  bool fragile = false;          // its disk may lie: reads come short
+  bool cold_reads = false;       // nothing is in the page cache: rows come from disk in the background
+  bool has_client_port = false;  // Its client address names a port. Sentinel lists only such nodes.
   // A second process on the same directory must be refused. True: it was.
   bool second_process_refused();
 

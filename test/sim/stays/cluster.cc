@@ -1,0 +1,141 @@
+#include "test/sim/stays/cluster.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/planner/advice.h"
+#include "server/replica/replica.h"
+
+namespace cairn::sim::stays {
+namespace {
+constexpr size_t kSites = 3;
+constexpr Duration kFormLimit = 60 * kSecond;
+constexpr Duration kAskEvery = 50 * kMillisecond;
+constexpr const char* kKeyspaceName = "stays";
+
+std::string unrest_of(server::Node& node) {
+  if (const auto status = status_of(node); !status.empty()) return status.front().text;
+  for (const auto& [id, replica] : node.replicas()) {
+    if (id == server::kSystemRange || replica->convergent()) continue;
+    if (replica->leads() != (node.directory().owner(id) == node.identity().node))
+      return fmt::format("the owner of range {} does not lead it", id.value);
+  }
+  return "";
+}
+}  // namespace
+
+std::string seconds_text(Instant time) { return fmt::format("{:.3f} s", static_cast<double>(time) / kSecond); }
+
+std::vector<server::HealthMessage> status_of(server::Node& node) {
+  std::vector<server::HealthMessage> messages = node.health().summary().messages;
+  for (server::HealthMessage& warning : node.admin().advice().warnings) messages.push_back(std::move(warning));
+  if (std::string why; !node.cluster_ready(&why)) messages.push_back({"not_ready", false, why, ""});
+  return messages;
+}
+
+Cluster::Cluster(World& world, const Shape& shape) : world_(world), shape_(shape) {
+  const server::NodeOptions options = draw_options();
+  while (size() < shape.nodes) add_machine(options);
+}
+
+Cluster::~Cluster() {
+  network_.carrier = nullptr;
+  world_.forget_events();
+}
+
+// Links and timeouts keep their defaults. Segments and memtables are small, so that a disk is used within seconds.
+server::NodeOptions Cluster::draw_options() {
+  server::NodeOptions options;
+  options.data_dir = "data";
+  options.ranges = 1;
+  options.initial_nodes = options.replication_factor = static_cast<uint32_t>(shape_.nodes);
+  options.redirect = server::RedirectMode::kNever;
+  options.reserve_bytes = 0;
+  options.log.first_segment_bytes = 64 << 10;
+  options.log.segment_bytes = 256 << 10;
+  options.store.memtable_bytes = 1 << 20;
+  if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.random.below(2));
+  return options;
+}
+
+void Cluster::add_machine(server::NodeOptions options) {
+  const size_t node = size();
+  options.bootstrap = node == 0;
+  if (node != 0) options.join = {"n1"};
+  if (shape_.protocol == consensus::Protocol::kSites) options.zone = fmt::format("site{}", node % kSites);
+  SimMachine& machine = *machines_.emplace_back(
+      std::make_unique<SimMachine>(world_, network_, fmt::format("n{}", node + 1), std::move(options)));
+  machine.has_client_port = true;
+  machine.after_turn = [this](SimMachine& own) { invariants_.after_turn(own); };
+  machine.before_end = [this, node](SimMachine& own) {
+    invariants_.machine_gone(own);
+    if (before_end) before_end(node);
+  };
+}
+
+std::string Cluster::name_of(size_t node) const {
+  return fmt::format("{} (node {})", machines_[node]->name(), ids_[node].value);
+}
+
+void Cluster::run_for(Duration time) {
+  const Instant end = world_.now() + time;
+  world_.at(end, [] {});
+  while (world_.now() < end && world_.step()) {
+    if (invariants_.broken()) throw Breakdown(invariants_.what());
+  }
+}
+
+bool Cluster::run_until(const std::function<bool()>& done, Duration limit) {
+  for (const Instant end = world_.now() + limit; !done(); run_for(kAskEvery)) {
+    if (world_.now() >= end) return false;
+  }
+  return true;
+}
+
+void Cluster::every(Duration period, std::function<void()> task) {
+  world_.after(period, [this, period, task = std::move(task)]() mutable {
+    task();
+    every(period, std::move(task));
+  });
+}
+
+// Waits until `obstacle` is empty for every node.
+void Cluster::await(std::string_view what, const std::function<std::string(server::Node&)>& obstacle) {
+  std::string why;
+  const auto is_clear = [&](const std::unique_ptr<SimMachine>& machine) {
+    why = machine->running() ? obstacle(*machine->node()) : to_string(machine->error());
+    return why.empty();
+  };
+  if (!run_until([&] { return std::ranges::all_of(machines_, is_clear); }, kFormLimit))
+    throw Breakdown(fmt::format("{} has not come before any fault: {}", what, why));
+}
+
+void Cluster::ask_for_keyspace() {
+  server::KeyspaceRecord keyspace;
+  keyspace.name = kKeyspaceName;
+  keyspace.number = kKeyspaceNumber;
+  keyspace.ranges = shape_.ranges;
+  keyspace.replication_factor = static_cast<uint32_t>(shape_.nodes);
+  keyspace.replication.protocol = shape_.protocol;
+  machine(0).run_on_loop([this, text = keyspace.encode()] {
+    machine(0).node()->admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = text}, false,
+                                       [](const std::string&) {});
+  });
+}
+
+void Cluster::form() {
+  for (const auto& machine : machines_) {
+    machine->start();
+    run_for(world_.random.between(1, 30) * kMillisecond);
+  }
+  await("the cluster", unrest_of);
+  for (const auto& machine : machines_) ids_.push_back(machine->node()->identity().node);
+  await("the keyspace", [this](server::Node& node) {
+    if (node.directory().keyspace_named(kKeyspaceName)) return "";
+    ask_for_keyspace();
+    return "it does not exist";
+  });
+  run_for(kSecond + 10 * network_.distance);
+  await("the end of the planner's work", unrest_of);
+}
+
+}  // namespace cairn::sim::stays

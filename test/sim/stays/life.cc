@@ -1,0 +1,190 @@
+#include "test/sim/stays/life.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <optional>
+
+#include "test/sim/checker_adapter.h"
+#include "test/sim/stays/demands.h"
+
+namespace cairn::sim::stays {
+namespace {
+using consensus::Protocol;
+
+constexpr std::string_view kNoFault = "none";
+constexpr Protocol kProtocols[] = {Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab, Protocol::kQuorum,
+                                   Protocol::kSites};
+constexpr Duration kSettling = 10 * kSecond, kSettlingWhileResting = 15 * kSecond;
+constexpr Duration kJudged = 10 * kSecond;
+constexpr Duration kMeasured = 3 * kSecond;  // The clients run so long to show their usual speed, or in an idle life.
+constexpr Duration kFallsIdle = 5 * kSecond;
+constexpr Duration kClientTimeout = 3 * kSecond;
+
+// What a life has drawn before it begins.
+struct Plan {
+  Shape shape;
+  Faults faults;
+  bool idle = false;
+  Duration distance = 0;
+  uint64_t slowness = 1;  // All disks and processors take so many times as long.
+
+  Plan(Random& random, const LifeOptions& options) {
+    shape.nodes = random.chance(0.3) ? 5 : 3;
+    shape.ranges = static_cast<uint32_t>(random.between(shape.nodes, shape.nodes + 1));
+    shape.protocol = kProtocols[random.below(std::size(kProtocols))];
+    shape.resting = options.resting;
+    if (options.fault.empty() ? !random.chance(0.125) : options.fault != kNoFault) {
+      faults = Faults(random, shape.nodes, options.fault);
+    } else if (const uint64_t dice = random.below(3); dice == 0) {
+      distance = random.between(1, 100) * kMillisecond;
+    } else if (dice == 1) {
+      slowness = random.between(5, 50);
+    }
+    idle = random.chance(0.2) && !faults.any(FaultKind::kNeedsLoad);
+  }
+
+  // A transaction across ranges takes many round trips.
+  Duration client_timeout() const { return kClientTimeout + 50 * distance; }
+
+  std::string text() const {
+    std::string text = fmt::format("{}; {} nodes, {}", faults.text(), shape.nodes, to_string(shape.protocol));
+    if (idle) text += ", idle";
+    if (distance != 0) text += ", distance " + seconds_text(distance);
+    if (slowness != 1) text += fmt::format(", all {} times slower", slowness);
+    return text;
+  }
+};
+
+class Life {
+ public:
+  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(world_.random, options) {
+    world_.verbose = options.verbose;
+    report_.seed = seed;
+  }
+
+  LifeReport run() {
+    try {
+      live();
+    } catch (const Breakdown& breakdown) {
+      demands_.miss("safety", breakdown.what());
+    }
+    check_safety();
+    write_report();
+    return std::move(report_);
+  }
+
+ private:
+  Window pass(Duration time) {
+    const Instant from = world_.now();
+    cluster_.run_for(time);
+    return {from, world_.now()};
+  }
+
+  void live() {
+    cluster_.network().distance = plan_.distance;
+    cluster_.form();
+    watch_.start();
+    for (const auto& machine : cluster_.machines()) {
+      machine->set_slowness(plan_.slowness);
+      machine->set_disk_slowness(plan_.slowness);
+    }
+    if (!plan_.idle) load_.start();
+    const Window before = pass((plan_.idle ? kFallsIdle : kMeasured) + world_.random.below(kSecond));
+    demands_.always_ok(before);
+    plan_.faults.begin(cluster_);
+    began_ = world_.now();
+    pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
+    const Window judged = pass(kJudged);
+    if (plan_.idle) load_.start();
+    const Window served = plan_.idle ? pass(kMeasured) : judged;
+    await_replies(served);
+    judge(before, judged, served);
+  }
+
+  void await_replies(Window window) {
+    const auto is_open = [&](const Exchange& exchange) {
+      return exchange.ended == 0 && window.has(exchange.sent) && plan_.faults.is_healthy(exchange.node);
+    };
+    cluster_.run_until([&] { return std::ranges::none_of(load_.exchanges(), is_open); }, 2 * plan_.client_timeout());
+  }
+
+  void judge(Window before, Window judged, Window served) {
+    const bool has_fault = !plan_.faults.all().empty();
+    if (!has_fault) demands_.always_ok({before.to, served.to});
+    demands_.no_errors({has_fault ? served.from : before.from, served.to});
+    demands_.true_status({judged.from, served.to});
+    demands_.true_readiness(judged);
+    if (plan_.faults.any(FaultKind::kMild)) return;
+    demands_.rest(judged);
+    if (plan_.idle) return demands_.logs_keep_their_length(judged);
+    if (has_fault) judge_speed(before, judged);
+  }
+
+  // Whoever is about as fast as before the fault has passed. The others are compared with the ill nodes dead.
+  void judge_speed(Window before, Window judged) {
+    std::string evidence = demands_.slowness(judged, before);
+    if (evidence.empty()) return;
+    if (std::ranges::any_of(plan_.faults.all(), [](const Fault& fault) { return !fault.other_end; })) {
+      plan_.faults.kill_ill_nodes(cluster_);
+      pass(kClientTimeout + kSecond);
+      evidence = demands_.slowness(judged, pass(kMeasured));
+    }
+    if (!evidence.empty()) demands_.miss("slow", evidence);
+  }
+
+  void check_safety() {
+    for (size_t node = 0; node < cluster_.size(); ++node) {
+      const SimMachine& machine = cluster_.machine(node);
+      if (plan_.faults.is_healthy(node) && machine.died())
+        demands_.miss("safety", fmt::format("{} has ended itself: {}", machine.name(), to_string(machine.error())));
+    }
+    if (is_convergent(plan_.shape.protocol)) return;
+    bool undecided = false;
+    for (std::string& problem : check_history(load_.history(), &undecided)) demands_.miss("safety", std::move(problem));
+    if (undecided) ++report_.faults["(history undecided)"];
+  }
+
+  void write_report() {
+    for (const auto& [demand, evidence] : demands_.missed()) {
+      report_.violations.push_back(
+          fmt::format("{}: {} [from {} on: {}]", demand, evidence, seconds_text(began_), plan_.text()));
+      ++report_.faults[fmt::format("(missed: {})", demand)];
+    }
+    for (const Fault& fault : plan_.faults.all()) ++report_.faults[std::string(fault.kind->name)];
+    if (plan_.faults.all().empty()) ++report_.faults[std::string(kNoFault)];
+    if (plan_.idle) ++report_.faults["(idle)"];
+    for (const Exchange& exchange : load_.exchanges()) {
+      ++report_.operations;
+      report_.acknowledged += exchange.ended != 0 && !exchange.failed() && !exchange.cut_off ? 1 : 0;
+    }
+    report_.trace_hash = world_.hash();
+    report_.simulated = world_.now();
+    report_.events = world_.events();
+  }
+
+  World world_;
+  Plan plan_;
+  Cluster cluster_{world_, plan_.shape};
+  Watch watch_{cluster_};
+  Load load_{cluster_, plan_.client_timeout(), plan_.faults.any(FaultKind::kNeedsBytes)};
+  Demands demands_{cluster_, plan_.faults, load_, watch_};
+  Instant began_ = 0;
+  LifeReport report_;
+};
+
+}  // namespace
+
+LifeReport run_life(uint64_t seed, const LifeOptions& options) { return Life(seed, options).run(); }
+
+bool is_fault_name(std::string_view name) {
+  return name == kNoFault || std::ranges::count(all_fault_kinds(), name, &FaultKind::name) != 0;
+}
+
+std::string fault_names() {
+  std::string names(kNoFault);
+  for (const FaultKind& kind : all_fault_kinds()) names += fmt::format("\n{}", kind.name);
+  return names;
+}
+
+}  // namespace cairn::sim::stays
