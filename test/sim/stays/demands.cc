@@ -54,13 +54,21 @@ std::string Demands::where(const Sample& sample) const {
 
 // ---- Clients are served. ----
 
+// The system range and convergent ranges keep no receipts (docs/internals/decisions/indeterminate.md). So nobody can
+// tell what became of their writes when a connection breaks.
+bool Demands::counts_as_failure(const Exchange& exchange) const {
+  const bool has_receipt = exchange.work != Exchange::Work::kSystem && !is_convergent(cluster_.shape().protocol);
+  if (!has_receipt && faults_.any(FaultKind::kBreaks) && exchange.failure.contains("-INDETERMINATE")) return false;
+  return exchange.failed();
+}
+
 void Demands::no_errors(Window window) {
   std::vector<const Exchange*> failed;
   size_t count = 0;
   for (const Exchange& exchange : load_.exchanges()) {
     if (!window.has(exchange.sent) || !faults_.is_healthy(exchange.node)) continue;
     ++count;
-    if (exchange.failed()) failed.push_back(&exchange);
+    if (counts_as_failure(exchange)) failed.push_back(&exchange);
   }
   if (count == 0) miss("errors", "the clients of healthy nodes could send no request");
   if (failed.empty()) return;
@@ -114,7 +122,7 @@ void Demands::true_status(Window window) {
 
 void Demands::not_ok_beside_failures(Window window) {
   for (const Exchange& exchange : load_.exchanges()) {
-    if (!exchange.failed() || !window.has(exchange.sent)) continue;
+    if (!counts_as_failure(exchange) || !window.has(exchange.sent)) continue;
     for (const Sample* sample : samples_in({exchange.ended, exchange.ended + Watch::kPeriod})) {
       if (!faults_.is_healthy(sample->node) || !sample->status.empty()) continue;
       return miss("ok beside failures", fmt::format("{} says ok, but on {} {}", where(*sample),

@@ -41,6 +41,7 @@ class Demands {
   Samples samples_of(size_t node, Window window) const;
   std::vector<size_t> healthy_nodes() const;
   std::string where(const Sample& sample) const;
+  bool counts_as_failure(const Exchange& exchange) const;
   std::vector<Duration> latencies(size_t node, Window window) const;
 
   void not_ok_beside_failures(Window window);

@@ -190,8 +190,8 @@ constexpr FaultKind kKinds[] = {
     {"drops", kEither, kMild, [](Injector& in) { in.set(&Path::drop, 0.02); }},
     {"duplicates", kEither, 0, [](Injector& in) { in.set(&Path::duplicate, 0.3); }},
     {"reordering", kEither, kMild, [](Injector& in) { in.set(&Path::reorder, 0.1); }},
-    {"corruption", kEither, kMild, [](Injector& in) { in.set(&Path::damage, 0.003); }},
-    {"resets", kEither, kMild, reset_again_and_again},
+    {"corruption", kEither, kMild | kBreaks, [](Injector& in) { in.set(&Path::damage, 0.003); }},
+    {"resets", kEither, kMild | kBreaks, reset_again_and_again},
 };
 }  // namespace
 

@@ -23,6 +23,7 @@ struct FaultKind {
     kNeedsLoad = 8,    // An idle cluster cannot notice it.
     kNeedsBytes = 16,  // The clients must write more than a narrow link carries.
     kRestarts = 32,    // The process comes and goes. So its logs have no bound, and status names it only at times.
+    kBreaks = 64,      // Connections keep breaking, which leaves writes without receipts in doubt.
   };
   std::string_view name;
   Scope scope;

@@ -25,7 +25,6 @@ std::string Exchange::text() const {
 
 Load::Load(Cluster& cluster, Duration timeout, bool heavy)
     : cluster_(cluster), world_(cluster.world()), has_log_(!is_convergent(cluster.shape().protocol)) {
-  options_.keyspace = kKeyspaceNumber;
   options_.timeout = timeout;
   for (size_t node = 0; node < cluster.size(); ++node) {
     for (int i = 0; i < 2; ++i) add_worker(node, Work::kPlain, 100 * kMillisecond);
@@ -90,21 +89,35 @@ void Load::act(Worker& worker) {
   }
 }
 
+// A new connection sends SELECT ahead of its first request. SimClient cannot do that itself, because it expects the
+// reply at once, and in a cluster with users a node may first have to ask for them. False: the node takes no
+// connection.
+bool Load::connect(SimClient& client) {
+  if (client.connected() && !refusals_.contains(&client)) return true;
+  refusals_.erase(&client);
+  return client.ask({"SELECT", std::to_string(kKeyspaceNumber)}, [this, &client](std::string_view reply) {
+    if (reply.starts_with('-')) refusals_[&client] = reply;
+  });
+}
+
 // Several commands run as one transaction. False: the node has taken no connection.
 bool Load::ask(Worker& worker, SimClient& client, const std::vector<Words>& commands, OnReply on_reply) {
+  if (!connect(client)) return false;
   const bool several = commands.size() > 1;
   std::string what = several ? "EXEC of" : "";
   for (const Words& words : commands) what += fmt::format("{}{} {}", what.empty() ? "" : " ", words[0], words[1]);
   if (several) {
-    if (!client.ask({"MULTI"}, {})) return false;
+    client.ask({"MULTI"}, {});
     for (const Words& words : commands) client.ask(words, {});
   }
-  const auto done = [this, &worker, index = exchanges_.size(), on_reply = std::move(on_reply)](std::string_view reply) {
+  const auto done = [this, &worker, &client, index = exchanges_.size(),
+                     on_reply = std::move(on_reply)](std::string_view reply) {
+    if (const auto refusal = refusals_.find(&client); refusal != refusals_.end()) reply = refusal->second;
     end(exchanges_[index], reply);
     if (on_reply) on_reply(reply);
     if (--worker.open == 0) think(worker);
   };
-  if (!client.ask(several ? Words{"EXEC"} : commands.front(), done)) return false;
+  client.ask(several ? Words{"EXEC"} : commands.front(), done);
   ++worker.open;
   Exchange& exchange = exchanges_.emplace_back();
   exchange.node = worker.node;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -60,6 +61,7 @@ class Load {
   void process_ends(size_t node);
   void think(Worker& worker);
   void act(Worker& worker);
+  bool connect(SimClient& client);
   bool ask(Worker& worker, SimClient& client, const std::vector<Words>& commands, OnReply on_reply = {});
   void end(Exchange& exchange, std::string_view reply);
 
@@ -78,6 +80,7 @@ class Load {
   std::deque<Exchange> exchanges_;
   std::deque<SimClient> clients_;
   std::deque<Worker> workers_;
+  std::map<const SimClient*, std::string> refusals_;  // These clients got such an error for their SELECT.
   uint64_t serial_ = 0;
   bool process_ends_ = false;
 };
