@@ -11,6 +11,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTick = 50 * kMillisecond;
 constexpr Duration kRestingTick = 100 * kMillisecond;
+constexpr Duration kClockNewsPause = 5 * kSecond;  // A clock that jumps to and fro must not fill the log.
 
 std::string reachability_line(const PeerReport& report) {
   std::string_view cause;
@@ -34,8 +35,13 @@ void Node::tick() {
   const Instant now = env_.clock->now();
   ticked_ = true;
   next_session_ = full_session_id(state_.identity.node, next_session_);
-  if (const auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
-    loop_.note(LogLevel::kWarn, *news);
+  if (auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
+    clock_news_ = std::move(news);
+  if (clock_news_ && now >= clock_news_at_) {
+    loop_.note(LogLevel::kWarn, *clock_news_);
+    clock_news_.reset();
+    clock_news_at_ = now + kClockNewsPause;
+  }
   for (const auto& shard : shards_) shard->tick(now);
   link_waker_.tick(now);
   outcomes_.tick(now);

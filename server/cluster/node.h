@@ -151,6 +151,8 @@ class Node final : private ShardHost {
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded
   std::map<NodeId, uint64_t> reachable_since_ms_;       // since 1970
   uint64_t next_session_ = 1;
+  std::optional<std::string> clock_news_;  // The log gets it at `clock_news_at_`.
+  Instant clock_news_at_ = 0;
 };
 
 }  // namespace cairn::server

@@ -84,7 +84,7 @@ bool Node::ready(std::string* why) const {
     return state_.network.of(state_.identity.node, voter.node) != Ailment::kNone;
   };
   for (const auto& [id, replica] : replicas()) {
-    if (replica->core().leader().value != 0 || !shards_.of(id).ranges().established(*replica)) continue;
+    if (state_.reaches(replica->core().leader()) || !shards_.of(id).ranges().established(*replica)) continue;
     leaderless += std::ranges::none_of(replica->core().configuration().voters, is_relayed_to) ? 1 : 0;
   }
   if (leaderless == 0) return true;

@@ -212,16 +212,26 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   const NodeId self = exchange_.self();
   const std::vector<NodeId>& present = range.replicas.present;
   const Quorum::Nodes heard = reached(range);
+  Quorum::Nodes well = 0;
+  for (const NodeId node : range.replicas.all) {
+    // If all disks are slow, no node is well, and the other ranks decide as usual.
+    const bool ails =
+        !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) || node_.is_slow(self, node);
+    well |= ails ? 0 : heard & bit_of(range.replicas, node);
+  }
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
   NodeId best;
-  std::tuple<bool, bool, bool, bool, bool> best_rank;
+  std::tuple<bool, bool, bool, bool, bool, bool> best_rank;
   for (size_t i = 0; i < present.size(); ++i) {
     const NodeId node = present[(range.id.value + i) % present.size()];
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
-    const std::tuple rank(!range.has_sites() || quorum_in(node, range, count, false).met_by(heard),
-                          node_.has_room(node, loop_.now()), node == self || !node_.is_slow(self, node), hinted, near);
+    const auto has_quorum_among = [&](Quorum::Nodes nodes) {
+      return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes);
+    };
+    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), has_quorum_among(well),
+                          (well & bit_of(range.replicas, node)) != 0, hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;
     best_rank = rank;

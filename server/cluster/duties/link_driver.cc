@@ -32,14 +32,19 @@ void LinkDriver::tick() {
   still_for_ += std::min(now - std::exchange(ticked_at_, now), kTickMax);
   if (std::exchange(progress_seen_, progress) != progress) still_for_ = 0;
   const bool healthy = still_for_ <= kStandstill;
-  if (still_for_ > kLoopLag) lags_until_ = now + kLoopLagHolds;
-  findings_.told.loop_lags = now < lags_until_;
+  findings_.told.loop_lags = now > shared_->loop_ticked_at.load() + kLoopLag || now < shared_->loop_lags_until.load();
   links_.set_findings(findings_);
   links_.set_rest_rounds(shared_->rest_rounds.load());
   const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
   });
+}
+
+bool LinkDriver::note_tick(Instant now) {
+  if (now > shared_->loop_ticked_at.load() + kLoopLag) shared_->loop_lags_until = now + kLoopLagHolds;
+  shared_->loop_ticked_at = now;
+  return now < shared_->loop_lags_until.load();
 }
 
 void LinkDriver::pass_on(const PeerReport& report) {

@@ -41,6 +41,8 @@ class LinkDriver final : public TransportEvents {
   void wake(NodeId peer);                                                   // Any loop. See NodeLinks.
   void set_findings(LoopFindings findings);                                 // Any loop. See NodeLinks.
   void shun(NodeId peer, Duration time);                                    // Any loop. See NodeLinks.
+  // Range loop, at each of its ticks. Returns whether a tick has lately been late, which shows a busy loop.
+  bool note_tick(Instant now);
   // Range loop, at the end of each turn. Heartbeats that change nothing wait for it: they do not wake an idle loop.
   void deliver();
 
@@ -52,6 +54,8 @@ class LinkDriver final : public TransportEvents {
  private:
   struct Shared {  // outlives this object in tasks that are still queued
     std::atomic<Instant> progress{0};
+    std::atomic<Instant> loop_ticked_at{0};
+    std::atomic<Instant> loop_lags_until{0};
     std::atomic<bool> news{false};  // deliver() has something to do
     std::mutex mutex;
     std::vector<PeerReport> reports;  // under the mutex, in order
@@ -67,7 +71,7 @@ class LinkDriver final : public TransportEvents {
   static constexpr Duration kStandstill =
       2 * kSecond;  // a range loop or log without progress for so long loses support
   static constexpr Duration kTickMax = 100 * kMillisecond;  // more between two ticks was a pause of the whole process
-  static constexpr Duration kLoopLag = 125 * kMillisecond;  // A range loop without progress for so long lags.
+  static constexpr Duration kLoopLag = 175 * kMillisecond;  // So much time between two ticks of the range loop is late.
   static constexpr Duration kLoopLagHolds = kSecond;
   Environment env_;
   std::function<void(const PeerReport&)> report_;
@@ -77,7 +81,6 @@ class LinkDriver final : public TransportEvents {
   std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop
   Instant progress_seen_ = 0, ticked_at_ = 0;            // link loop
   Duration still_for_ = 0;                               // link loop
-  Instant lags_until_ = 0;                               // link loop
   LoopFindings findings_;                                // link loop
 };
 

@@ -11,8 +11,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kTickGapMax = 175 * kMillisecond;  // More time between two ticks shows a busy range loop.
-constexpr Duration kOwnLagHolds = kSecond;
 constexpr Duration kPaddedIntervalMin = 4 * kSecond;
 constexpr Duration kPaddedIntervalPerPeer = 400 * kMillisecond;  // So a large cluster sends no more padding.
 constexpr Duration kClockDelayMax = 500 * kMillisecond;
@@ -29,7 +27,7 @@ std::vector<NodeId> members_among(std::vector<NodeId> nodes, const NodeState& st
 
 void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
-  if (now > std::exchange(ticked_at_, now) + kTickGapMax) lags_until_ = now + kOwnLagHolds;
+  loop_lags_ = links_->note_tick(now);
   for (const auto& [node, report] : state_.liveness) {
     Peer& peer = peer_of(node, report.liveness.incarnation);
     probe(now, report, peer);
@@ -64,8 +62,7 @@ void NetworkMonitor::probe(Instant now, const PeerReport& report, Peer& peer) {
       .distance = report.distance,
       .interval = std::min(DataPath::kInterval * rounds * (shards_.logs_rest() ? 2 : 1), DataPath::kIntervalMax),
       .padded_interval = std::max(kPaddedIntervalMin, kPaddedIntervalPerPeer * state_.liveness.size()),
-      .excused =
-          !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || now < lags_until_,
+      .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
       .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
       .probes_side_channels = rounds == 1};
   if (!takes_probes) return peer.path.pause(situation);
@@ -92,7 +89,8 @@ void NetworkMonitor::connection_lost(NodeId peer, Channel channel) {
 
 bool NetworkMonitor::is_delayed(NodeId peer) const {
   const auto found = peers_.find(peer);
-  return found != peers_.end() && found->second.path.delay(loop_.now()) > kClockDelayMax;
+  if (found == peers_.end()) return false;
+  return found->second.path.delay(loop_.now()) > kClockDelayMax || state_.is_slow(state_.identity.node, peer);
 }
 
 // A bypass ends only when the peer has read all that took it. Otherwise a later frame could overtake an earlier one.

@@ -46,7 +46,7 @@ class NetworkMonitor : NodePart {
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Peer> peers_;
   LoopFindings told_;
-  Instant ticked_at_ = 0, lags_until_ = 0;
+  bool loop_lags_ = false;
 };
 
 }  // namespace cairn::server

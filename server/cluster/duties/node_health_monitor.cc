@@ -19,6 +19,8 @@ constexpr size_t kClockSamples = 5;
 constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
 constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
 constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+constexpr Duration kShortLife = 5 * kSecond;
+constexpr uint32_t kShortLivesOfCrashLoop = 2;
 
 bool has_whole_copies(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
@@ -72,12 +74,22 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
+    if (Life& life = lives_[id]; life.incarnation != heard.life)
+      life = {heard.life, now, life.since != 0 && now < life.since + kShortLife ? life.short_ones + 1 : 0};
+    const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
+    slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
   }
   const auto& ranges = state_.directory.ranges();
   const RangeId newest = ranges.empty() ? RangeId{} : ranges.rbegin()->first;
   if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
     settled_at_ = now + kReportGood;
   }
+}
+
+bool NodeHealthMonitor::keeps_restarting(NodeId node) const {
+  const auto life = lives_.find(node);
+  return life != lives_.end() && life->second.short_ones >= kShortLivesOfCrashLoop &&
+         loop_.now() < life->second.since + kShortLife;
 }
 
 // ---- the own report ----
@@ -254,7 +266,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   peer.reported_at = loop_.now();
   if (!delayed) {
     state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - env_.clock->wall_ms()));
+    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
   }
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
@@ -298,7 +310,7 @@ std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
   std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
   std::ranges::sort(clocks);
-  return clocks[clocks.size() / 2];
+  return clocks[clocks.size() / 2] - static_cast<int64_t>(env_.clock->wall_ms() - loop_.now() / kMillisecond);
 }
 
 // What a process has said last holds, however long ago: its disk may keep it from saying more.
@@ -319,7 +331,7 @@ bool NodeHealthMonitor::is_slower(NodeId node) const {
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
-  if (state_.network.on_probation(node)) return false;
+  if (state_.network.on_probation(node) || keeps_restarting(node)) return false;
   const Peer* peer = fresh(node);
   if (peer == nullptr) return true;  // of a build that says nothing
   if (!peer->report.has_room || peer->report.draining) return false;

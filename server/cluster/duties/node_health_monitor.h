@@ -27,7 +27,7 @@ class NodeHealthMonitor : NodePart {
   void greet(NodeId node);
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop. Or it
-  // is on probation.
+  // is on probation, or keeps restarting.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
   bool is_slower(NodeId node) const;  // Whether the node's disk is slow or hangs, and is worse than the local one.
 
@@ -50,9 +50,10 @@ class NodeHealthMonitor : NodePart {
     Incarnation incarnation;
     HealthReport report;
     Instant reported_at = 0;
-    bool well = false;           // The report tells of no trouble.
-    Instant unchanged_at = 0;    // See HealthView::Node.
-    std::deque<int64_t> clocks;  // How far the peer's clock was ahead in its last reports, in ms.
+    bool well = false;         // The report tells of no trouble.
+    Instant unchanged_at = 0;  // See HealthView::Node.
+    std::deque<int64_t>
+        clocks;  // How far the peer's clock was ahead of the monotonic one here in its last reports, in ms.
   };
   struct Mark {  // A log entry that a follower lacked, and since when.
     LogIndex entry;
@@ -79,6 +80,7 @@ class NodeHealthMonitor : NodePart {
   const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
   DiskPace disk_pace(NodeId node) const;
   void watch_nodes(Instant now);
+  bool keeps_restarting(NodeId node) const;
   bool changed() const;
   uint64_t leaderships() const;
   bool nothing_happened(Instant now) const;
@@ -105,7 +107,13 @@ class NodeHealthMonitor : NodePart {
     friend bool operator==(const Heard&, const Heard&) = default;
   };
   std::map<NodeId, std::pair<Heard, Instant>> heard_;  // What was last seen of each node, and since when.
-  uint64_t hearings_ = 0;                              // How often an entry of `heard_` has changed.
+  struct Life {
+    Incarnation incarnation;
+    Instant since = 0;
+    uint32_t short_ones = 0;  // So many lives in a row before this one were short.
+  };
+  std::map<NodeId, Life> lives_;
+  uint64_t hearings_ = 0;  // How often an entry of `heard_` has changed.
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;

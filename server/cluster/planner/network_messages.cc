@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 namespace cairn::server {
 namespace {
@@ -61,6 +63,8 @@ void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages
 }
 
 void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
+  // The others give up a node whose disk hangs, and `disk_slow` says so.
+  const bool hangs = node.report != nullptr && node.report->disk == DiskPace::kHung;
   if (node.ailment == Ailment::kSlow) {
     messages.push_back({"node_slow",
                         false,
@@ -68,7 +72,7 @@ void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vec
                                                 "slow or loses packets",
                         "Look at its processor limit and its network. Other nodes lead its ranges until it is well.",
                         {node.id}});
-  } else if (node.ailment == Ailment::kBroken) {
+  } else if (node.ailment == Ailment::kBroken && !hangs) {
     messages.push_back(
         {"node_cut_off",
          false,
@@ -100,22 +104,33 @@ void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages)
   }
 }
 
+// A node that is at one end of several blocked connections is blamed alone.
 void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>& messages) {
-  size_t told = 0;
+  const auto is_well = [](const HealthView::Node* end) {
+    return end != nullptr && end->reachable && end->ailment == Ailment::kNone;
+  };
+  std::set<NetworkDiagnosis::Link> links;
+  std::map<NodeId, size_t> ends;
   for (const HealthView::Node& node : view.nodes) {
-    for (const NodeId id : node.bypasses) {
-      const HealthView::Node* peer = view.find(id);
-      const auto is_well = [](const HealthView::Node& end) { return end.reachable && end.ailment == Ailment::kNone; };
-      if (peer == nullptr || !is_well(node) || !is_well(*peer) || told++ >= kLinksToldMax) continue;
-      messages.push_back({"connection_blocked",
-                          false,
-                          fmt::format("the connection for snapshots or large commands from {} to {} is blocked: they "
-                                      "share that of the small commands",
-                                      view.name_of(node.id), view.name_of(id)),
-                          kBrokenHint,
-                          {node.id, id}});
+    for (const NodeId peer : node.bypasses) {
+      if (!is_well(&node) || !is_well(view.find(peer)) || !links.insert(NetworkDiagnosis::link(node.id, peer)).second)
+        continue;
+      ++ends[node.id];
+      ++ends[peer];
     }
   }
+  std::set<NodeId> blamed;
+  for (const auto& [a, b] : links) {
+    if (ends[a] >= ends[b]) blamed.insert(a);
+    if (ends[b] >= ends[a]) blamed.insert(b);
+  }
+  if (blamed.empty()) return;
+  const std::vector<NodeId> nodes(blamed.begin(), blamed.end());
+  messages.push_back({"connection_blocked", false,
+                      fmt::format("connections for snapshots or large commands are blocked at {}: their frames share "
+                                  "the connection of the small commands",
+                                  view.names_of(nodes)),
+                      kBrokenHint, nodes});
 }
 
 std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "base/memory_budget.h"
@@ -57,6 +58,7 @@ struct NodeState final : consensus::LivenessView {
   LeavingPeers leaving;
   ClusterWallClock time;
   FullDisks full;
+  std::set<NodeId> slow_disks;                // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
   const size_t shards;
 
