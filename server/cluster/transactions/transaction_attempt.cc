@@ -359,6 +359,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
 
 // Forwarding has asked what became of a lost step. Where nobody could tell, the anchor may still have its decision.
 // Its absence proves nothing to the origin, for the anchor forgets a decision that every range has followed.
+// Its presence proves only that a majority has it. So it is no success where all copies are demanded.
 void TransactionAttempt::decided(std::string_view reply) {
   if (reply == kStepDone) return commit();
   const Outcome outcome = outcome_of(reply);
@@ -368,7 +369,8 @@ void TransactionAttempt::decided(std::string_view reply) {
     return end(trouble_.value_or(End::kAgain), std::string(error_));
   }
   auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
-    if (decision == kCommitted && outcome == Outcome::kUnknown) return self->commit();
+    if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
+      return self->commit();
     if (decision == kCommitted || decision == kAborted)
       self->sender_.resolve(self->plan_.id, self->others(), resolution(decision == kCommitted), {});
     self->end(End::kUnknown, error);

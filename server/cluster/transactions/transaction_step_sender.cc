@@ -11,7 +11,8 @@ TransactionStepSender::TransactionStepSender(RangeRouter& router, KeyspaceId key
     : router_(&router),
       keyspace_(keyspace),
       prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
-      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
+      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum),
+      needs_all_copies_(gate.mode_for(level, true) == Durability::kAll) {}
 
 TransactionStepSender TransactionStepSender::traced_as(TraceId trace) const {
   TransactionStepSender copy = *this;

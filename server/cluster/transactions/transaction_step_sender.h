@@ -16,6 +16,8 @@ class TransactionStepSender {
 
   KeyspaceId keyspace() const { return keyspace_; }
   TraceId trace() const { return trace_; }
+  // True: a prepare step is answered only when every replica has it.
+  bool needs_all_copies() const { return needs_all_copies_; }
   // Returns a copy whose steps belong to that trace, or to none if it is 0.
   TransactionStepSender traced_as(TraceId trace) const;
   std::optional<RangeId> range_of(std::string_view key) const;
@@ -32,6 +34,7 @@ class TransactionStepSender {
   KeyspaceId keyspace_;
   TraceId trace_ = 0;
   Consistency prepare_level_, other_level_;  // The consistency of prepare steps, and that of all other steps.
+  bool needs_all_copies_;
 };
 
 }  // namespace cairn::server

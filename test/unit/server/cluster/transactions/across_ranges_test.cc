@@ -69,6 +69,30 @@ TEST_CASE_METHOD(SeveralRanges, "a script that leaves its slot keeps the consist
   CHECK_THAT(replies(session, 2, 60 * kSecond)[0], Catch::Contains("durability"));
 }
 
+TEST_CASE_METHOD(SeveralRanges, "a decision that outlasts its leader is no success while it lacks a demanded copy") {
+  test::HarnessNode &origin = leader_of("a"), &heir = leader_of("b");
+  REQUIRE(&origin != &heir);
+  test::HarnessNode& behind = **std::ranges::find_if(nodes, [&](auto* n) { return n != &origin && n != &heir; });
+  const auto replica_of = [](test::HarnessNode& node, const std::string& key) -> Replica& {
+    return *node.node->replicas().at(node.node->directory().range_map().find({{}, sharding::key_slot(key)}));
+  };
+  Session& session = client(origin);
+  const std::string level = GENERATE("QUORUM", "ALL");
+  const std::string larger(100, 'v');  // The range with the larger write is the anchor.
+  const LogIndex before_intent = replica_of(behind, "b").core().last_index(),
+                 before_decision = replica_of(behind, "a").core().last_index();
+  send(session, {{"CAIRN.WITH", level, "MSET", "a", larger, "b", "v"}});
+  REQUIRE(h.run_until([&] { return replica_of(behind, "b").core().last_index() > before_intent; }));
+  h.only_heartbeats_to = behind.options.addresses.peer;
+  REQUIRE(h.run_until([&] { return replica_of(origin, "a").core().commit_index() > before_decision; }));
+  replica_of(origin, "a").step(consensus::Transfer{heir.node->identity().node});
+
+  CHECK_THAT(replies(session, 1)[0], Catch::StartsWith(level == "ALL" ? "-INDETERMINATE" : "+OK"));
+  REQUIRE(replica_of(behind, "a").core().last_index() == before_decision);
+  h.only_heartbeats_to.clear();
+  CHECK(last_reply(session, {{"MGET", "a", "b"}}) == "*2\r\n" + bulk(larger) + bulk("v"));
+}
+
 // An attempt asserts that nobody on the loop looks at an evaluation which a background thread has.
 TEST_CASE_METHOD(SeveralRanges, "a script that loses its locks begins again while its cancelled run is not over") {
   test::HarnessNode& origin = leader_of("b");
