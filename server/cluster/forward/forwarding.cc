@@ -400,9 +400,13 @@ void Forwarding::note_progress(const Key& key, Stream& stream) {
 
 // A node that does not lead refuses at once. So a command that comes back late has been in the queue of a leader.
 void Forwarding::credit_time_at_leader(Stream& stream, const Item& item) {
-  if (stream.refused || loop_.now() <= item.sent + wait_for_leader_ / 4 || stream.credits == kCreditsMax) return;
+  const Duration prompt = wait_for_leader_ / 4;
+  const Instant until = loop_.now() + wait_for_leader_;
+  // Commands that come back together earn one credit.
+  const bool just_credited = stream.refused && until < stream.patient_until + prompt;
+  if (just_credited || loop_.now() <= item.sent + prompt || stream.credits == kCreditsMax) return;
   ++stream.credits;
-  stream.patient_until = loop_.now() + wait_for_leader_;
+  stream.patient_until = until;
 }
 
 // It was not applied, and waits to be sent again.
@@ -664,10 +668,12 @@ Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
   return std::max(due, std::max(item.sent, others) + longer);
 }
 
-// True: the item is not sent because of commands before it, and these have their own time limits.
-bool Forwarding::waits_behind_work(const Stream& stream, const Item& item) const {
-  if (CAIRN_PLANTED("deadline-counts-queueing")) return false;
-  return loop_.now() < stream.patient_until || (stream.sent > 0 && !stream.refused) || follows_script(item);
+// True: what the stream has not sent waits for other commands, and these have their own time limits. A leader may work
+// on one command and refuse the next, so a refusal alone does not show that the stream lacks a leader.
+bool Forwarding::waits_behind_work(const Stream& stream) const {
+  const auto is_at_leader = [](const Item& item) { return item.request != 0 && !item.asking; };
+  return loop_.now() < stream.patient_until ||
+         (stream.sent > 0 && std::ranges::any_of(each_of(stream.items), is_at_leader));
 }
 
 void Forwarding::expire(const Key& key) {
@@ -675,11 +681,12 @@ void Forwarding::expire(const Key& key) {
   if (found == streams_.end() || found->second.pumping) return;
   Stream& stream = found->second;
   const Instant now = loop_.now();
+  const bool behind_work = waits_behind_work(stream);
   std::vector<std::pair<ReplyTarget, std::string_view>> expired;
   for (auto at = stream.items.begin(); at != stream.items.end();) {
     Item* const item = at->get();
     const bool sent = item->request != 0;
-    const bool spared = !sent && waits_behind_work(stream, *item);
+    const bool spared = !sent && (behind_work || follows_script(*item)) && !CAIRN_PLANTED("deadline-counts-queueing");
     if (spared && !stream.refused) break;  // So are all behind it.
     if (spared || now < (sent ? answer_due(stream, *item) : item->deadline)) {
       ++at;

@@ -230,7 +230,7 @@ class Forwarding {
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
-  bool waits_behind_work(const Stream& stream, const Item& item) const;
+  bool waits_behind_work(const Stream& stream) const;
   bool follows_script(const Item& item) const;
   static bool follows_read(Stream& stream, Item& next);
   static bool precedes_write(Stream& stream, Item& read);

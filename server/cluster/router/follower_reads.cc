@@ -182,7 +182,12 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   const auto status = evaluate(*replica, call, read->index, &read->fetched, reply, missing);
   if (!status || (status == EvalStatus::kNeedsRows && read->fetches >= kFetchesMax)) return pass_on(*read);
   if (status == EvalStatus::kNeedsRows) return fetch(read, std::move(missing));
-  finish({call.target.id, read->range});
+  // What has waited behind reads that are served has not waited for a leader.
+  const Key key{call.target.id, read->range};
+  if (const auto stream = streams_.find(key); stream != streams_.end() && stream->second.reads == 1) {
+    for (auto& [command, since] : stream->second.behind) since = loop_.now();
+  }
+  finish(key);
   router_.deliver(call.target, bytes);
 }
 

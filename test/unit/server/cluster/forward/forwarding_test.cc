@@ -281,6 +281,29 @@ TEST_CASE("what every node refuses is answered when its time is over") {
   CHECK(forwarding.waiting() == 0);
 }
 
+TEST_CASE("a refused command is not given up while the leader works on an earlier one") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  const bool closes = GENERATE(false, true);
+  if (closes) forwarding.client_closed(7);
+  add(forwarding, "busy", 1);
+  add_write(forwarding, "a", 2);
+  REQUIRE(host.frames.size() == 2);
+  const ForwardReplyFrame refused_by_leader{0, ForwardReplyFrame::Status::kRefused, host.leader, {}};
+  answer(forwarding, host.frames[1], refused_by_leader);
+  add_write(forwarding, "b", 3);
+  host.clock += kWaitForLeader + kSecond;
+  forwarding.pump_all();
+  REQUIRE(host.delivered.empty());
+
+  // The leader answers the first command at last, or hands it back.
+  answer(forwarding, host.frames[0], closes || GENERATE(true, false) ? kOkFrame : refused_by_leader);
+  forwarding.pump_all();
+  for (size_t next = 2; next < host.frames.size(); ++next) answer(forwarding, host.frames[next], kOkFrame);
+  CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "3 +ok"});
+}
+
 TEST_CASE("what a leader never answers is answered by this node, unless others hear of it") {
   Host host;
   host.leader = {2};

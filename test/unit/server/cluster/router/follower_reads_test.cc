@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -135,6 +136,33 @@ TEST_CASE("a follower reads from its own disk") {
   CHECK(got.starts_with("*200\r\n"));
   CHECK(t.metrics().served.get() == 302);
   CHECK(t.metrics().passed_on.get() == 0);
+}
+
+TEST_CASE("the time behind a follower's slow read does not count as a wait for a leader") {
+  NodeOptions options = NodeHarness::options("");
+  options.store.block_cache_bytes = 0;
+  options.store.hot_row_bytes = 0;
+  options.wait_for_leader = 3 * kSecond;
+  Three t(options);
+  REQUIRE(t.ask(*t.leader, {"SET", "cold", "v"}) == "+OK\r\n");
+  t.h.run_for(kSecond);
+  t.follower->node->replicas().at(RangeId{1})->tablet().flush();
+  t.h.run_for(kSecond);
+
+  t.h.fs.set_cold(true);
+  t.h.background_hangs = true;
+  t.follower->session->on_input(request({"GET", "cold"}) + request({"SET", "k", "v"}));
+  t.h.run_for(options.wait_for_leader);
+  // The follower has no leader for a moment when its disk answers.
+  for (const auto& [address, node] : t.h.nodes) t.h.cut.insert({address, t.follower->options.addresses.peer});
+  t.h.run_for(kSecond);
+  REQUIRE(t.follower->take().empty());
+  t.h.background_hangs = false;
+  t.h.run_for(100 * kMillisecond);
+  CHECK(t.follower->take() == bulk("v"));
+  t.h.cut.clear();
+  t.h.run_for(options.wait_for_leader);
+  CHECK(t.follower->take() == "+OK\r\n");
 }
 
 TEST_CASE("bounded staleness: one answer of the leader serves for that time") {
