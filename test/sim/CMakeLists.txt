@@ -70,4 +70,4 @@ foreach(line ${plants})
   set_tests_properties(plant_${plant} PROPERTIES PASS_REGULAR_EXPRESSION "(^|\n)violation seed=")
 endforeach()
 cairn_add_test(plants_have_seeds zoo 1 REST NEEDS cairn-sim-zoo COMMAND bash -c
-  [[diff <("$0" --plant list | grep -v '(no seeds)' | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt | sort)]] $<TARGET_FILE:cairn-sim-zoo>)
+  [[diff <("$0" --plant list | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt test/zoo/cases.txt | sort)]] $<TARGET_FILE:cairn-sim-zoo>)

@@ -174,8 +174,6 @@ int main(int argc, char** argv) {
   if (!parse(argc, argv, a)) return usage(argv[0]);
   if (a.plant == "list") {
     for (std::string_view name : sim::plants()) std::printf("%.*s\n", static_cast<int>(name.size()), name.data());
-    for (std::string_view name : sim::rare_plants())
-      std::printf("%.*s (no seeds)\n", static_cast<int>(name.size()), name.data());
     return 0;
   }
   if (!a.plant.empty() && !sim::set_plant(a.plant)) {

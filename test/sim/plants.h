@@ -98,14 +98,8 @@ inline std::vector<std::string_view> plants() {
           "follower-read-after-split",
           "clear-drops-intent",
           "built-before-published",
-          "evicts-locked-key"};
-}
-// Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
-// once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
-// time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
-// which reroute-without-drain breaks. The last six need orders of events that these lives hardly have.
-inline std::vector<std::string_view> rare_plants() {
-  return {"commit-old-term",
+          "evicts-locked-key",
+          "commit-old-term",
           "joint-one-majority",
           "readindex-without-round",
           "reroute-without-drain",
@@ -118,12 +112,10 @@ inline std::vector<std::string_view> rare_plants() {
           "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {
-  for (const auto& list : {plants(), rare_plants()}) {
-    for (std::string_view plant : list) {
-      if (plant == name) {
-        planted_bug = plant;
-        return true;
-      }
+  for (std::string_view plant : plants()) {
+    if (plant == name) {
+      planted_bug = plant;
+      return true;
     }
   }
   return false;
@@ -131,7 +123,6 @@ inline bool set_plant(std::string_view name) {
 #else
 inline constexpr bool kHasPlants = false;
 inline std::vector<std::string_view> plants() { return {}; }
-inline std::vector<std::string_view> rare_plants() { return {}; }
 inline bool set_plant(std::string_view) { return false; }
 #endif
 

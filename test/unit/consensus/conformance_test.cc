@@ -73,6 +73,23 @@ TEST_CASE_METHOD(Conformance, "a read is confirmed by a round, at the commit ind
   CHECK((g.reads[0].ok && g.reads[0].index == g.core(1).commit_index()));
 }
 
+TEST_CASE_METHOD(Conformance, "a leader that has been replaced unawares confirms no stale read",
+                 "[readindex-without-round]") {
+  g.cut = {1};
+  g.elect(2);
+  g.propose(2, "new");
+  g.settle();
+  REQUIRE(g.data(2) == Group::Texts{"new"});
+  REQUIRE(g.core(1).role() == Role::kLeader);
+  g.step({1}, Read{7});
+  g.settle();
+  g.cut.clear();
+  g.retry();
+  g.retry();
+  REQUIRE(g.reads.size() == 1);
+  CHECK_FALSE(g.reads[0].ok);
+}
+
 TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {
   g.propose(1, "a");
   g.step({1}, Transfer{{3}});
@@ -96,6 +113,24 @@ TEST_CASE_METHOD(Conformance, "the voters change, and the new ones go on alone")
   g.settle();
   CHECK(g.data(5) == Group::Texts{"a", "b"});
   CHECK(g.core(5).configuration() == group_of({3, 4, 5}));
+}
+
+TEST_CASE_METHOD(Conformance, "while the voters change, the old and the new majority do not commit apart",
+                 "[joint-one-majority]") {
+  g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4, 5}).voters});
+  g.settle();
+  g.cut = {2, 3};
+  g.step({1}, ChangeConfig{group_of({1, 4, 5}).voters, {}});
+  REQUIRE(g.proposed.accepted);
+  g.propose(1, "by the new voters");
+  REQUIRE(g.proposed.accepted);
+  g.settle();
+  g.cut = {1, 4, 5};
+  g.elect(2);
+  g.propose(2, "by the old voters");
+  g.settle();
+  CHECK(g.data(2) == Group::Texts{"by the old voters"});
+  CHECK(g.data(1).empty());
 }
 
 TEST_CASE_METHOD(Conformance, "the new voters go on though none of them has heard that the change is complete") {

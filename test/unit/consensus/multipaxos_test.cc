@@ -51,7 +51,8 @@ TEST_CASE("Paxos: a proposer that knows less than the others learns it in phase 
   CHECK(g.data(3) == Group::Texts{"a", "b", "c"});
 }
 
-TEST_CASE("Paxos: of the values for a slot, the one with the highest ballot is proposed again") {
+TEST_CASE("Paxos: of the values for a slot, the one with the highest ballot is proposed again",
+          "[paxos-picks-lowest]") {
   Group g(Protocol::kMultiPaxos);
   g.elect(1);
   g.cut = {1};

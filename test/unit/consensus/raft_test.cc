@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <chrono>
 
-#include "cluster.h"
+#include "group.h"
 
 using namespace cairn;
 using namespace cairn::consensus;
@@ -88,6 +88,35 @@ TEST_CASE("a follower whose leader asks for pre-votes of a later term is free to
   REQUIRE_FALSE(refuses({2}));
   CHECK_FALSE(refuses({3}));
   CHECK(core->next_deadline() != kNever);
+}
+
+TEST_CASE("figure 8: an entry of an older term that a majority holds is not applied, for it can still be replaced",
+          "[commit-old-term]") {
+  Group g(Protocol::kRaft, group_of({1, 2, 3}), {.message_bytes_max = 1});  // Each append carries one entry.
+  g.elect(1);
+  g.cut = {1};
+  g.propose(1, "old");
+  const LogIndex contested = g.proposed.index;
+  // Node 2 wins a term, and its no-op takes the same index in its own log only.
+  g.campaign(2);
+  g.settle(is<AppendRequest>);
+  REQUIRE(g.core(2).last_index() == contested);
+
+  // Node 1 leads again. Node 3 gets the old entry, but not the no-op behind it.
+  g.cut = {2};
+  g.restart(1);
+  g.campaign(1);
+  g.settle([&](const Packet& packet) { return is<AppendRequest>(packet) && g.core(3).last_index() == contested; });
+  REQUIRE(g.core(1).role() == Role::kLeader);
+  REQUIRE(g.node({3}).durable.entries.back().payload.view() == "old");
+
+  g.cut = {1};
+  g.restart(2);
+  g.elect(2);
+  g.propose(2, "new");
+  g.settle();
+  CHECK(g.data(3) == Group::Texts{"new"});
+  CHECK(g.data(1).empty());
 }
 
 TEST_CASE("a recovered replica hands out what is committed and not applied, at once") {

@@ -228,6 +228,29 @@ TEST_CASE("damage below the synced mark makes every group suspect, a torn tail n
   CHECK(g.recovery.torn_tail);
 }
 
+TEST_CASE("a batch of which a power cut has lost a later block is dropped whole", "[torn-batch-accepted]") {
+  const std::string path = "/log/0/0000000001.log";
+  LogFixture f;
+  REQUIRE(f.open());
+  f.entry(1, 1, "whole");
+  f.log->flush();
+  const std::string before = *read_file(f.fs, path);
+  f.entry(1, 2, std::string(3 * kLogAlign, 'x'));
+  f.log->flush();
+  std::string torn = *read_file(f.fs, path);
+  const size_t lost = align_up(torn.find("xxxxxxxx")) + GENERATE(0U, 1U, 2U) * kLogAlign;
+  REQUIRE(torn.at(lost) == 'x');
+  torn.replace(lost, kLogAlign, before, lost, kLogAlign);
+
+  LogFixture restarted;
+  REQUIRE(restarted.fs.create_dirs("/log/0"));
+  REQUIRE(write_file_atomic(restarted.fs, path, torn));
+  REQUIRE(restarted.open());
+  CHECK_FALSE(restarted.recovery.suspect);
+  REQUIRE(restarted.group(1).entries.size() == 1);
+  CHECK(payloads(restarted.group(1)) == "1:whole ");
+}
+
 TEST_CASE("bugs 23, 36: damage in an old segment is not the log's end, and later segments stay as they are") {
   LogFixture f;
   REQUIRE(f.open());

@@ -71,6 +71,24 @@ TEST_CASE_METHOD(Databases, "the first write of a database is long, and another 
   }
 }
 
+TEST_CASE_METHOD(Databases, "the first write of a database does not undo a long flush or swap that is not applied yet",
+                 "[flush-takes-other-database]") {
+  const bool swaps = GENERATE(false, true);
+  REQUIRE(ask(zero, {"SET", "before", "v"}) == "+OK\r\n");
+  const consensus::ReplicatedLog& log = replica(leader()).core();
+  const LogIndex before = log.last_index();
+  h.frame_delay = 5 * kMillisecond;
+  const Words change = swaps ? Words{"SWAPDB", "0", "2"} : Words{"FLUSHDB"};
+  send(zero, {{"MULTI"}, change, long_script("return redis.call('INCR', KEYS[1])", "after"), {"EXEC"}});
+  REQUIRE(h.run_until([&] { return log.last_index() > before; }));
+  REQUIRE(log.commit_index() == before);
+  REQUIRE(ask(one, {"SET", "first", "v"}) == "+OK\r\n");
+  REQUIRE(replies(zero, 4).back() == "*2\r\n+OK\r\n:1\r\n");
+  CHECK(ask(zero, {"KEYS", "*"}) == test::request({"after"}));
+  CHECK(ask(one, {"KEYS", "*"}) == test::request({"first"}));
+  CHECK(ask(two, {"EXISTS", "before"}) == (swaps ? ":1\r\n" : ":0\r\n"));
+}
+
 TEST_CASE_METHOD(Databases, "a flush of another database does not make a long command begin again") {
   REQUIRE(ask(one, {"SET", "k", "v"}) == "+OK\r\n");
   h.background_hangs = true;

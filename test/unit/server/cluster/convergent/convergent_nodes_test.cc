@@ -25,11 +25,12 @@ struct ConvergentNodes : UnwellNodes {
     wait([&] { return !reply.empty(); }, "the answer to a request");
     return reply.starts_with('-') ? reply : "+";
   }
-  std::string create(const std::string& name, uint32_t number, server::Replication chosen, uint32_t copies) {
+  std::string create(const std::string& name, uint32_t number, server::Replication chosen, uint32_t copies,
+                     uint32_t ranges = 1) {
     server::KeyspaceRecord record;
     record.name = name;
     record.number = number;
-    record.ranges = 1;
+    record.ranges = ranges;
     record.replication_factor = copies;
     record.replication = chosen;
     return order({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
@@ -42,6 +43,10 @@ struct ConvergentNodes : UnwellNodes {
       h.cut.insert({other.name + ":7379", node.name + ":7379"});
     }
   }
+  void heal(const UnwellNode& one, const UnwellNode& other) {
+    h.cut.erase({one.name + ":7379", other.name + ":7379"});
+    h.cut.erase({other.name + ":7379", one.name + ":7379"});
+  }
   void restart(UnwellNode& node) {
     const server::NodeOptions options = node.running->options;
     stop(node);
@@ -52,6 +57,18 @@ struct ConvergentNodes : UnwellNodes {
     for (UnwellNode& node : nodes) rows += node->shard(0).convergent().metrics().rows_purged.get();
     return rows;
   }
+};
+
+// Once its power has failed, no write reaches the disk, and none ends.
+class UnpoweredWriter final : public storage::DurableWriter {
+ public:
+  void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override {
+    if (!power_failed) powered_.write(file, offset, data, std::move(done));
+  }
+  bool power_failed = false;
+
+ private:
+  storage::InlineDurableWriter powered_;
 };
 
 // The key "s" has more members than the loop takes apart.
@@ -188,6 +205,61 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
   CHECK(c.ask(home, {"SMEMBERS", "emptied"}) == "*1\r\n" + bulk("new"));
   CHECK(c.ask(home, {"SMEMBERS", "set"}) == "*1\r\n" + bulk("other"));
   CHECK(c.ask(home, {"EXISTS", "gone"}) == ":0\r\n");
+}
+
+TEST_CASE("a hint that a stand-in hands on late brings back no deleted key", "[purge-ignores-hints]") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
+  REQUIRE(c.create("sloppy", 2, {.protocol = Protocol::kQuorum, .sloppy = true}, 2, 3) == "+");
+  c.h.run_for(3 * kSecond);
+  const server::Directory& directory = c.nodes[0]->directory();
+  const RangeId range = directory.range_map().find({*directory.keyspace_named("sloppy"), sharding::key_slot("k")});
+  std::vector<UnwellNode*> replicas, others;
+  for (UnwellNode& node : c.nodes) (node->replicas().contains(range) ? replicas : others).push_back(&node);
+  REQUIRE(others.size() == 1);
+  if (GENERATE(false, true)) std::ranges::reverse(replicas);  // Only one of the two begins purges.
+  UnwellNode &origin = *replicas[0], &away = *replicas[1], &stand_in = *others[0];
+  const auto& hints = stand_in->shard(0).convergent().metrics();
+  REQUIRE(c.ask(origin, {"SELECT", "2"}) == "+OK\r\n");
+
+  c.cut_off(away);
+  c.h.run_for(kSecond);
+  REQUIRE(c.ask(origin, {"SET", "k", "v"}) == "+OK\r\n");
+  REQUIRE(hints.hints_stored.get() == 1);
+  // The stand-in keeps its hint until it reaches both replicas.
+  c.heal(origin, away);
+  c.h.run_for(kSecond);
+  REQUIRE(c.ask(origin, {"CAIRN.WITH", "ALL", "DEL", "k"}) == ":1\r\n");
+  c.h.run_for(10 * kSecond);
+  REQUIRE(hints.hints_delivered.get() == 0);
+
+  c.h.cut.clear();
+  c.wait([&] { return hints.hints_delivered.get() == 1 && c.purged() == 2; }, "the hint and the purge");
+  CHECK(c.ask(origin, {"CAIRN.WITH", "ALL", "GET", "k"}) == "$-1\r\n");
+}
+
+TEST_CASE("a replica that has lost a write of its own does not remove it from the others", "[actor-reused]") {
+  UnpoweredWriter disk;
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
+  UnwellNode& origin = c.nodes[2];
+  const auto restart_origin = [&] {
+    c.restart(origin);
+    REQUIRE(c.ask(origin, {"SELECT", "1"}) == "+OK\r\n");
+  };
+  c.h.writers[origin.name] = &disk;
+  restart_origin();
+  c.h.run_for(3 * kSecond);
+  disk.power_failed = true;
+  REQUIRE(c.ask(origin, {"SADD", "s", "before"}) == ":1\r\n");  // The two other replicas are a quorum.
+
+  // The origin writes the key again before anybody can tell it of the lost write.
+  c.h.writers.clear();
+  c.h.only_heartbeats_to = origin.name + ":7379";
+  restart_origin();
+  REQUIRE(c.ask(origin, {"CAIRN.WITH", "ONE", "SADD", "s", "after"}) == ":1\r\n");
+  REQUIRE(c.ask(origin, {"CAIRN.WITH", "ONE", "SCARD", "s"}) == ":1\r\n");
+  c.h.only_heartbeats_to.clear();
+  c.h.run_for(3 * kSecond);
+  CHECK(c.ask(c.nodes[0], {"CAIRN.WITH", "ALL", "SCARD", "s"}) == ":2\r\n");
 }
 
 TEST_CASE("commands on several keys go on when the replica of their origin moves away") {

@@ -6,7 +6,8 @@
 namespace cairn::server {
 namespace {
 
-TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader is lost behind its writes") {
+TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader is lost behind its writes",
+                 "[write-passes-read]") {
   test::HarnessNode& first = leader();
   const bool forwarded = GENERATE(false, true);
   Session &session = client(forwarded ? follower() : first), &later = client(follower());
@@ -61,6 +62,31 @@ TEST_CASE_METHOD(test::QuietRange, "reads and writes of one key take no round tr
   CAPTURE(lost_after_ms);
   CHECK(replies(session, commands.size()) == expected);
   if (lost_after_ms == 0) CHECK(h.machine.clock.now() - began < kPairs * kMillisecond / 2);
+}
+
+TEST_CASE("a pipeline keeps its order while a split takes its key to another range", "[reroute-without-drain]") {
+  test::QuietRange c([](size_t /*node*/, NodeOptions& options) {
+    options.ranges = 1;
+    options.balance = false;
+  });
+  test::HarnessNode& origin = c.follower();
+  Session& session = c.client(origin);
+  const uint16_t slot = sharding::key_slot("list");
+  c.h.frame_delay = GENERATE(1, 3) * kMillisecond;
+  c.h.events_a_turn = 100;
+  c.nodes[0]->node->admin().request({.kind = Request::Kind::kSplit, .range = c.range, .slot = slot}, false,
+                                    [](const std::string& /*reply*/) {});
+  // The client never waits, so commands are on their way to the old range when its node learns of the new one.
+  test::QuietRange::Words lengths;
+  for (int after_split = 0; after_split < 50;) {
+    REQUIRE(lengths.size() < 5000);
+    test::QuietRange::send(session, {{"RPUSH", "list", "element"}});
+    lengths.push_back(":" + std::to_string(lengths.size() + 1) + "\r\n");
+    c.h.machine.loop.run_after(kMillisecond / 2, [] {});  // Time would leap to the next timer.
+    c.h.run_for(kMillisecond / 2);
+    if (origin.node->directory().range_map().find({{}, slot}) != c.range) ++after_split;
+  }
+  CHECK(c.replies(session, lengths.size()) == lengths);
 }
 
 }  // namespace
