@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <linux/sockios.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 
 #include <algorithm>
@@ -24,6 +25,7 @@ using ErrorCodeT = boost::system::error_code;
 
 namespace {
 constexpr Duration kTick = 250 * kMillisecond;
+static_assert(2 * kTick <= Standstill::kGap);
 constexpr Duration kStalledMax = 2 * kSecond;
 constexpr Duration kEndTick = 5 * kMillisecond;
 constexpr Duration kEndGrace = 100 * kMillisecond;  // of silence: the client has seen the end, or does not look
@@ -224,6 +226,8 @@ std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, Sessi
   router_.add_session(connection->session);
   metrics_.accepted.add_owned();
   tell_room();
+  watch_standstill(router_.now());
+  if (standstill_.has_backlog()) refuse_if_abandoned(connection);  // It may have waited to be accepted.
   if (has_tls) {  // Nobody reports the commands that have come with the end of the handshake.
     connection->readable = true;
     next_turn(connection);
@@ -243,7 +247,10 @@ void ClientServer::ready(const Readiness::Event& event) {
   if (!event.readable) return;
   connection->readable = true;
   if (connection->ending) return discard(connection);
-  if (event.hangup) client_ended(connection);
+  if (event.hangup) {
+    watch_standstill(router_.now());
+    client_ended(connection);
+  }
   if (connection->unread || !may_read(*connection)) return;
   if (turn_over()) return next_turn(connection);
   read(connection);
@@ -258,8 +265,24 @@ void ClientServer::client_ended(const std::shared_ptr<Connection>& connection) {
 
 bool ClientServer::turn_over() {
   const Instant now = router_.now();
+  watch_standstill(now);
   if (turn_began_ == 0) turn_began_ = now;
   return now - std::min(now, turn_began_) >= kTurn;
+}
+
+// This runs before any read, so no command that has lain in a socket during a standstill begins unchecked.
+void ClientServer::watch_standstill(Instant now) {
+  if (!standstill_.look(now)) return;
+  for (const auto& [id, connection] : std::unordered_map(connections_)) refuse_if_abandoned(connection);
+}
+
+// The kernel is asked, because the event that tells of the end may come after the input, as from a socket thread.
+void ClientServer::refuse_if_abandoned(const std::shared_ptr<Connection>& connection) {
+  pollfd state{.fd = connection->fd, .events = POLLRDHUP, .revents = 0};
+  if (connection->closed || ::poll(&state, 1, 0) <= 0) return;
+  connection->hangup = true;
+  connection->session.on_client_end(/*gave_up=*/true);
+  mark(connection);
 }
 
 bool ClientServer::may_read(const Connection& connection) const {
@@ -361,6 +384,7 @@ bool ClientServer::end_turn() {
 void ClientServer::tick() {
   if (closed_) return;
   const Instant now = router_.now();
+  watch_standstill(now);
   std::vector<std::shared_ptr<Connection>> broken;
   for (const auto& [id, connection] : connections_) {
     if (broken_limit(*connection, now) != nullptr) {

@@ -10,6 +10,7 @@
 
 #include "base/metrics.h"
 #include "config/settings/clients.h"
+#include "server/call/standstill.h"
 #include "server/net/loading_server.h"
 #include "server/net/socket_set.h"
 #include "server/runtime/event_loop.h"
@@ -92,6 +93,8 @@ class ClientServer {
   void run_unread();
   void rest(const std::shared_ptr<Connection>& connection);
   bool turn_over();
+  void watch_standstill(Instant now);
+  void refuse_if_abandoned(const std::shared_ptr<Connection>& connection);
   void go_on(const std::shared_ptr<Connection>& connection);
   bool finished(const Connection& connection) const;
   void flush(const std::shared_ptr<Connection>& connection);
@@ -125,6 +128,7 @@ class ClientServer {
   bool unread_posted_ = false;  // a task will look at them
   bool unread_waits_ = false;   // for the end of the turn
   Instant turn_began_ = 0;      // the first client was served in this turn; 0: none was
+  Standstill standstill_;
   ClientNetMetrics metrics_;
   bool finishing_ = false;
   Instant commands_until_ = 0;  // See finish().

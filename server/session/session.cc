@@ -59,7 +59,8 @@ void Session::input_filled(size_t bytes) {
   process();
 }
 
-void Session::on_client_end() {
+void Session::on_client_end(bool gave_up) {
+  client_gave_up_ = client_gave_up_ || gave_up;
   if (std::exchange(client_ended_, true)) return;
   sink_.client_closed(client_.id);
   stop_blocking();

@@ -70,7 +70,9 @@ class Session {
 
   // The client sends nothing after what it has sent, and may be gone. Commands that can run at once still do; those
   // that would have to wait for the end of a pause, for memory or for a leader are refused.
-  void on_client_end();
+  // With `gave_up` every command that has not begun is refused: this node has stood still, so the client may have
+  // written newer values elsewhere since. A second call may add that.
+  void on_client_end(bool gave_up = false);
 
   // Bytes for the client. The owner sends from the front and consumes what was sent, or takes everything. Once it is
   // empty he calls on_output_sent(), which goes on with commands that had to wait.
@@ -193,6 +195,7 @@ class Session {
   bool processing_ = false;
   bool postponed_ = false;
   bool client_ended_ = false;
+  bool client_gave_up_ = false;
   bool yields_ = false;
   bool may_block_ = true;
   const CommandSpec* last_command_ = nullptr;

@@ -165,6 +165,7 @@ bool Session::follow_users() {
 bool Session::run_held() {
   std::string error(hub_.users.in_doubt() ? login_.await_users({sender_.waiting().spec, nullptr, {}}, postponed_) : "");
   if (postponed_) return false;
+  if (client_gave_up_) error = kClientClosed;
   const Barrier held = sender_.lift_barrier();
   const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
   const std::string_view name = held.spec->name;  // EXEC has no words
@@ -226,8 +227,11 @@ bool Session::admit(Argv argv) {
   if (once) command = *once;
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && (hub_.users.in_doubt() || client_.login.provisional))
+  if (client_gave_up_) [[unlikely]] {
+    refusal = kClientClosed;
+  } else if (spec != nullptr && (hub_.users.in_doubt() || client_.login.provisional)) {
     refusal = login_.await_users(command, postponed_);
+  }
   if (postponed_) return false;
   if (!refusal.empty()) {
     spec = nullptr;  // It waits for nothing else.

@@ -95,8 +95,16 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const SharedB
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
     tell_log(*replica, from.node);
   const bool barred = leads && frame->terms && !replica->admits(target, frame->terms->term, frame->terms->floor);
-  range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred);
+  range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred || may_be_abandoned(call));
   if (frame->argv.capacity() <= kSpareArgumentsMax) spare_argv_ = std::move(frame->argv);
+}
+
+// After a standstill, the WithdrawFrame of a write may lie unread behind it. So the write is refused, and its origin
+// sends it again only if the client still waits.
+bool ForwardedCommandServer::may_be_abandoned(const CommandCall& call) {
+  if (call.spec == nullptr || (call.spec->flags & kWrite) == 0) return false;
+  (void)standstill_.look(loop_.now());
+  return standstill_.has_backlog();
 }
 
 // A replica that has started behind the commit that an origin knows cannot tell it what became of its writes. An

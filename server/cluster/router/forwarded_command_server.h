@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 
+#include "server/call/standstill.h"
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/forward/large_reply_sender.h"
 #include "server/cluster/forward/refused_forward_streams.h"
@@ -21,6 +22,7 @@ class ForwardedCommandServer : ShardPart {
 
   void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
   void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
+  void tick() { (void)standstill_.look(loop_.now()); }
   void connection_lost(NodeId peer, Channel channel);
   void answer(const ReplyTarget& target, std::string_view reply);
   void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
@@ -31,6 +33,7 @@ class ForwardedCommandServer : ShardPart {
 
  private:
   void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  bool may_be_abandoned(const CommandCall& call);
   void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
   void send_reply(NodeId to, std::string frame);
   void send_long_replies();
@@ -39,6 +42,7 @@ class ForwardedCommandServer : ShardPart {
   Ranges& ranges_;
   Relay& relay_;
   RefusedForwardStreams refused_;
+  Standstill standstill_;
   // The frames that wait because too many replies are queued already.
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
   LargeReplySender long_replies_;

@@ -346,6 +346,7 @@ void RangeRouter::peer_lost(NodeId peer) {
 
 // What has waited in a stalled replica finds no leader in time either.
 void RangeRouter::tick() {
+  peer_commands_.tick();
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
   for (Replica* replica : ranges_.attended()) {
     if (!replica->stalled(limit)) continue;

@@ -681,6 +681,20 @@ TEST_CASE("a client that has closed its side gets what can run at once, and erro
   CHECK(h.session->idle());
 }
 
+TEST_CASE("no further command begins of a client that has closed its side during a standstill") {
+  SessionHarness h;
+  const std::string closed = "-" + std::string(kClientClosed) + "\r\n";
+  h({"MULTI"});
+  h({"SET", "a", "1"});
+  if (GENERATE(false, true)) h.session->on_client_end();
+  h.session->on_client_end(/*gave_up=*/true);
+  CHECK(h.sink.clients_closed == 1);
+  CHECK(h({"EXEC"}) == closed);
+  CHECK(h({"SET", "a", "2"}) == closed);
+  CHECK(h.sink.rows.rows().empty());
+  CHECK(h.session->idle());
+}
+
 TEST_CASE("a large command of a client that has closed its side does not wait for memory") {
   const std::string set = request({"SET", "a", std::string(2 << 20, 'x')});
   const std::string closed = "-" + std::string(kClientClosed) + "\r\n";

@@ -1,6 +1,7 @@
 // Distant nodes and long queues are no failures: no command gets an error for them, and none loses its turn.
 #include <catch2/catch.hpp>
 
+#include "server/call/standstill.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
@@ -122,6 +123,18 @@ TEST_CASE_METHOD(ImpatientCluster, "a transaction that its client has given up r
   CHECK_THAT(replies(closing, 1)[0], Catch::Contains("closed the connection"));
   CHECK(replies(again, 1)[0] == "+OK\r\n");
   CHECK(last_reply(again, {{"GET", other}}) == test::bulk("new"));
+}
+
+TEST_CASE_METHOD(ImpatientCluster, "a leader that has stood still runs a forwarded write only if its client waits") {
+  Session &writer = client(beside_leader_of("a")), &reader = client(beside_leader_of("a"));
+  REQUIRE(last_reply(writer, {{"SET", "a", "first"}}) == "+OK\r\n");
+  const bool closes = GENERATE(false, true), stands_still = GENERATE(false, true);
+  send(writer, {{"SET", "a", "second"}});
+  if (closes) writer.on_client_end();
+  if (stands_still) h.machine.clock.advance(Standstill::kGap + kMillisecond);
+  const bool runs = !(closes && stands_still);
+  CHECK(replies(writer, 1)[0] == (runs ? "+OK\r\n" : "-" + std::string(kClientClosed) + "\r\n"));
+  CHECK(last_reply(reader, {{"GET", "a"}}) == test::bulk(runs ? "second" : "first"));
 }
 
 TEST_CASE_METHOD(ImpatientCluster, "no DEL overtakes a write that asks for its unique value") {
