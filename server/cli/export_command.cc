@@ -40,7 +40,7 @@ class NewFile {
     fd_ = ::mkostemp(unfinished().data(), O_CLOEXEC);
     if (fd_ < 0) return failure();
     std::signal(SIGXFSZ, SIG_IGN);
-    for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+    for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGPIPE}) {
       if (std::signal(number, remove_and_end) == SIG_IGN) std::signal(number, SIG_IGN);
     }
     return {};

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <atomic>
 #include <boost/asio/signal_set.hpp>
+#include <csignal>
 #include <cstdio>
 #include <optional>
 #include <thread>
@@ -655,6 +656,7 @@ class Daemon {
 }  // namespace
 
 int run_daemon(const config::NodeConfig& config, const config::LoadRequest& loaded_from, const StartFlags& flags) {
+  (void)std::signal(SIGPIPE, SIG_IGN);  // The reader of the log may end, and libcurl leaves the signal to its caller.
   if (const auto logging = start_logging(config.log_file, config.log_level); !logging) {
     std::fprintf(stderr, "cairnd: %s\n", to_string(logging.error()).c_str());
     return kExitConfiguration;

@@ -1,12 +1,16 @@
 #include "server/observe/logging.h"
 
 #include <fcntl.h>
+#include <poll.h>
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/basic_file_sink.h>
-#include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <climits>
 #include <filesystem>
+#include <mutex>
 
 #include "config/text.h"
 
@@ -30,6 +34,45 @@ void create_log_file(const std::filesystem::path& path) {
   std::filesystem::create_directories(path.parent_path(), ignored);
   if (const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640); fd >= 0) ::close(fd);
 }
+
+// Standard error may be a pipe or a socket whose reader has stopped. Then lines are dropped, so that no loop waits, and
+// the next line that fits says how many. The descriptor is shared with other processes, so it stays blocking.
+class StandardErrorSink final : public spdlog::sinks::base_sink<std::mutex> {
+ protected:
+  void sink_it_(const spdlog::details::log_msg& line) override {
+    if (lost_ > 0) {
+      const std::string text = fmt::format("{} log lines were lost, because standard error did not take them", lost_);
+      if (write_line({line.logger_name, spdlog::level::warn, text})) lost_ = 0;
+    }
+    if (lost_ > 0 || !write_line(line)) ++lost_;
+  }
+  void flush_() override {}
+
+ private:
+  static constexpr int kPatienceMs = 50;  // A reader that is only slow gets this time to make room.
+
+  bool write_line(const spdlog::details::log_msg& line) {
+    spdlog::memory_buf_t text;
+    if (within_line_) text.push_back('\n');
+    formatter_->format(line, text);
+    for (std::string_view rest(text.data(), text.size()); !rest.empty();) {
+      // A pipe that reports room takes PIPE_BUF bytes without waiting.
+      pollfd state{.fd = STDERR_FILENO, .events = POLLOUT, .revents = 0};
+      const int ready = ::poll(&state, 1, lost_ > 0 ? 0 : kPatienceMs);
+      if (ready == 0) return false;
+      const ssize_t taken =
+          ready < 0 ? -1 : ::write(STDERR_FILENO, rest.data(), std::min<size_t>(rest.size(), PIPE_BUF));
+      if (taken < 0 && errno == EINTR) continue;
+      if (taken <= 0) return false;
+      within_line_ = rest[static_cast<size_t>(taken) - 1] != '\n';
+      rest.remove_prefix(static_cast<size_t>(taken));
+    }
+    return true;
+  }
+
+  uint64_t lost_ = 0;         // So many lines were dropped since the last one that was written.
+  bool within_line_ = false;  // The end of a long line was dropped.
+};
 }  // namespace
 
 std::optional<LogLevel> log_level_named(std::string_view name) {
@@ -49,7 +92,8 @@ std::string_view name_of(LogLevel level) {
 Result<void> start_logging(const std::string& file, const std::string& level) {
   if (!file.empty()) create_log_file(file);
   try {  // spdlog throws when the file cannot be opened
-    auto logger = file.empty() ? spdlog::stderr_logger_mt("cairn") : spdlog::basic_logger_mt("cairn", file);
+    auto logger = file.empty() ? spdlog::synchronous_factory::create<StandardErrorSink>("cairn")
+                               : spdlog::basic_logger_mt("cairn", file);
     logger->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %l %v", spdlog::pattern_time_type::utc);
     logger->set_level(to_spdlog(log_level_named(level).value_or(LogLevel::kInfo)));
     logger->flush_on(spdlog::level::info);

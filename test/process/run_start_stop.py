@@ -1,10 +1,15 @@
 #!/usr/bin/env python3
-"""What clients see while a node loads its data, and when it is stopped."""
+"""What clients see while a node loads its data, when it is stopped, and when nobody reads its log."""
+import contextlib
+import fcntl
 import json
+import os
+import signal
+import subprocess
 import threading
 import time
 
-from cluster import Node, Runner, expect, free_base, http_request, wait_for
+from cluster import BINARY, Node, Runner, expect, free_base, http_request, wait_for, write_config
 from resp import Client, Error, encode
 
 LOADING = "LOADING cairn is loading the dataset in memory"
@@ -126,10 +131,50 @@ def stopping(workspace):
     print("  stopped after %.2f s" % took)
 
 
+def log_reader(workspace):
+    """Standard error is a pipe. Its reader first pauses, then reads again, and then ends."""
+    node = Node(workspace.sub("node"), free_base())
+    settings = {"data_dir": "data", "client.listen": "127.0.0.1:%d" % node.client, "peer.listen": "127.0.0.1:%d" % node.peer,
+                "admin.listen": "127.0.0.1:%d" % node.admin}
+    write_config(node.file, settings)
+    reader, writer = os.pipe()
+    fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)
+    os.set_blocking(reader, False)
+    node.process = subprocess.Popen([BINARY, "start", "--config", node.file, "--bootstrap"], stdout=subprocess.DEVNULL, stderr=writer)
+    os.close(writer)
+    limits, log = iter(range(100, 10_000)), bytearray()
+
+    def make_it_log():
+        limit = next(limits)
+        write_config(node.file + ".new", {**settings, "client.max": limit})
+        os.replace(node.file + ".new", node.file)
+        node.process.send_signal(signal.SIGHUP)
+        wait_for(lambda: client("CONFIG", "GET", "maxclients")[1] == b"%d" % limit, "a reload", pause=0.001)
+
+    def tells_the_loss():
+        with contextlib.suppress(BlockingIOError):
+            log.extend(os.read(reader, 1 << 16))
+        make_it_log()
+        return b"log lines were lost" in log
+
+    try:
+        client = node.wait_ready().client_connection()
+        for _ in range(100):
+            make_it_log()
+        wait_for(tells_the_loss, "a line about the lost ones")
+        os.close(reader)
+        for _ in range(3):
+            make_it_log()
+        expect(client("SET", "k", "v") == b"OK" and node.terminate()[0] == 0, "the node does not outlive the reader of its log")
+    finally:
+        node.kill()
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("loading", loading)
     runner.check("stopping", stopping)
+    runner.check("log_reader", log_reader)
     runner.finish()
 
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 
 #include "server/cli/lab/lab_server.h"
@@ -79,8 +80,8 @@ int watch_demo(DemoClusterDirectory& files, LabCluster& rig) {
   if (LabCluster::interrupted() || !wait_for_writes(rig)) {
     const RigNode* dead = rig.first_dead();
     if (dead == nullptr) return kExitClean;
-    fmt::print(stderr, "cairnd demo: node {} ended before the cluster was ready; its log is {}\n", dead->number,
-               dead->place.log);
+    std::fprintf(stderr, "cairnd demo: node %s ended before the cluster was ready; its log is %s\n",
+                 std::to_string(dead->number).c_str(), dead->place.log.c_str());
     return dead->process.exit_code() == 0 ? kExitRunTime : dead->process.exit_code();
   }
   std::optional<LabServer> lab;
@@ -102,6 +103,7 @@ int watch_demo(DemoClusterDirectory& files, LabCluster& rig) {
 }  // namespace
 
 int run_demo(const DemoOptions& options) {
+  (void)std::signal(SIGPIPE, SIG_IGN);  // The nodes go on when the reader of the output ends.
   DemoClusterDirectory files(options);
   if (const auto prepared = files.prepare(); !prepared) return refuse_demo(prepared.error());
   LabCluster rig(files, tell_ending);
