@@ -5,6 +5,7 @@
 
 #include "base/version.h"
 #include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/cache/size_limits.h"
 #include "server/cluster/node.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
@@ -120,25 +121,15 @@ Advice NodeAdmin::advice() const {
   add_keyspace_facts(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
-  Advice advice = advise(facts);
-  const BackupCatalog catalog = BackupCatalog::of(directory());
-  for (const auto& [name, notes] : catalog.notes) {
-    if (notes.lacks.empty()) continue;
-    advice.warnings.push_back(
-        {"backup_incomplete", false, fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),
-         "Delete or replace these keys, perhaps with their values from an older backup. Then run `cairnd backup "
-         "create`."});
+  const SizeLimits& limits = shards_.system().size_limits();
+  for (const auto& [id, record] : directory().keyspaces()) {
+    if (!limits.state_of(id).full) continue;
+    facts.full_keyspaces.push_back({is_default(id) ? "default" : record.name, limits.size_of(id).value_or(0),
+                                    record.limit.max_bytes, record.limit.policy != EvictionPolicy::kNoEviction});
   }
-  for (const auto& [name, store] : catalog.stores) {
-    if (!store.overdue(wall_ms())) continue;
-    const uint64_t age_s = (wall_ms() - std::max(store.good_ms, store.scheduled_ms)) / 1000;
-    advice.warnings.push_back(
-        {"backup_overdue", false,
-         fmt::format("the store {} has had no good backup for {} s{}{}", name, age_s, store.failure.empty() ? "" : ": ",
-                     store.failure),
-         "`cairnd backup status` shows the schedule and the last jobs, and `cairnd backup create` tries now."});
-  }
-  return advice;
+  facts.backups = BackupCatalog::of(directory());
+  facts.wall_ms = wall_ms();
+  return advise(facts);
 }
 
 }  // namespace cairn::server

@@ -9,6 +9,7 @@ import itertools
 import json
 import os
 import random
+import re
 import shlex
 import shutil
 import signal
@@ -267,7 +268,7 @@ def schedules_and_routes(workspace):
     site.run("backup schedule --every 1s --keep-last 2")
     wait_for(lambda: len(site.ids()) == 2 and first["id"] not in site.ids(), "the retention")
     os.rename(store, store + "-away")
-    wait_for(lambda: "there is no directory" in site.run("status", None), "the warning", pause=0.2)
+    wait_for(lambda: re.search("no good backup .*there is no directory", site.run("status", None)), "the warning", pause=0.2)
     expect(metrics(site.asked.admin)["cairn_backup_stores_overdue"] == 1, "the metric")
     os.rename(store + "-away", store)
     wait_for(lambda: not site.get("backup-schedules")[0]["overdue"], "a good backup again")

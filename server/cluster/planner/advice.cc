@@ -80,6 +80,8 @@ class Adviser {
       tell_size(keyspace);
       tell_load(keyspace);
     }
+    for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) tell_full(keyspace);
+    tell_backups();
     return std::move(out_);
   }
 
@@ -270,6 +272,46 @@ class Adviser {
                        "ranges merge.",
                        keyspace.name));
     }
+  }
+
+  void tell_full(const AdviceFacts::FullKeyspace& keyspace) {
+    warn("keyspace_full",
+         fmt::format("keyspace {} is full, and refuses writes with OOM: it has {}, its limit is {}, and {}",
+                     keyspace.name, mebibytes_text(keyspace.used_bytes), mebibytes_text(keyspace.max_bytes),
+                     keyspace.evicts ? "no key is left that its policy may evict" : "it evicts nothing"),
+         fmt::format("Delete keys, or raise the limit with `cairnd keyspace set {} --max-bytes`. If it is a cache, "
+                     "choose a policy that evicts any key, such as `--eviction allkeys-lru`.",
+                     keyspace.name));
+  }
+
+  void tell_backups() {
+    constexpr const char* kLookAndTry =
+        "`cairnd backup status` shows the schedule and the last jobs, and `cairnd backup create` tries now.";
+    for (const auto& [name, notes] : facts_.backups.notes) {
+      if (notes.lacks.empty()) continue;
+      warn("backup_incomplete", fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),
+           "Delete or replace these keys, perhaps with their values from an older backup. Then run `cairnd backup "
+           "create`.");
+    }
+    for (const auto& [name, store] : facts_.backups.stores) {
+      if (has_failed_when_due(store)) {
+        warn("backup_failing", fmt::format("the scheduled backup to the store {} has failed: {}", name, store.failure),
+             kLookAndTry);
+      }
+      if (!store.overdue(facts_.wall_ms)) continue;
+      const uint64_t age_s = (facts_.wall_ms - std::max(store.good_ms, store.scheduled_ms)) / 1000;
+      warn("backup_overdue",
+           fmt::format("the store {} has had no good backup for {} s{}{}", name, age_s,
+                       store.failure.empty() ? "" : ": ", store.failure),
+           kLookAndTry);
+    }
+  }
+
+  // A backup by hand that fails or is cancelled between two scheduled ones says nothing about the schedule.
+  static bool has_failed_when_due(const BackupCatalog::Store& store) {
+    const uint64_t every_ms = store.schedule.every_ms;
+    const uint64_t due_ms = std::max(store.good_ms == 0 ? 0 : store.good_ms + every_ms, store.scheduled_ms);
+    return every_ms != 0 && !store.failure.empty() && store.tried_ms >= due_ms;
   }
 
   const AdviceFacts& facts_;

@@ -1,5 +1,6 @@
 // What an operator should know beyond the health of the copies, and the next step: jobs that are blocked, a recovery
-// that is half done, zones and machines, versions, addresses at which nobody answers, and splits that would hurt. Pure.
+// that is half done, zones and machines, versions, addresses at which nobody answers, splits that would hurt, full
+// keyspaces, and backups that fail. Pure.
 #pragma once
 
 #include <map>
@@ -7,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/workload_history.h"
@@ -36,6 +38,12 @@ struct AdviceFacts {
     // The commands a second of the busiest range that has been too busy for long and could be split. 0: there is none.
     uint64_t hot_load = 0;
   };
+  // A keyspace that is above its size limit, and has no key that its policy may evict.
+  struct FullKeyspace {
+    std::string name;
+    uint64_t used_bytes = 0, max_bytes = 0;
+    bool evicts = false;  // Its policy evicts keys, but only those with an expiry.
+  };
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges that need a majority, including group 0.
   std::vector<Job> jobs;
@@ -49,6 +57,9 @@ struct AdviceFacts {
   std::map<NodeId, std::string> silent_peers;
   std::vector<Keyspace> keyspaces;
   uint64_t split_bytes = 0;
+  std::vector<FullKeyspace> full_keyspaces;
+  BackupCatalog backups;
+  uint64_t wall_ms = 0;
 };
 
 struct PlannerFacts;

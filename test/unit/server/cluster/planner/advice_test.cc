@@ -28,6 +28,21 @@ TEST_CASE("a zone with the majority of a range is a warning where that can be me
   CHECK(advise(facts).notes.size() == 1);
 }
 
+TEST_CASE("a failed backup is a warning only if the schedule has asked for it") {
+  AdviceFacts facts;
+  BackupCatalog::Store& store = facts.backups.stores["main"];
+  store = {
+      .schedule = {.every_ms = 1000}, .scheduled_ms = 100, .good_ms = 5000, .tried_ms = 6000, .failure = "no room"};
+  facts.wall_ms = 6500;
+  REQUIRE(advise(facts).warnings.size() == 1);
+  CHECK(advise(facts).warnings.front().text == "the scheduled backup to the store main has failed: no room");
+  SECTION("it was made by hand before the next one was due") { store.tried_ms = 5999; }
+  SECTION("it was made before there was a schedule") { store.scheduled_ms = 6001; }
+  SECTION("the schedule is off") { store.schedule.every_ms = 0; }
+  SECTION("a later one has succeeded") { store.failure.clear(); }
+  CHECK(advise(facts).warnings.empty());
+}
+
 TEST_CASE("no zones, one zone and spread copies need no advice") {
   const std::vector<std::vector<std::string>> clusters{
       {"", "", ""}, {"a", "a", "a"}, {"a", "b", "c", "a"}, {"", "", "a"}};
