@@ -16,7 +16,7 @@ tests:
       - {series: 'cairn_log_sync_duration_seconds_bucket{instance="b",le="0.262144"}', values: '0+100x20'}
       - {series: 'cairn_log_sync_duration_seconds_bucket{instance="b",le="+Inf"}', values: '0+100x20'}
       - {series: 'cairn_lsm_tablets{instance="b",condition="read_only"}', values: '2x20'}
-      - {series: 'cairn_lsm_overlap_depth_max{instance="b"}', values: '70x20'}
+      - {series: 'cairn_lsm_pending_overlap_depth_max{instance="b"}', values: '70x20'}
       - {series: 'cairn_disk_free_bytes{instance="b"}', values: '10x20'}
       - {series: 'cairn_disk_size_bytes{instance="b"}', values: '100x20'}
       - {series: 'cairn_loop_seconds_total{instance="b",loop="range",phase="idle"}', values: '0+1x40'}
@@ -50,7 +50,7 @@ tests:
       - {series: 'cairn_lsm_tablets{instance="a",condition="ok"}', values: '5x40'}
       - {series: 'cairn_lsm_tablets{instance="a",condition="retrying"}', values: '0 1 0x38'}
       - {series: 'cairn_lsm_tablets{instance="a",condition="read_only"}', values: '0x40'}
-      - {series: 'cairn_lsm_overlap_depth_max{instance="a"}', values: '9 50 9x38'}
+      - {series: 'cairn_lsm_pending_overlap_depth_max{instance="a"}', values: '9 50 9x38'}
       - {series: 'cairn_lsm_pending_compaction_bytes{instance="a"}', values: '200x40'}
       - {series: 'cairn_lsm_sstable_bytes{instance="a"}', values: '100x40'}
       - {series: 'cairn_disk_free_bytes{instance="a"}', values: '50x40'}
@@ -66,6 +66,8 @@ tests:
       - {series: 'cairn_convergent_hints_total{instance="c",event="dropped"}', values: '0x40'}
       - {series: 'cairn_zone_reachable_nodes{instance="c",zone="west"}', values: '1x40'}
       - {series: 'cairn_jobs{instance="c",state="blocked"}', values: '0 1 1 0x37'}
+      - {series: 'cairn_status_messages{instance="c",name="link_slow"}', values: '0x36 1 0 0 0'}
+      - {series: 'cairn_status_messages{instance="c",name="backup_failing"}', values: '0x30 1x6 0 0'}
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x40'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '0+1000x40'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1300000-60x40'}
@@ -83,6 +85,8 @@ tests:
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x50'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '5x50'}
       - {series: 'cairn_transaction_oldest_intent_seconds{instance="c"}', values: '0+60x50'}
+      - {series: 'cairn_jobs_progress{instance="c"}', values: '7x50'}
+      - {series: 'cairn_status_messages{instance="c",name="link_slow"}', values: '0x39 1 0 1 0 1 0 1'}
       - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
@@ -91,6 +95,7 @@ tests:
         eval_time: 45m
         exp_samples:
           - {labels: '{alertname="CairnNextFailureStopsWrites"}', value: 1}
+          - {labels: '{alertname="CairnLastingFault"}', value: 1}
           - {labels: '{alertname="CairnQuorumNotReached"}', value: 1}
           - {labels: '{alertname="CairnHintsDropped"}', value: 1}
           - {labels: '{alertname="CairnSiteUnreachable"}', value: 1}

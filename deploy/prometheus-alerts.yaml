@@ -49,6 +49,27 @@ groups:
         annotations:
           summary: "The loss of one more node ends the writes of {{ $value }} ranges, says {{ $labels.instance }}"
           action: "cairnd status names the nodes that the quorums depend on."
+      - alert: CairnLastingFault
+        # Such a message may come and go, as on a link that loses packets.
+        expr: avg_over_time(cairn_status_messages{name=~"node_slow|link_slow|link_broken|node_cut_off|node_rejects|commands_fail|range_stuck|connection_blocked"}[2m]) > 0.3
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The status of {{ $labels.instance }} keeps saying {{ $labels.name }}"
+          action: "`cairnd status` there names the node or the link, and what to do."
+      - alert: CairnKeyspaceFull
+        expr: max by (job) (cairn_status_messages{name="keyspace_full"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A keyspace is at its size limit, and refuses writes with OOM"
+          action: "`cairnd status` names it. Delete keys, raise its limit, or let it evict."
+      - alert: CairnMemoryRefused
+        expr: increase(cairn_memory_refusals_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "memory.budget of {{ $labels.instance }} had no room for {{ $labels.subsystem }}: commands got OOM, or clients were disconnected"
+          action: "cairn_memory_bytes shows what takes the memory. Raise memory.budget, or ask for less at once."
       - alert: CairnQuorumNotReached
         expr: increase(cairn_keyspace_unavailable_total[5m]) > 0
         labels: {severity: critical}
@@ -76,7 +97,10 @@ groups:
           summary: "{{ $value }} jobs are blocked, says {{ $labels.instance }}"
           action: "cairnd job list says what blocks them; cairnd job cancel takes one back."
       - alert: CairnJobStuck
-        expr: cairn_jobs{state="running"} > 0 and on () sum(increase(cairn_consensus_snapshot_bytes_total[10m])) == 0
+        expr: >-
+          cairn_jobs{state="running"} > 0
+          and on () sum(increase(cairn_consensus_snapshot_bytes_total[10m])) == 0
+          unless on (instance) changes(cairn_jobs_progress[10m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -137,7 +161,7 @@ groups:
           summary: "{{ $value | humanize }} replicas on {{ $labels.instance }} are {{ $labels.condition }}"
           action: "`cairnd storage levels` there says why: mostly a full or failing disk. It is tried again at least once a minute."
       - alert: CairnCompactionsLag
-        expr: cairn_lsm_overlap_depth_max > 40 or cairn_lsm_pending_compaction_bytes > 2 * cairn_lsm_sstable_bytes
+        expr: cairn_lsm_pending_overlap_depth_max > 40 or cairn_lsm_pending_compaction_bytes > 2 * cairn_lsm_sstable_bytes
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -163,6 +187,13 @@ groups:
         annotations:
           summary: "A transaction has locked keys on {{ $labels.instance }} for {{ $value | humanizeDuration }}"
           action: "The range that decides it does not answer: `cairnd status` names the nodes to start. `cairnd transactions` shows the keys that commands wait for."
+      - alert: CairnBackupsFail
+        expr: max by (job) (cairn_status_messages{name="backup_failing"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A scheduled backup has failed, and no further attempt has succeeded"
+          action: "`cairnd backup status` says why, and `cairnd backup create` tries now."
       - alert: CairnBackupTooOld
         expr: max by (job) (cairn_backup_stores_overdue) > 0
         for: 5m

@@ -13,6 +13,7 @@
 #include "server/call/internal_commands.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/node_admin.h"
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/shard/shard_facts.h"
@@ -70,6 +71,20 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
   }
 }
 
+// The names that the alert rules use are always there, so that a rule can ask for how much of the time one was present.
+void add_status_messages(MetricsText& page, const NodeAdmin& node) {
+  std::map<std::string, bool> present;
+  for (const char* name : {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "commands_fail",
+                           "range_stuck", "connection_blocked", "keyspace_full", "backup_failing"})
+    present[name] = false;
+  for (const HealthMessage& message : node.health().messages) present[message.name] = true;
+  for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;
+  for (const auto& [name, is_present] : present) {
+    page.gauge("cairn_status_messages", "1 while the status of the cluster has a message of this name.",
+               is_present ? 1 : 0, label("name", name));
+  }
+}
+
 void add_backups(MetricsText& page, const NodeAdmin& node) {
   uint64_t overdue = 0, failing = 0;
   const BackupCatalog catalog = BackupCatalog::of(node.directory());
@@ -90,6 +105,11 @@ void add_jobs(MetricsText& page, const NodeAdmin& node) {
     page.gauge("cairn_jobs", "Jobs of the cluster and snapshots of this node, by state.",
                static_cast<double>(std::ranges::count(jobs, state, &Job::state)), label("state", to_string(state)));
   }
+  uint64_t progress = 0;
+  for (const Job& job : jobs) progress += job.state == Job::State::kRunning ? job.done : 0;
+  page.gauge("cairn_jobs_progress",
+             "Sum of the bytes, ranges and percents that the running jobs have done; it changes while one gets on.",
+             number(progress));
 }
 
 void add_clients(MetricsText& page, const AdminSources& s) {
@@ -527,6 +547,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_node(page, s);
   add_zones(page, *s.node);
   add_cluster(page, *s.node);
+  add_status_messages(page, *s.node);
   add_jobs(page, *s.node);
   add_backups(page, *s.node);
   add_clients(page, s);

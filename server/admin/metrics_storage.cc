@@ -170,6 +170,14 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
     page.gauge("cairn_lsm_compression_info", "The compression of a keyspace's SSTables.", 1,
                fmt::format("keyspace=\"{}\",compression=\"{}\"", name, storage::to_string(keyspace.compression)));
   }
+  uint64_t pending_depth = 0;
+  for (const RangeId range : node.local_ranges()) {
+    const storage::TreeShape shape = node.tablet(range).shape;
+    if (shape.pending_bytes > 0) pending_depth = std::max(pending_depth, shape.overlap_depth);
+  }
+  page.gauge("cairn_lsm_pending_overlap_depth_max",
+             "Most SSTables that may hold the same key, of the replicas that wait for compaction.",
+             number(pending_depth));
   page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
              "When the newest complete scrub ended; 0: none was since the start.",
              number(node.scrub_status().ended_ms) / 1000);
