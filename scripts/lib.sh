@@ -21,7 +21,7 @@ PACKAGE_PACKAGES=(dpkg-dev file)
 # What scripts/test needs: the test library, the peer of the differential test and its tools, what the process tests look at
 # processes and networks with, and judges of metrics and schemas.
 TEST_PACKAGES=(
-  catch2 git python3 redis-server redis-tools python3-redis strace iproute2 procps util-linux curl jq
+  catch2 git python3 redis-server redis-tools python3-redis strace iproute2 nftables procps util-linux curl jq
   prometheus python3-jsonschema python3-yaml
 )
 # shellcheck disable=SC2034

@@ -15,6 +15,7 @@ STANDARD_LIMIT, FEATURES_LIMIT = 1200, 86_400  # seconds
 NUMBERS = {
     "rounds": (int, "how often each side takes its turn"),
     "seconds": (float, "the length of a turn, or of the load"),
+    "minutes": (float, "the length of the load"),
     "keys": (int, "the number of keys, or of the members, documents, pairs, samples or series that a section names"),
     "bytes": (int, "the size of a value"),
     "mib": (int, "the size of the data"),

@@ -1,8 +1,8 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, cache, collections, console, documents, failover, indexes, job_queues, large_commands, larger_than_memory, memory,
-                       messages, placement, scripts, security, series, sharding, socket_threads, transfer)
+from .features import (any_keys, backups, cache, collections, console, documents, failover, ill_nodes, indexes, job_queues, large_commands,
+                       larger_than_memory, memory, messages, placement, scripts, security, series, sharding, socket_threads, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -72,6 +72,8 @@ FEATURES = {
     "kill": Section(failover.kill, rounds=50),
     "pause": Section(failover.pause, rounds=30),
     "cut": Section(failover.cut, rounds=30),
+    "lasting-faults": Section(ill_nodes.lasting_faults, rounds=1, seconds=12),
+    "overloaded": Section(ill_nodes.overloaded, minutes=10, rate=300, before=None),
     "client-waits": Section(failover.client_waits, rounds=3, seconds=20),
     "console": Section(console.pages, rounds=5, ranges=1500, keys=1_000_000),
     "first-paint": Section(console.first_paint, rounds=5, ranges=1500),
