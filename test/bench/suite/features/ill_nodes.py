@@ -10,7 +10,7 @@ import time
 from statistics import median
 
 from cluster import Cluster, expect, metrics, wait_for
-from lasting_faults import DEAD, FAULTS, Fault, Ward, names, status_of
+from lasting_faults import DEAD, FAULTS, Fault, Ward, errors_of, names, status_of
 from paced_load import PATIENCE_S, PacedLoad
 
 from ..results import BEFORE, CAIRN, Cell, Figures
@@ -110,6 +110,7 @@ def overloaded(run: Run) -> None:
             expect(outcomes, "no command has ended")
             counts[side] |= {name: count - at_first[side][name] for name, count in leader_changes(cluster).items()}
             counts[side] |= {"commands": len(outcomes), "failed commands": sum(bool(one.error) for one in outcomes)}
+            counts[side] |= {"commands that got " + error: count for error, count in errors_of(outcomes).items()}
         figures = sorted(set().union(*counts.values()))
         return {side: [{name: counts[side][name] for name in figures}] for side in clusters}
     run.cell("overloaded", measure)
