@@ -52,7 +52,9 @@ def need_feature(namespace: Namespace, *command: str) -> None:
 
 
 class Ward:
-    """A cluster whose third node falls ill. Each fault is a context, and is lifted at its end."""
+    """A cluster whose third node falls ill. Each fault is a context, and is lifted at its end.
+
+    A cluster is wary of a node that has been ill before, so each fault needs a new one."""
 
     def __init__(self, directory: str) -> None:
         if not shutil.which("nft"):
@@ -63,6 +65,14 @@ class Ward:
         self.loads: list[PacedLoad] = []
         self.ill_id = 0
 
+    def __enter__(self) -> "Ward":
+        try:
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
     def start(self) -> None:
         need_feature(self.network.router, "nft", "add table ip faults; add chain ip faults drops { type filter hook forward priority 1; }; "
                      "add chain ip faults marks { type filter hook forward priority 0; }; add rule ip faults marks %s ct mark set 1" % DATA_HELLO)
@@ -71,9 +81,10 @@ class Ward:
         self.network.start(60)
         self.ill_id = status_of(self.ill)["node"]
         self.loads = [PacedLoad(node, rate, LIFE_S) for node, rate in zip(self.nodes, RATES)]
+        wait_for(lambda: len(self.loads[0].outcomes) >= RATES[0], "a second of load")
         self.wait_well()
 
-    def end(self) -> None:
+    def __exit__(self, *_: object) -> None:
         for load in self.loads:
             load.stop()
         for node in self.nodes:
@@ -81,17 +92,17 @@ class Ward:
             node.namespace.end()
         self.network.router.end()
 
-    def wait_well(self, limit: float = 120) -> None:
-        """Waits until all nodes serve and say so, and the third one leads ranges, so that its next fault matters."""
+    def wait_well(self, all_lead: bool = True) -> None:
+        """Waits until all nodes serve and say so. With `all_lead`, each must also lead its share of the ranges."""
         def is_well() -> bool:
             for node, load in zip(self.nodes, self.loads):
                 status, now = status_of(node), time.monotonic()
-                if status["status"] != "ok" or not status["ready"] or status["ranges"]["led_here"] < 4:
+                if status["status"] != "ok" or not status["ready"] or (all_lead and status["ranges"]["led_here"] < 4):
                     raise ValueError("node %d leads %d ranges, and says %s" % (status["node"], status["ranges"]["led_here"], summary(status)))
                 if (errors := errors_of(load.since(now - 1))) or load.settled < now - 1:
                     raise ValueError("the clients of node %d get %s" % (status["node"], errors or "no reply"))
             return True
-        wait_for(is_well, "a cluster that is well", limit, 0.2)
+        wait_for(is_well, "a cluster that is well", 120, 0.2)
 
     @contextlib.contextmanager
     def dropping(self, *matches: str) -> Iterator[None]:

@@ -45,14 +45,11 @@ def watch_fault(ward: Ward, fault: Fault, seconds: float) -> Figures:
 
 def lasting_faults(run: Run) -> None:
     """for each fault of one node that stays: what the clients of the two others see, and when their status names it; needs root"""
-    ward = Ward(str(run.servers.folder()))
-    run.servers.ending.callback(ward.end)
-    ward.start()
     with_dead_ms: list[float] = []
 
     def measure(fault: Fault) -> Figures:
-        ward.wait_well()
-        figures = watch_fault(ward, fault, run.options.seconds)
+        with Ward(str(run.servers.folder())) as ward:
+            figures = watch_fault(ward, fault, run.options.seconds)
         if fault is DEAD:
             with_dead_ms.append(figures["median latency, ms"])
         elif with_dead_ms:
