@@ -19,6 +19,8 @@ constexpr size_t kClockSamples = 5;
 constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
 constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
 constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+constexpr Duration kShortLife = 5 * kSecond;
+constexpr uint32_t kShortLivesOfCrashLoop = 2;
 
 bool has_whole_copies(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
@@ -72,12 +74,22 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
+    if (Life& life = lives_[id]; life.incarnation != heard.life)
+      life = {heard.life, now, life.since != 0 && now < life.since + kShortLife ? life.short_ones + 1 : 0};
+    const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
+    slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
   }
   const auto& ranges = state_.directory.ranges();
   const RangeId newest = ranges.empty() ? RangeId{} : ranges.rbegin()->first;
   if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
     settled_at_ = now + kReportGood;
   }
+}
+
+bool NodeHealthMonitor::keeps_restarting(NodeId node) const {
+  const auto life = lives_.find(node);
+  return life != lives_.end() && life->second.short_ones >= kShortLivesOfCrashLoop &&
+         loop_.now() < life->second.since + kShortLife;
 }
 
 // ---- the own report ----
@@ -245,15 +257,17 @@ void NodeHealthMonitor::greet(NodeId node) {
 
 // ---- the others' reports ----
 
-void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame) {
+void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame, bool delayed) {
   auto report = HealthReport::decode(frame);
   Peer& peer = peers_[from.node];
   if (!report || from.incarnation < peer.incarnation) return;
   if (from.incarnation != peer.incarnation) peer.clocks.clear();
   peer.incarnation = from.incarnation;
   peer.reported_at = loop_.now();
-  state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-  peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - env_.clock->wall_ms()));
+  if (!delayed) {
+    state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
+    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
+  }
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
@@ -296,7 +310,7 @@ std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
   std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
   std::ranges::sort(clocks);
-  return clocks[clocks.size() / 2];
+  return clocks[clocks.size() / 2] - static_cast<int64_t>(env_.clock->wall_ms() - loop_.now() / kMillisecond);
 }
 
 // What a process has said last holds, however long ago: its disk may keep it from saying more.
@@ -317,6 +331,7 @@ bool NodeHealthMonitor::is_slower(NodeId node) const {
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
+  if (state_.network.on_probation(node) || keeps_restarting(node)) return false;
   const Peer* peer = fresh(node);
   if (peer == nullptr) return true;  // of a build that says nothing
   if (!peer->report.has_room || peer->report.draining) return false;
@@ -329,7 +344,8 @@ bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
 // To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
 // the load, a change of leaders helps nobody.
 void NodeHealthMonitor::hand_away(Instant now) {
-  const bool slow = own_.disk >= DiskPace::kSlow;  // as the others have heard it
+  // The disk counts as the others have heard it.
+  const bool slow = own_.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
   if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
   if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
@@ -385,6 +401,7 @@ HealthView NodeHealthMonitor::view() const {
   view.now = loop_.now();
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
+  view.ill_links = state_.network.ill_links();
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
@@ -398,10 +415,20 @@ HealthView NodeHealthMonitor::view() const {
     node.reachable = state_.reaches(id);
     const auto link = state_.liveness.find(id);
     node.stands_still = link != state_.liveness.end() && link->second.stands_still;
+    node.ailment = state_.network.of(id);
+    if (link != state_.liveness.end()) {
+      node.contact = link->second.contact;
+      if (link->second.heard() && link->second.findings) {
+        node.outcomes = link->second.findings->outcomes;
+        node.bypasses = link->second.findings->bypassed;
+      }
+    }
     if (heard != heard_.end()) node.changed_at = heard->second.second;
     if (id == view.self) {
       if (own_at_ != 0) node.report = &own_;
       node.reported_at = own_at_;
+      node.outcomes = state_.outcomes;
+      node.bypasses = state_.bypassed;
     } else if (const auto peer = peers_.find(id); peer != peers_.end()) {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "base/memory_budget.h"
@@ -14,6 +15,7 @@
 #include "server/cluster/state/follower_pressure.h"
 #include "server/cluster/state/identity.h"
 #include "server/cluster/state/leaving_peers.h"
+#include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/state/node_options.h"
 #include "server/cluster/wire/node_links.h"
 
@@ -49,10 +51,14 @@ struct NodeState final : consensus::LivenessView {
   Directory directory;
   bool directory_loaded = false;
   std::map<NodeId, PeerReport> liveness;
+  NetworkDiagnosis network;      // NetworkMonitor writes it.
+  std::vector<NodeId> bypassed;  // See Findings. NetworkMonitor writes it.
+  Outcomes outcomes;             // OutcomeMonitor writes it.
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   ClusterWallClock time;
   FullDisks full;
+  std::set<NodeId> slow_disks;                // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
   const size_t shards;
 
@@ -77,6 +83,16 @@ struct NodeState final : consensus::LivenessView {
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
   bool reaches(NodeId node) const { return node == identity.node || peer(node).reachable; }
+  // The node runs. It may be unreachable all the same.
+  bool hears(NodeId node) const {
+    const auto found = liveness.find(node);
+    return node == identity.node || (found != liveness.end() && found->second.heard());
+  }
+  // Whether frames between the two nodes keep being late, because of one of them or of their link.
+  bool is_slow(NodeId from, NodeId to) const {
+    return network.of(from) == Ailment::kSlow || network.of(to) == Ailment::kSlow ||
+           network.of(from, to) == Ailment::kSlow;
+  }
   bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
   AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
   // The compaction strategy and the compression are the keyspace's own choice, or else those of the configuration.

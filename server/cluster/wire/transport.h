@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,6 +33,12 @@ struct PeerIdentity {
   Incarnation incarnation;
 };
 
+// The bytes that one channel has carried between this process and a peer, over all its connections. Both only grow.
+struct Traffic {
+  uint64_t sent = 0;      // The network has taken so many. What waits in a queue or was dropped does not count.
+  uint64_t received = 0;  // The first bytes of a frame that is still arriving count too.
+};
+
 // Thread safety: on its loop. Two instances exist in a node: one on the link loop, one on the range loop.
 class Transport {
  public:
@@ -49,6 +56,7 @@ class Transport {
   virtual void flush() = 0;
   // Bytes queued for a peer on a channel and not yet taken by the kernel.
   virtual uint64_t queued_bytes(NodeId to, Channel channel) const = 0;
+  virtual Traffic traffic(NodeId /*peer*/, Channel /*channel*/) const { return {}; }
   // One request to whoever listens at `address`, one answer. For joining, before node ids are known.
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
 };
@@ -64,11 +72,11 @@ class FrameSender {
   void send(NodeId to, std::string frame, bool large = false) {
     frames_.add_owned();
     if (observer_) observer_(to, frame);
-    transport_.send(to, large ? Channel::kLarge : Channel::kData, std::move(frame));
+    transport_.send(to, large ? take(to, Channel::kLarge) : Channel::kData, std::move(frame));
     unflushed_ = true;
   }
   void send_bulk(NodeId to, std::string frame) {
-    transport_.send(to, Channel::kBulk, std::move(frame));
+    transport_.send(to, take(to, Channel::kBulk), std::move(frame));
     transport_.flush();
   }
   void flush() {
@@ -76,10 +84,28 @@ class FrameSender {
     unflushed_ = false;
   }
   bool unflushed() const { return unflushed_; }
-  uint64_t queued(NodeId to, Channel channel) const { return transport_.queued_bytes(to, channel); }
-  uint64_t queued(NodeId to) const { return queued(to, Channel::kData) + queued(to, Channel::kLarge); }
+  uint64_t queued(NodeId to, Channel channel) const {
+    return transport_.queued_bytes(to, is_bypassed(to, channel) ? Channel::kData : channel);
+  }
+  uint64_t queued(NodeId to) const {
+    return transport_.queued_bytes(to, Channel::kData) + transport_.queued_bytes(to, Channel::kLarge);
+  }
+
+  // While Channel::kLarge or Channel::kBulk to a peer is blocked, its frames take the data channel. The value says
+  // whether one has done so since it was last set to false.
+  using Bypasses = std::map<std::pair<NodeId, Channel>, bool>;
+  Bypasses& bypasses() { return bypasses_; }
+  bool is_bypassed(NodeId to, Channel channel) const { return bypasses_.contains({to, channel}); }
 
  private:
+  Channel take(NodeId to, Channel channel) {
+    const auto bypass = bypasses_.find({to, channel});
+    if (bypass == bypasses_.end()) return channel;
+    bypass->second = true;
+    return Channel::kData;
+  }
+
+  Bypasses bypasses_;
   Transport& transport_;
   Counter& frames_;
   bool unflushed_ = false;
@@ -96,6 +122,9 @@ class TransportEvents {
   // A channel that carries forwards: no connection could be made. Nothing that was queued since the last one was lost
   // has left; it was dropped.
   virtual void on_unsent(NodeId, Channel) {}
+  // A process listens at the peer's address, but the handshake of the link channel fails: the two have different
+  // secrets or certificates, or another node runs there. Each failed attempt is told.
+  virtual void on_rejected(NodeId) {}
   // Serves call(). Must call `done` once.
   virtual void on_call(std::string request, Transport::CallDone done) = 0;
 };
