@@ -340,9 +340,9 @@ void PeerTransport::lost(const std::shared_ptr<Outgoing>& out, bool refused) {
   next->redial = was_ready ? kRedialFirst : std::min(out->redial * 2, kRedialMax);
   outgoing_[key] = next;
   if (was_ready) metrics_.disconnects.add_owned();
-  if (events_ != nullptr && !was_ready && carries_forwards(key.second)) {
+  if (events_ != nullptr && !was_ready && key.second != Channel::kLink) {
     // Answers may be among what was dropped: who waits for them has to notice, too.
-    if (!out->queue.empty() && !out->rejected) close_forwards_of(key.first);
+    if (carries_forwards(key.second) && !out->queue.empty() && !out->rejected) close_forwards_of(key.first);
     events_->on_unsent(key.first, key.second);
   }
   if (events_ != nullptr && (was_ready || refused)) events_->on_disconnected(key.first, key.second, refused);

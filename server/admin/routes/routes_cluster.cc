@@ -52,8 +52,9 @@ LocalCounts count_replicas(const NodeAdmin& node) {
   return counts;
 }
 
-json notes_of(const Advice& advice) {
+json notes_of(const HealthSummary& health, const Advice& advice) {
   json list = json::array();
+  for (const HealthMessage& m : health.notes) list.push_back(status_note(m.name, m.text, m.hint));
   for (const HealthMessage& m : advice.notes) list.push_back(status_note(m.name, m.text, m.hint));
   return list;
 }
@@ -135,7 +136,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   const HealthSummary& health = node.health();
   const Advice advice = node.advice();
   json messages = messages_of(node, advice, ready ? "" : why);
-  json notes = notes_of(advice);
+  json notes = notes_of(health, advice);
   add_idle_settings(messages, notes, node.users());
   if (s.tls_findings) add_tls_findings(messages, notes, s.tls_findings());
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);

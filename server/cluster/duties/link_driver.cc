@@ -117,7 +117,7 @@ void LinkDriver::on_disconnected(NodeId peer, Channel channel, bool refused) {
 }
 
 void LinkDriver::on_rejected(NodeId peer) {
-  if (!shared_->stopped) links_.on_rejected(peer);
+  if (!shared_->stopped) links_.on_rejected(env_.clock->now(), peer);
 }
 
 void LinkDriver::on_call(std::string request, Transport::CallDone done) {

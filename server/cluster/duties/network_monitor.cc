@@ -42,10 +42,10 @@ NetworkMonitor::Peer& NetworkMonitor::peer_of(NodeId node, Incarnation life) {
   Peer& peer = peers_[node];
   if (life > peer.life) {
     peer = {.life = life, .path = {}};
-    for (const Channel channel : {Channel::kData, Channel::kBulk, Channel::kLarge}) {
-      if (channel == Channel::kData || shards_.system().sender().is_bypassed(node, channel))
-        peer.path.connection_lost(loop_.now(), channel, env_.data->traffic(node, Channel::kData));
-    }
+    peer.path.connection_lost(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
+    // The new process may be of a build that knows no bypass. What has taken one to the old process is in doubt.
+    const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
+    if (std::erase_if(shards_.system().sender().bypasses(), is_to_node) > 0) shards_.system().peer_lost(node);
   }
   return peer;
 }
@@ -109,8 +109,11 @@ void NetworkMonitor::follow_bypasses(Instant now, NodeId node, Peer& peer) {
 }
 
 void NetworkMonitor::tell_links() {
-  LoopFindings findings{.told = {.outcomes = state_.outcomes}, .late = {}};
+  LoopFindings findings{
+      .told = {.on_probation = state_.network.on_probation(state_.identity.node), .outcomes = state_.outcomes},
+      .late = {}};
   for (const auto& [node, peer] : peers_) {
+    if (!state_.hears(node)) continue;
     if (peer.path.stalled()) findings.told.stalled.push_back(node);
     if (peer.path.blocked(Channel::kBulk) || peer.path.blocked(Channel::kLarge)) findings.told.bypassed.push_back(node);
     if (peer.path.late()) findings.late.push_back(node);
@@ -183,7 +186,10 @@ void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
   Peer& peer = peers_.at(node);
   if (state_.network.of(state_.identity.node) != Ailment::kNone || (!first && now < peer.shun_at)) return;
   peer.shun_at = now + kShunPause;
-  if (first || leads_in_vain(node)) links_->shun(node, kShunFor);
+  // The first shun also takes back the commands that wait for the node. It would only stop a range that needs the node.
+  const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
+  if (leads_in_vain(node) || (first && std::ranges::none_of(shards_.replicas(), is_led_by_it)))
+    links_->shun(node, kShunFor);
 }
 
 }  // namespace cairn::server

@@ -325,13 +325,13 @@ DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
   return worst;
 }
 
-bool NodeHealthMonitor::is_slower(NodeId node) const {
+bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
+  if (state_.on_probation(node) || keeps_restarting(node)) return true;
   const DiskPace there = disk_pace(node);
   return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
-  if (state_.network.on_probation(node) || keeps_restarting(node)) return false;
   const Peer* peer = fresh(node);
   if (peer == nullptr) return true;  // of a build that says nothing
   if (!peer->report.has_room || peer->report.draining) return false;
@@ -358,19 +358,29 @@ void NodeHealthMonitor::hand_away(Instant now) {
       continue;
     }
     again[id] = now + kAwayPause;
-    const consensus::Status status = replica->core().status();
-    const consensus::PeerStatus* best = nullptr;
-    for (const consensus::PeerStatus& peer : status.peers) {
-      const NodeId node = peer.member.node;
-      if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, id)) continue;
-      if (!must && disk_pace(node) != DiskPace::kFine) continue;
-      if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-      if (best == nullptr || peer.match > best->match) best = &peer;
-    }
-    if (best == nullptr) continue;
-    shards_.of(id).hand_over(*replica, best->member.node);
+    if (const NodeId to = relief_for(*replica, must); to.value != 0) shards_.of(id).hand_over(*replica, to);
   }
   away_at_ = std::move(again);
+}
+
+// `must`: this node cannot lead the range at all, so even a poor leader is better. 0: no voter is fit.
+NodeId NodeHealthMonitor::relief_for(const Replica& replica, bool must) const {
+  const consensus::Status status = replica.core().status();
+  NodeId best;
+  std::pair<bool, LogIndex> best_rank;
+  for (const consensus::PeerStatus& peer : status.peers) {
+    const NodeId node = peer.member.node;
+    if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, replica.range()))
+      continue;
+    if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+    // A build without findings knows of no probation, and would hand the range straight back.
+    const bool keeps_it = own_.disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
+    const std::pair rank(keeps_it && disk_pace(node) == DiskPace::kFine && !is_poor_leader(node), peer.match);
+    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
+    best = node;
+    best_rank = rank;
+  }
+  return best;
 }
 
 // A write that a majority cannot store would only wait: it is refused with the reason.
@@ -416,6 +426,7 @@ HealthView NodeHealthMonitor::view() const {
     const auto link = state_.liveness.find(id);
     node.stands_still = link != state_.liveness.end() && link->second.stands_still;
     node.ailment = state_.network.of(id);
+    node.on_probation = state_.on_probation(id);
     if (link != state_.liveness.end()) {
       node.contact = link->second.contact;
       if (link->second.heard() && link->second.findings) {

@@ -26,10 +26,11 @@ class NodeHealthMonitor : NodePart {
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
   void greet(NodeId node);
 
-  // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop. Or it
-  // is on probation, or keeps restarting.
+  // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
-  bool is_slower(NodeId node) const;  // Whether the node's disk is slow or hangs, and is worse than the local one.
+  // Whether the node should lead only if this one cannot. It is on probation, keeps restarting, or its disk is slow and
+  // worse than the local one.
+  bool is_poor_leader(NodeId node) const;
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
   const HealthSummary& summary() const;
@@ -97,6 +98,7 @@ class NodeHealthMonitor : NodePart {
   void extend_unchanged_reports(Instant now);
   void look_for_room(Instant now);
   void hand_away(Instant now);
+  NodeId relief_for(const Replica& replica, bool must) const;
   void refuse_writes();
   HealthView view() const;
 

@@ -141,14 +141,17 @@ PlannerFacts PlannerDriver::facts() const {
     if (cluster.cluster_ports) founder.cluster_address = options.cluster_address;
     facts.founding = {std::move(cluster), std::move(founder)};
   }
+  std::set<NodeId> heard_by_peers;
   for (const auto& [id, report] : state_.liveness) {
+    if (report.heard() && report.findings)
+      heard_by_peers.insert(report.findings->unreached.begin(), report.findings->unreached.end());
     facts.nodes[id] = {report.liveness.reachable, state_.leaving.leaving(id), true, report.reachable};
   }
   for (const auto& [id, record] : state_.directory.nodes()) {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
-    node.on_probation = state_.network.on_probation(id);
-    node.heard = state_.hears(id);
+    node.on_probation = state_.on_probation(id);
+    node.heard = state_.hears(id) || heard_by_peers.contains(id);
     node.level = health_.level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
     if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {

@@ -83,6 +83,12 @@ NodeId Relay::hop_to(NodeId to) const {
   return quick.value != 0 ? quick : go_between(to, true);
 }
 
+NodeId Relay::hop_for_notices(NodeId to) const {
+  if (const NodeId hop = hop_to(to); hop.value != 0) return hop;
+  const auto report = node_.liveness.find(to);
+  return report != node_.liveness.end() && report->second.contact == PeerReport::Contact::kShunned ? to : NodeId{};
+}
+
 NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
     if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;

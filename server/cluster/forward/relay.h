@@ -44,6 +44,8 @@ class Relay : ShardPart {
 
   // Returns where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: there is no route.
   NodeId hop_to(NodeId to) const;
+  // Returns where notices for `to` go first. A shun is only for elections and commands, and must lose no message.
+  NodeId hop_for_notices(NodeId to) const;
   // Returns where an answer for `to` goes first. It takes the route by which the last command of `to` has come.
   NodeId hop_back(NodeId to) const;
   // Sends a frame of a command or of its answer.

@@ -58,6 +58,7 @@ class Summary {
     std::ranges::move(outcome_messages(view_), std::back_inserter(out_.messages));
     tell_next_failure();
     tell_clocks();
+    out_.notes = probation_notes(view_);
     return std::move(out_);
   }
 
@@ -268,11 +269,14 @@ class Summary {
     const bool recovers = std::ranges::any_of(view_.nodes, &ViewedNode::given_up);
     const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
     std::string hint;
-    if (std::ranges::any_of(silent, [](const ViewedNode* node) { return runs(*node); })) {
-      hint = "Nodes run, but do not reach each other. The other messages say why; nothing is lost.";
-    } else if (!silent.empty()) {
-      hint = "Start " + names_of(silent) + " again, or look at the network.";
-      if (stranded_ > 0) hint += " " + recovery_hint();
+    std::vector<const ViewedNode*> stopped = silent;
+    const bool some_run = std::erase_if(stopped, [](const ViewedNode* node) { return runs(*node); }) > 0;
+    if (!stopped.empty()) hint = "Start " + names_of(stopped) + " again, or look at the network.";
+    if (some_run) {
+      hint +=
+          (hint.empty() ? "" : " ") + std::string("Some nodes run, but are not reached; the other messages say why.");
+    } else if (!stopped.empty() && stranded_ > 0) {
+      hint += " " + recovery_hint();
     }
     if (hint.empty() && !halted_.empty()) hint = "`replica_halted` names the nodes whose logs say why.";
     if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows

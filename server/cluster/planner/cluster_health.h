@@ -38,6 +38,7 @@ struct HealthView {
     Instant unchanged_at = 0;
     PeerReport::Contact contact = PeerReport::Contact::kSilent;  // It says why a peer is not reachable.
     Ailment ailment = Ailment::kNone;
+    bool on_probation = false;
     Outcomes outcomes = {};
     std::vector<NodeId> bypasses = {};  // See Findings::bypassed.
   };
@@ -80,6 +81,7 @@ struct HealthSummary {
   size_t at_risk = 0;                   // Ranges that take writes, but may stop if one more node is lost.
   std::map<NodeId, size_t> decisive;    // For each node, the number of ranges in `at_risk` that depend on it.
   std::vector<HealthMessage> messages;  // The errors come first.
+  std::vector<HealthMessage> notes;     // These do not count for the status.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }

@@ -154,8 +154,24 @@ std::vector<HealthMessage> network_messages(const HealthView& view) {
 bool explains_silence(const HealthView& view, const HealthView::Node& node) {
   if (rejects(node) || node.ailment != Ailment::kNone) return true;
   const HealthView::Node* self = view.find(view.self);
-  if (self == nullptr) return false;
-  return self->ailment == Ailment::kSlow || (self->ailment == Ailment::kBroken && node.contact != Contact::kSilent);
+  return self != nullptr && self->ailment != Ailment::kNone;
+}
+
+std::vector<HealthMessage> probation_notes(const HealthView& view) {
+  std::vector<NodeId> nodes;
+  for (const HealthView::Node& node : view.nodes) {
+    const auto ends_here = [&](const auto& link) {
+      return link.first.first == node.id || link.first.second == node.id;
+    };
+    if (node.on_probation && node.reachable && node.ailment == Ailment::kNone &&
+        std::ranges::none_of(view.ill_links, ends_here))
+      nodes.push_back(node.id);
+  }
+  if (nodes.empty()) return {};
+  return {
+      {"on_probation", false,
+       fmt::format("other nodes lead the ranges of {}, whose links were slow or broken lately", view.names_of(nodes)),
+       "It ends by itself, after eleven minutes at most. If it keeps coming back, look at that network.", nodes}};
 }
 
 std::vector<HealthMessage> outcome_messages(const HealthView& view) {

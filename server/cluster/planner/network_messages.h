@@ -11,6 +11,8 @@ namespace cairn::server {
 std::vector<HealthMessage> network_messages(const HealthView& view);
 // Whether one of those messages says why this node does not reach `node`.
 bool explains_silence(const HealthView& view, const HealthView::Node& node);
+// Says which nodes are on probation although no message blames them any more.
+std::vector<HealthMessage> probation_notes(const HealthView& view);
 // The messages about failing commands and stalled commits. They tell effects, and blame nobody. Pure.
 std::vector<HealthMessage> outcome_messages(const HealthView& view);
 

@@ -52,7 +52,7 @@ void ClusterPubSub::before_reply(NodeId node) {
 }
 
 uint64_t ClusterPubSub::queued_for(NodeId node) const {
-  const NodeId hop = relay_.hop_to(node);
+  const NodeId hop = relay_.hop_for_notices(node);
   return hop.value == 0 ? 0 : sender_.queued(hop, Channel::kData);
 }
 
@@ -69,7 +69,7 @@ void ClusterPubSub::flush(NodeId node, Peer& peer) {
   frame += std::exchange(peer.pending, {});
   peer.sent_at = loop_.now();
   peer.precede_replies = false;
-  const NodeId hop = relay_.hop_to(node);
+  const NodeId hop = relay_.hop_for_notices(node);
   if (hop.value != 0 && queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
 }
 
@@ -87,14 +87,14 @@ void ClusterPubSub::tick(Instant now) {
   const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
   for (auto& [node, peer] : peers_) {
     // A stream to a node out of reach does not rest, so that the node sees a gap and tells of its listeners again.
-    if (may_rest && relay_.hop_to(node).value == 0) peer.news_at = now;
+    if (may_rest && relay_.hop_for_notices(node).value == 0) peer.news_at = now;
     const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
     if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
-    if (may_rest && relay_.hop_to(node).value != 0) peer.heard_at = now;
+    if (may_rest && relay_.hop_for_notices(node).value != 0) peer.heard_at = now;
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
     if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
     // A node that is only busy keeps its listeners.
-    if (relay_.hop_to(node).value != 0) continue;
+    if (relay_.hop_for_notices(node).value != 0) continue;
     audience_->forget(node);
     peer.heard_at = kNever - kNoticeSilence;
   }

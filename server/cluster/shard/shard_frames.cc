@@ -88,6 +88,7 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
 void Shard::on_unsent(NodeId peer, Channel channel) {
   const bool bypassed = sender_.is_bypassed(peer, Channel::kLarge);
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
+  if (!carries_forwards(channel)) return;
   if (bypassed && channel == Channel::kLarge) return;  // Only probes were queued there.
   relay_.connection_lost(peer, channel);
   if (bypassed) relay_.connection_lost(peer, Channel::kLarge);

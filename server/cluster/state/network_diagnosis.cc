@@ -84,6 +84,8 @@ template <class Subject>
 void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
   for (const auto& [subject, ailment] : found) {
     Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
+    // A node that loses many packets seems cut off now and then, and stays slow meanwhile.
+    if (of(subject) == Ailment::kSlow && ailment != Ailment::kSlow && now < known.last + kSlowHolds) continue;
     if (known.ailment != ailment && !confirmed.contains(subject)) known.first = now;
     known.ailment = ailment;
     known.last = now;

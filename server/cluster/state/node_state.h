@@ -88,6 +88,12 @@ struct NodeState final : consensus::LivenessView {
     const auto found = liveness.find(node);
     return node == identity.node || (found != liveness.end() && found->second.heard());
   }
+  // A peer's own word counts too. It hands its leaderships away, and this node may have started after the fault.
+  bool on_probation(NodeId node) const {
+    const auto found = liveness.find(node);
+    return network.on_probation(node) || (found != liveness.end() && found->second.heard() && found->second.findings &&
+                                          found->second.findings->on_probation);
+  }
   // Whether frames between the two nodes keep being late, because of one of them or of their link.
   bool is_slow(NodeId from, NodeId to) const {
     return network.of(from) == Ailment::kSlow || network.of(to) == Ailment::kSlow ||

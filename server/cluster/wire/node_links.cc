@@ -18,6 +18,8 @@ constexpr Duration kAnswerLateAfter = 100 * kMillisecond;  // Beyond twice the d
 constexpr Duration kDistanceMax = 300 * kMillisecond;      // A round trip around the world.
 constexpr uint32_t kRejectionsMin = 3;                     // A process that ends just now hangs up too.
 constexpr Duration kFindingsHold = 500 * kMillisecond;     // Findings end if heartbeats come without them for so long.
+constexpr Duration kRejectionsHold = 3 * kSecond;
+constexpr Duration kDistanceRemembered = 300 * kSecond;
 constexpr Duration kIntroduceFor = 2 * kSecond;
 
 std::vector<NodeId> nodes_without(std::vector<NodeId> nodes, std::vector<NodeId> left_out) {
@@ -48,7 +50,9 @@ PeerReport::Contact NodeLinks::Peer::contact() const {
   return shunned_until != 0 ? Contact::kShunned : Contact::kWhole;
 }
 
-Duration NodeLinks::Peer::distance() const { return std::min(shortest_round_trip, kDistanceMax); }
+Duration NodeLinks::Peer::distance() const {
+  return std::min({shortest_round_trips[0], shortest_round_trips[1], kDistanceMax});
+}
 
 void NodeLinks::set_peers(const std::vector<NodeId>& peers) {
   for (auto& [id, peer] : peers_) peer.member = false;
@@ -88,7 +92,7 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.stands_still = peer.confirmed = peer.unanswered = peer.no_data = peer.heard = false;
   peer.asked_since = peer.shunned_until = 0;
   peer.findings.reset();
-  peer.shortest_round_trip = kNever;
+  peer.shortest_round_trips.fill(kNever);
   peer.lateness = {};
   withdraw(peer);
 }
@@ -174,7 +178,12 @@ void NodeLinks::time_answer(Instant now, Peer& peer, const HeartbeatReplyFrame& 
   peer.asked_since = 0;
   peer.unanswered = false;
   const Duration round_trip = now - std::min(now, frame.sent_at);
-  peer.shortest_round_trip = std::min(peer.shortest_round_trip, round_trip);
+  auto& [shortest, shortest_before] = peer.shortest_round_trips;
+  if (now >= peer.distance_since + kDistanceRemembered) {
+    shortest_before = std::exchange(shortest, kNever);
+    peer.distance_since = now;
+  }
+  shortest = std::min(shortest, round_trip);
   const Duration allowed = kAnswerLateAfter + 2 * peer.distance();
   if (round_trip <= allowed) return;
   peer.lateness.note(now, round_trip - allowed);
@@ -210,12 +219,12 @@ void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
   // A refused reconnect says that no process listens; the promise still has to end by itself.
   if (refused) found->second.refused = true;
   found->second.confirmed = false;
-  if (refused && std::exchange(found->second.rejections, 0) >= kRejectionsMin) report(node, found->second);
 }
 
-void NodeLinks::on_rejected(NodeId peer) {
+void NodeLinks::on_rejected(Instant now, NodeId peer) {
   const auto found = peers_.find(peer);
-  if (found == peers_.end() || found->second.rejections == kRejectionsMin) return;
+  if (found == peers_.end()) return;
+  found->second.rejected_at = now;
   if (++found->second.rejections == kRejectionsMin) report(peer, found->second);
 }
 
@@ -260,7 +269,8 @@ void NodeLinks::judge_way(Instant now, NodeId id, Peer& peer) const {
   peer.no_data = has(findings_.told.stalled, id) || (peer.findings && has(peer.findings->stalled, self_));
   if (CAIRN_PLANTED("heartbeats-stand-for-data") || CAIRN_PLANTED("heard-is-reached")) peer.no_data = false;
   if (now >= peer.shunned_until) peer.shunned_until = 0;
-  if (has(findings_.late, id)) peer.lateness.note(now, 0);
+  if (now > peer.rejected_at + kRejectionsHold) peer.rejections = 0;
+  if (has(findings_.late, id) && !peer.no_data) peer.lateness.note(now, 0);
   if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now);
 }
 
@@ -311,6 +321,7 @@ Findings NodeLinks::own_findings() const {
   Findings findings = findings_.told;
   for (const auto& [id, peer] : peers_) {
     if (peer.member && peer.lateness.slow()) findings.slow.push_back(id);
+    if (peer.member && peer.heard && !peer.reachable()) findings.unreached.push_back(id);
   }
   return findings;
 }

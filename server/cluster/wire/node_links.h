@@ -15,6 +15,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <functional>
 #include <map>
 #include <optional>
@@ -80,7 +81,7 @@ struct PeerReport {
 
 // What the range loop has found out, for the links to act on and to tell. The lists are ascending.
 struct LoopFindings {
-  Findings told;             // The links add the slow peers.
+  Findings told;             // The links add the slow and the unreached peers.
   std::vector<NodeId> late;  // The peers whose answer to a probe is overdue.
   friend bool operator==(const LoopFindings&, const LoopFindings&) = default;
 };
@@ -96,7 +97,7 @@ class NodeLinks {
   void set_peers(const std::vector<NodeId>& peers);
   void on_frame(Instant now, const PeerIdentity& from, std::string_view frame);
   void on_disconnected(Instant now, NodeId peer, bool refused);
-  void on_rejected(NodeId peer);
+  void on_rejected(Instant now, NodeId peer);
   void set_findings(LoopFindings findings) { findings_ = std::move(findings); }  // The next tick() acts on them.
   // The peer counts as unreachable until the given time. So its support ends, and its ranges elect other leaders.
   void shun(NodeId peer, Instant until);
@@ -138,11 +139,15 @@ class NodeLinks {
     bool unanswered = false;  // That was too long ago.
     bool no_data = false;     // One of the two nodes misses the data of the other.
     Instant shunned_until = 0;
-    uint32_t rejections = 0;  // The handshakes that have failed since the peer was last heard, or its port was closed.
+    uint32_t rejections = 0;  // The handshakes that have lately failed, one after the other.
+    Instant rejected_at = 0;
     std::optional<Findings> findings;
     Instant findings_at = 0;
     Instant introduce_until = 0;  // Until then the peer gets this node's findings even if they are empty.
-    Duration shortest_round_trip = kNever;
+    // The shortest round trips since `distance_since`, and in the same time before. So a new route becomes the usual
+    // one.
+    std::array<Duration, 2> shortest_round_trips = {kNever, kNever};
+    Instant distance_since = 0;
     LateAnswers lateness;
     Instant unhealthy_since = 0;  // by its heartbeats; 0: it is healthy
     bool stands_still = false;

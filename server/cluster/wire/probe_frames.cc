@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr unsigned kLoopLags = 1, kCommandsFail = 2, kCommitsStall = 4;
+constexpr unsigned kLoopLags = 1, kCommandsFail = 2, kCommitsStall = 4, kOnProbation = 8;
 
 Channel get_probed_channel(Decoder& in) {
   const auto channel = static_cast<Channel>(in.u8());
@@ -17,9 +17,9 @@ Channel get_probed_channel(Decoder& in) {
 
 std::string Findings::encode() const {
   std::string out = begin(FrameKind::kFindings);
-  put_varint(out, (loop_lags ? kLoopLags : 0) | (outcomes.commands_fail ? kCommandsFail : 0) |
-                      (outcomes.commits_stall ? kCommitsStall : 0));
-  for (const std::vector<NodeId>* nodes : {&slow, &bypassed, &stalled}) {
+  put_varint(out, (loop_lags ? kLoopLags : 0) | (on_probation ? kOnProbation : 0) |
+                      (outcomes.commands_fail ? kCommandsFail : 0) | (outcomes.commits_stall ? kCommitsStall : 0));
+  for (const std::vector<NodeId>* nodes : {&slow, &bypassed, &stalled, &unreached}) {
     put_varint(out, nodes->size());
     for (const NodeId node : *nodes) put_varint(out, node.value);
   }
@@ -32,8 +32,9 @@ std::optional<Findings> Findings::decode(std::string_view frame) {
   const uint64_t bits = in.varint();
   Findings findings{
       .loop_lags = (bits & kLoopLags) != 0,
+      .on_probation = (bits & kOnProbation) != 0,
       .outcomes = {.commands_fail = (bits & kCommandsFail) != 0, .commits_stall = (bits & kCommitsStall) != 0}};
-  for (std::vector<NodeId>* nodes : {&findings.slow, &findings.bypassed, &findings.stalled}) {
+  for (std::vector<NodeId>* nodes : {&findings.slow, &findings.bypassed, &findings.stalled, &findings.unreached}) {
     for (uint64_t left = count(in); left > 0; --left) nodes->push_back(in.number<NodeIdTag>());
     if (!std::ranges::is_sorted(*nodes)) in.fail();
   }

@@ -22,11 +22,13 @@ struct Outcomes {
 
 // What a node has found out about itself. It tells all its peers the same.
 struct Findings {
-  bool loop_lags = false;  // The node's range loop is busy, so its probes and answers are late.
+  bool loop_lags = false;     // The node's range loop is busy, so its probes and answers are late.
+  bool on_probation = false;  // The node wants to lead no range: see NetworkDiagnosis.
   Outcomes outcomes = {};
-  std::vector<NodeId> slow = {};      // The peers whose answers keep coming late, in ascending order.
-  std::vector<NodeId> bypassed = {};  // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
-  std::vector<NodeId> stalled = {};   // The peers whose heartbeats arrive while their data does not, ascending.
+  std::vector<NodeId> slow = {};       // The peers whose answers keep coming late, in ascending order.
+  std::vector<NodeId> bypassed = {};   // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
+  std::vector<NodeId> stalled = {};    // The peers whose heartbeats arrive while their data does not, ascending.
+  std::vector<NodeId> unreached = {};  // The peers that the node hears and does not reach, ascending.
 
   // The findings travel with the heartbeats, because the data channel may be what is ill.
   std::string encode() const;  // FrameKind::kFindings

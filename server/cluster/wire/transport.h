@@ -119,7 +119,7 @@ class TransportEvents {
   // An established connection of the channel was lost, in either direction: what was under way may be gone. `refused`:
   // reconnecting was actively refused, so no process listens.
   virtual void on_disconnected(NodeId peer, Channel channel, bool refused) = 0;
-  // A channel that carries forwards: no connection could be made. Nothing that was queued since the last one was lost
+  // Any channel but that of the link: no connection could be made. Nothing that was queued since the last one was lost
   // has left; it was dropped.
   virtual void on_unsent(NodeId, Channel) {}
   // A process listens at the peer's address, but the handshake of the link channel fails: the two have different

@@ -138,7 +138,11 @@ void Demands::names(const Fault& fault, size_t observer, Window window) {
   };
   Samples silent = samples_of(observer, window);
   const size_t looks = silent.size();
-  std::erase_if(silent, [&](const Sample* sample) { return std::ranges::any_of(sample->status, tells_fault); });
+  // A narrow link may be wide enough once its ends lead nothing. Then only a note is left to say.
+  std::erase_if(silent, [&](const Sample* sample) {
+    return std::ranges::any_of(sample->status, tells_fault) ||
+           (fault.has(FaultKind::kNeedsBytes) && std::ranges::any_of(sample->notes, tells_fault));
+  });
   if (silent.empty() || (fault.has(FaultKind::kRestarts) && silent.size() < looks)) return;
   miss("not named", fmt::format("{} of {} looks miss the fault {}; {} says: {}", silent.size(), looks, fault.kind->name,
                                 where(*silent.front()), silent.front()->status_text()));

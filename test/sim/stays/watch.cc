@@ -57,6 +57,7 @@ void Watch::look_at(size_t index) {
   sample.at = cluster_.world().now();
   sample.node = index;
   sample.status = status_of(node);
+  sample.notes = node.health().summary().notes;
   if (std::string why; !node.ready(&why)) sample.not_ready = why.empty() ? "it gives no reason" : why;
   sample.master = master_of(node);
   sample.ranges = ranges_of(node);

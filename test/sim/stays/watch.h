@@ -21,8 +21,9 @@ struct Sample {
   Instant at = 0;
   size_t node = 0;
   std::vector<server::HealthMessage> status;
-  std::string not_ready;  // Empty: the node is ready.
-  NodeId master;          // Sentinel names this node. 0: it names none.
+  std::vector<server::HealthMessage> notes;  // These leave the status "ok".
+  std::string not_ready;                     // Empty: the node is ready.
+  NodeId master;                             // Sentinel names this node. 0: it names none.
   std::vector<NodeId> reached;
   std::map<RangeId, Range> ranges;
 

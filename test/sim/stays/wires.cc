@@ -89,10 +89,10 @@ void Wires::greeted(Connection& c) {
 }
 
 void Wires::attempt_failed(Connection& c, bool refused) {
-  if (server::carries_forwards(c.channel)) {
+  if (c.channel != Channel::kLink) {
     // Answers may be among the dropped frames. Whoever waits for them sees its own connections end.
     for (const Channel channel : {Channel::kData, Channel::kLarge}) {
-      if (!c.queue.empty()) reset(c.to, c.from, channel);
+      if (server::carries_forwards(c.channel) && !c.queue.empty()) reset(c.to, c.from, channel);
     }
     network_.listener(c.from, c.channel)->tell([to = c.receiver, channel = c.channel](TransportEvents& events) {
       events.on_unsent(to, channel);
