@@ -110,6 +110,21 @@ int worth_of_stopping(const Scene& scene, const TwoMachines& machines) {
   const auto lost = std::ranges::count_if(spans, is_lost, &sharding::RangeMap::Span::range);
   return lost == 0 ? 0 : 1 + (lost < std::ssize(spans) ? 2 : 0) + (is_lost(server::kSystemRange) ? 0 : 1);
 }
+
+// The machine hears nobody, or nobody hears it, for so long that the others must go on without it.
+void cut_one_way_for_a_while(Cluster& cluster, const SimMachine& ill, const std::function<void()>& then) {
+  const bool deaf = cluster.world().random.chance(0.5);
+  std::vector<std::pair<std::string, std::string>> cuts;
+  for (const auto& other : cluster.machines()) {
+    if (other.get() == &ill) continue;
+    cuts.emplace_back(deaf ? other->address() : ill.address(), deaf ? ill.address() : other->address());
+    cluster.network().cut(cuts.back().first, cuts.back().second);
+  }
+  cluster.world().after(3 * kSecond, [&cluster, cuts, then] {
+    then();
+    for (const auto& [from, to] : cuts) cluster.network().heal(from, to);
+  });
+}
 }  // namespace
 
 SimMachine* dispensable_machine(const Scene& scene) {
@@ -223,7 +238,8 @@ std::optional<Happening> restart_nodes(const Scene& scene) {
                    [started] { return *started; }};
 }
 
-// The leader, unless it is the door or may take writes with it. It starts again when another node leads.
+// The leader, unless it is the door or may take writes with it. It starts again when another node leads. Often it is
+// cut off in one direction before it dies.
 std::optional<Happening> kill_other_node(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
   SimMachine* victim = cluster.leader_of(row_of(scene).id);
@@ -236,12 +252,16 @@ std::optional<Happening> kill_other_node(const Scene& scene) {
     cluster.run_for(300 * kMillisecond);
   }
   const auto started = std::make_shared<bool>(false);
-  return Happening{[&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
-                     victim->kill(power);
-                     cluster.world().after(kSecond, [victim, started] {
-                       victim->start();
-                       *started = true;
-                     });
+  const auto die = [&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
+    victim->kill(power);
+    cluster.world().after(kSecond, [victim, started] {
+      victim->start();
+      *started = true;
+    });
+  };
+  const bool falls_ill_first = !scene.stage.convergent() && cluster.world().random.chance(0.4);
+  return Happening{[&cluster, victim, die, falls_ill_first] {
+                     falls_ill_first ? cut_one_way_for_a_while(cluster, *victim, die) : die();
                    },
                    [started] { return *started; }};
 }
