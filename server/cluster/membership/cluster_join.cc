@@ -181,7 +181,11 @@ void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
   facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
   if (self != nodes.end() || shards_.hears_system_leader()) return;
   for (const PeerHint& peer : peers_) {
-    if (!peer.address.empty() && !state_.reaches(peer.node)) facts.silent_peers[peer.node] = peer.address;
+    if (peer.address.empty() || state_.reaches(peer.node)) continue;
+    facts.silent_peers[peer.node] = peer.address;
+    const auto link = state_.liveness.find(peer.node);
+    if (link != state_.liveness.end() && link->second.contact == PeerReport::Contact::kRejected)
+      facts.rejecting_peers.insert(peer.node);
   }
 }
 

@@ -95,6 +95,7 @@ class Adviser {
 
   void tell_silent_peers() {
     if (facts_.silent_peers.empty()) return;
+    if (!facts_.rejecting_peers.empty()) return tell_rejecting_peers();
     std::vector<std::string> names;
     std::vector<uint64_t> lost;
     for (const auto& [id, address] : facts_.silent_peers) {
@@ -109,6 +110,18 @@ class Adviser {
             "Start them again; if they have new addresses, start them with --join {}. That loses nothing. Only if "
             "they are lost for good: `cairnd recover --lost {}` shows what a recovery would lose, and asks.",
             facts_.own_address, fmt::join(lost, ",")));
+  }
+
+  // A peer that refuses the handshake is not lost, so a recovery must not be advised.
+  void tell_rejecting_peers() {
+    std::vector<std::string> names;
+    for (const auto& [id, address] : facts_.silent_peers) {
+      if (facts_.rejecting_peers.contains(id)) names.push_back(fmt::format("node {} ({})", id.value, address));
+    }
+    warn("node_rejects",
+         fmt::format("since its start this node has found no majority; its handshake is refused by {}",
+                     fmt::join(names, ", ")),
+         "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.");
   }
 
   void tell_jobs() {

@@ -55,6 +55,7 @@ struct AdviceFacts {
   // The remembered members that do not answer a restarted node, while it finds no majority and so cannot read the
   // system range.
   std::map<NodeId, std::string> silent_peers;
+  std::set<NodeId> rejecting_peers;  // The silent peers at whose addresses a process refuses the handshake.
   std::vector<Keyspace> keyspaces;
   uint64_t split_bytes = 0;
   std::vector<FullKeyspace> full_keyspaces;

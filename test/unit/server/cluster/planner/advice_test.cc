@@ -43,6 +43,16 @@ TEST_CASE("a failed backup is a warning only if the schedule has asked for it") 
   CHECK(advise(facts).warnings.empty());
 }
 
+TEST_CASE("a restarted node whose handshake is refused is not advised to recover") {
+  AdviceFacts facts;
+  facts.silent_peers = {{{2}, "n2:7379"}, {{3}, "n3:7379"}};
+  facts.rejecting_peers.insert(NodeId{2});
+  const Advice advice = advise(facts);
+  REQUIRE(advice.warnings.size() == 1);
+  CHECK(advice.warnings.front().name == "node_rejects");
+  CHECK_THAT(advice.warnings.front().hint, Catch::Contains("peer.secret") && !Catch::Contains("recover"));
+}
+
 TEST_CASE("no zones, one zone and spread copies need no advice") {
   const std::vector<std::vector<std::string>> clusters{
       {"", "", ""}, {"a", "a", "a"}, {"a", "b", "c", "a"}, {"", "", "a"}};
