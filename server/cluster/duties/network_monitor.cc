@@ -13,6 +13,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kPaddedIntervalMin = 4 * kSecond;
 constexpr Duration kPaddedIntervalPerPeer = 400 * kMillisecond;  // So a large cluster sends no more padding.
+constexpr size_t kSideProbedPeersMax = 16;  // With more peers, these connections would take too many descriptors.
 constexpr Duration kClockDelayMax = 500 * kMillisecond;
 // All nodes find a slow one at nearly the same time. This is long enough for their promises to end and for an election.
 constexpr Duration kShunFor = 1500 * kMillisecond;
@@ -64,7 +65,7 @@ void NetworkMonitor::probe(Instant now, const PeerReport& report, Peer& peer) {
       .padded_interval = std::max(kPaddedIntervalMin, kPaddedIntervalPerPeer * state_.liveness.size()),
       .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
       .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
-      .probes_side_channels = rounds == 1};
+      .probes_side_channels = state_.liveness.size() <= kSideProbedPeersMax};
   if (!takes_probes) return peer.path.pause(situation);
   for (const ProbeFrame& frame : peer.path.tick(situation)) env_.data->send(report.node, frame.channel, frame.encode());
 }

@@ -153,7 +153,9 @@ void Demands::blames_no_healthy_node(const Sample& sample) {
     return std::ranges::count(sample.reached, cluster_.id_of(node)) != 0;
   });
   for (const server::HealthMessage& message : sample.status) {
-    if (is_alone && message.name == "node_unreachable") continue;
+    // A node that has just started has not yet heard all others.
+    const bool starts = !faults_.is_healthy(sample.node) && faults_.any(FaultKind::kRestarts);
+    if ((is_alone || starts) && message.name == "node_unreachable") continue;
     bool is_false = message.name == "clock_differs" && !faults_.any(FaultKind::kOfClock);
     for (size_t node = 0; node < cluster_.size(); ++node)
       is_false = is_false || (!faults_.touches(node) && blames(message, cluster_.id_of(node)));
