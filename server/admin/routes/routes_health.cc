@@ -158,7 +158,8 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
       {.method = "GET",
        .path = "/readyz",
        .id = "getReady",
-       .summary = "The node serves: the ranges exist, each one here has a leader, and the node is neither slow nor cut off",
+       .summary =
+           "The node serves: the ranges exist, each one here has a leader, and the node is neither slow nor cut off",
        .access = Access::kOpen,
        .runs_on = RunsOn::kRangeLoop,
        .parameters = {probe_option("caught_up",
