@@ -115,7 +115,8 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
   std::set<std::string_view> held_keys;  // of held commands, and of those behind them
   for (const auto& [id, waiting] : commands_) {
     const std::vector<std::string>& keys = keys_.keys(id);
-    const bool held = waiting.waits_for == WaitsFor::kMemory || waiting.waits_for == WaitsFor::kLog ||
+    const bool held = waiting.waits_for == WaitsFor::kMemory ||
+                      (waiting.waits_for == WaitsFor::kLog && !for_memory_.empty()) ||
                       std::ranges::any_of(keys, [&](const std::string& key) { return held_keys.contains(key); });
     if (held) held_keys.insert(keys.begin(), keys.end());
     const ReplyTarget& target = waiting.command.target();

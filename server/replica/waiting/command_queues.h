@@ -112,8 +112,8 @@ class CommandQueues {
   std::vector<ReplyTarget> moving_for_peers(Instant arrived_by);
 
   // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
-  // only closed its side, these are its commands that wait for memory or the log, or behind one that does. If it is
-  // gone, they are all its commands that have written nothing.
+  // only closed its side, these are its commands that wait for memory, for the log while others wait for memory, or
+  // behind such a command. If it is gone, they are all its commands that have written nothing.
   std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
   // Drops the ids of removed commands from the queues for memory and the log. Until then held() counts them.
   void forget_removed();

@@ -67,4 +67,9 @@ TEST_CASE_METHOD(QueuesFixture,
   CHECK(queues.abandoned_by({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
 }
 
+TEST_CASE_METHOD(QueuesFixture, "a closed client goes on waiting for the log when another client is gone") {
+  queues.hold(*add("key"), WaitsFor::kLog);
+  CHECK(queues.abandoned_by({{{NodeId{}, 1}, false}, {{NodeId{}, 2}, true}}).empty());
+}
+
 }  // namespace cairn::server
