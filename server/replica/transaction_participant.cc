@@ -74,6 +74,8 @@ bool say(RespWriter& reply, std::string_view text) {
   return true;
 }
 
+NodeId origin_of(std::string_view transaction) { return {Decoder(transaction).varint()}; }
+
 }  // namespace
 
 void TransactionParticipant::begin() {
@@ -573,10 +575,22 @@ void TransactionParticipant::note_effects(const CommandCall& call, std::string_v
 }
 
 void TransactionParticipant::drop_origin(NodeId node) {
-  const auto is_its = [&](const std::string& id) { return Decoder(id).varint() == node.value; };
-  release_if([&](const Holder& holder) { return is_its(holder.id); });
-  for (auto& [id, holder] : locks_.holders()) holder.lease_end = is_its(id) ? 0 : holder.lease_end;
-  for (auto& [id, decision] : decisions_) decision.due = is_its(id) ? 0 : decision.due;
+  release_if([&](const Holder& holder) { return origin_of(holder.id) == node; });
+  for (auto& [id, holder] : locks_.holders()) holder.lease_end = origin_of(id) == node ? 0 : holder.lease_end;
+  for (auto& [id, decision] : decisions_) decision.due = origin_of(id) == node ? 0 : decision.due;
+}
+
+bool TransactionParticipant::holds_up_others(NodeId node) const {
+  if (queues_.held(WaitsFor::kLock) == 0) return false;
+  const auto is_its = [node](const Holder* holder) { return holder != nullptr && origin_of(holder->id) == node; };
+  const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.in_the_way(key, false)); };
+  return std::ranges::any_of(queues_.all(), [&](const auto& entry) {
+    const WaitingCommand& waiting = entry.second;
+    if (waiting.command.target().node == node) return false;
+    const auto& keys = queues_.keys_of(waiting);
+    // A command without keys, such as SCAN or FLUSHDB, may wait for any holder.
+    return keys.empty() ? waiting.waits_for == WaitsFor::kLock : std::ranges::any_of(keys, is_locked_by_it);
+  });
 }
 
 size_t TransactionParticipant::kill_scripts() {

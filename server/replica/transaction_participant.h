@@ -82,6 +82,8 @@ class TransactionParticipant {
   // Reports that a node which coordinates transactions is lost. Its unprepared transactions lose their locks, and
   // take_overdue() reports the prepared and the decided ones.
   void drop_origin(NodeId node);
+  // Whether a transaction that `node` coordinates has a lock for which a command of another node waits.
+  bool holds_up_others(NodeId node) const;
   size_t kill_scripts();  // Marks the transactions that run a long script as killed, and returns their number.
   // Returns the transactions whose coordinator is silent. Each is returned again every second until it is finished.
   std::vector<Overdue> take_overdue();

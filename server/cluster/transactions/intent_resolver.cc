@@ -55,6 +55,11 @@ void IntentResolver::tick() {
   for (Replica* replica : ranges_.attended()) {
     TransactionParticipant* participant = replica->participant();
     if (participant == nullptr) continue;
+    // A slow node keeps its locks for many slow round trips, and takes new ones as soon as they end.
+    for (const auto& [node, ailment] : node_.network.ill_nodes()) {
+      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->holds_up_others(node))
+        participant->drop_origin(node);
+    }
     for (TransactionParticipant::Overdue& item : participant->take_overdue())
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
