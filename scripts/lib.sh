@@ -25,8 +25,8 @@ TEST_PACKAGES=(
   prometheus python3-jsonschema python3-yaml
 )
 # shellcheck disable=SC2034
-# What scripts/check needs.
-LINT_PACKAGES=(clang-format clang-tidy-19 mypy flake8 shellcheck git python3)
+# What scripts/check needs. mypy reads the types of NumPy, which a benchmark imports.
+LINT_PACKAGES=(clang-format clang-tidy-19 mypy flake8 shellcheck git python3 python3-numpy)
 # shellcheck disable=SC2034
 # What only `scripts/test all` needs: the compiler with libFuzzer, a browser for the console, judges of units and manual
 # pages, bare systems to install the package on, the engines that cairn-bench compares ours with, and programs made for Redis.
