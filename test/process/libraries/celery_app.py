@@ -1,7 +1,7 @@
 """celery_app.py worker|producer"""
 import sys
 
-from celery import Celery
+from celery import Celery, exceptions
 
 from common import PORTS, STOCK, TAG, repeat, say
 
@@ -20,11 +20,21 @@ def job(self, kind, n):
     return n
 
 
+def value_of(result):
+    """A result is stored and published. The message can die with a node, and the stored value cannot."""
+    try:
+        return result.get(timeout=10)
+    except exceptions.TimeoutError:
+        if not result.ready():
+            raise
+        return result.result
+
+
 def submit(n):
     for kind, countdown in (("delayed", 0.3), ("retried", None), ("plain", None)):
         result = job.apply_async((kind, n), countdown=countdown)
         say("sent", kind, n)
-    value = result.get(timeout=10)
+    value = value_of(result)
     say(*(("ok", "result") if value == n else ("wrong", "job", n, "gave", value)))
     if app.control.ping(limit=1, timeout=5):
         say("ok", "ping")
