@@ -45,6 +45,7 @@ void Node::tick() {
   for (const auto& shard : shards_) shard->tick(now);
   link_waker_.tick(now);
   outcomes_.tick(now);
+  prober_.tick(now);
   network_.tick(now);
   joining_.announce();
   reports_.tick(now);
@@ -120,9 +121,9 @@ void Node::on_liveness(const PeerReport& report) {
 
 bool Node::on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) {
   switch (kind) {
-    case FrameKind::kHealth: health_.on_frame(from, frame, network_.is_delayed(from.node)); return true;
+    case FrameKind::kHealth: health_.on_frame(from, frame, prober_.is_delayed(from.node)); return true;
     case FrameKind::kProbe:
-    case FrameKind::kProbeAnswer: network_.on_frame(from, frame); return true;
+    case FrameKind::kProbeAnswer: prober_.on_frame(from, frame); return true;
     case FrameKind::kLeaving: on_leaving(from, frame); return true;
     case FrameKind::kRangeFacts: reports_.on_frame(from.node, frame); return true;
     case FrameKind::kClusterClient: on_cluster_client(frame); return true;

@@ -20,6 +20,7 @@
 #include "server/cluster/duties/network_monitor.h"
 #include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/duties/outcome_monitor.h"
+#include "server/cluster/duties/path_prober.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/duties/scrub_scheduler.h"
@@ -104,7 +105,7 @@ class Node final : private ShardHost {
   bool use_reserve() override;
   void check_reserve() override;
   void hear_links() override;
-  void connection_lost(NodeId peer, Channel channel) override { network_.connection_lost(peer, channel); }
+  void connection_lost(NodeId peer, Channel channel) override { prober_.connection_lost(peer, channel); }
   Topology topology() const override;
   InfoSections info_sections() const override;
   bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) override;
@@ -131,6 +132,7 @@ class Node final : private ShardHost {
   BootstrapCheck founding_{part_, joining_};
   ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
   LinkWaker link_waker_{part_, links_};
+  PathProber prober_{part_, links_};
   NetworkMonitor network_{part_, links_};
   OutcomeMonitor outcomes_{part_};
   NodeHealthMonitor health_{part_};

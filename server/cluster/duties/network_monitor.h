@@ -1,15 +1,11 @@
-// Watches the ways between the nodes, and acts on faults that last. It probes the data connections to each peer, gives
-// the results to the links, keeps NodeState::network current, and takes the ranges away from a slow node.
+// Keeps NodeState::network current from what all nodes say of their links, and takes the ranges away from a slow node.
 #pragma once
 
 #include <map>
 #include <memory>
-#include <string_view>
 
 #include "server/cluster/duties/node_part.h"
 #include "server/cluster/state/network_diagnosis.h"
-#include "server/cluster/wire/data_path.h"
-#include "server/cluster/wire/node_links.h"
 
 namespace cairn::server {
 
@@ -21,32 +17,17 @@ class NetworkMonitor : NodePart {
   NetworkMonitor(const NodePart& part, const std::unique_ptr<LinkDriver>& links) : NodePart(part), links_(links) {}
 
   void tick(Instant now);
-  void on_frame(const PeerIdentity& from, std::string_view frame);  // FrameKind::kProbe or FrameKind::kProbeAnswer
-  void connection_lost(NodeId peer, Channel channel);
-  // Whether frames from the peer may be so old that the clock in them means nothing.
-  bool is_delayed(NodeId peer) const;
 
  private:
-  struct Peer {
-    Incarnation life;
-    DataPath path;
-    Instant bypassed_at = 0;  // When a frame has last taken the data channel in place of a blocked one.
-    Instant shun_at = 0;      // The peer is not shunned again before this time.
-  };
-
-  Peer& peer_of(NodeId node, Incarnation life);
-  void probe(Instant now, const PeerReport& report, Peer& peer);
-  void follow_bypasses(Instant now, NodeId node, Peer& peer);
-  void tell_links();
-  void diagnose(Instant now);
-  void log_changes(const NetworkDiagnosis& before) const;
+  std::map<NodeId, LinkView> link_views() const;
+  void follow_nodes(Instant now);
+  void follow_links();
   bool leads_in_vain(NodeId node) const;
   void depose(Instant now, NodeId node, bool first);
 
   const std::unique_ptr<LinkDriver>& links_;
-  std::map<NodeId, Peer> peers_;
-  LoopFindings told_;
-  bool loop_lags_ = false;
+  std::map<NodeId, Instant> slow_nodes_;                 // Each is not shunned again before its time.
+  std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The ill links of the last tick.
 };
 
 }  // namespace cairn::server

@@ -19,8 +19,6 @@ constexpr size_t kClockSamples = 5;
 constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
 constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
 constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
-constexpr Duration kShortLife = 5 * kSecond;
-constexpr uint32_t kShortLivesOfCrashLoop = 2;
 
 bool has_whole_copies(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
@@ -74,8 +72,6 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
-    if (Life& life = lives_[id]; life.incarnation != heard.life)
-      life = {heard.life, now, life.since != 0 && now < life.since + kShortLife ? life.short_ones + 1 : 0};
     const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
     slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
   }
@@ -84,12 +80,6 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
   if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
     settled_at_ = now + kReportGood;
   }
-}
-
-bool NodeHealthMonitor::keeps_restarting(NodeId node) const {
-  const auto life = lives_.find(node);
-  return life != lives_.end() && life->second.short_ones >= kShortLivesOfCrashLoop &&
-         loop_.now() < life->second.since + kShortLife;
 }
 
 // ---- the own report ----
@@ -326,7 +316,7 @@ DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
 }
 
 bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
-  if (state_.on_probation(node) || keeps_restarting(node)) return true;
+  if (state_.on_probation(node)) return true;
   const DiskPace there = disk_pace(node);
   return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
 }
@@ -439,7 +429,7 @@ HealthView NodeHealthMonitor::view() const {
       if (own_at_ != 0) node.report = &own_;
       node.reported_at = own_at_;
       node.outcomes = state_.outcomes;
-      node.bypasses = state_.bypassed;
+      node.bypasses = state_.findings.told.bypassed;
     } else if (const auto peer = peers_.find(id); peer != peers_.end()) {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;

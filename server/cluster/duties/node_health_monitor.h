@@ -28,8 +28,8 @@ class NodeHealthMonitor : NodePart {
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
-  // Whether the node should lead only if this one cannot. It is on probation, keeps restarting, or its disk is slow and
-  // worse than the local one.
+  // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
+  // local one.
   bool is_poor_leader(NodeId node) const;
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
@@ -81,7 +81,6 @@ class NodeHealthMonitor : NodePart {
   const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
   DiskPace disk_pace(NodeId node) const;
   void watch_nodes(Instant now);
-  bool keeps_restarting(NodeId node) const;
   bool changed() const;
   uint64_t leaderships() const;
   bool nothing_happened(Instant now) const;
@@ -109,13 +108,7 @@ class NodeHealthMonitor : NodePart {
     friend bool operator==(const Heard&, const Heard&) = default;
   };
   std::map<NodeId, std::pair<Heard, Instant>> heard_;  // What was last seen of each node, and since when.
-  struct Life {
-    Incarnation incarnation;
-    Instant since = 0;
-    uint32_t short_ones = 0;  // So many lives in a row before this one were short.
-  };
-  std::map<NodeId, Life> lives_;
-  uint64_t hearings_ = 0;  // How often an entry of `heard_` has changed.
+  uint64_t hearings_ = 0;                              // How often an entry of `heard_` has changed.
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;

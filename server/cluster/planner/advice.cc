@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "server/cluster/planner/network_messages.h"
 #include "server/cluster/planner/planner_facts.h"
 
 namespace cairn::server {
@@ -121,7 +122,7 @@ class Adviser {
     warn("node_rejects",
          fmt::format("since its start this node has found no majority; its handshake is refused by {}",
                      fmt::join(names, ", ")),
-         "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.");
+         kRejectedHint);
   }
 
   void tell_jobs() {

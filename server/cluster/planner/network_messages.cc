@@ -41,13 +41,11 @@ constexpr const char* kBrokenHint =
     "other one, and large packets must pass.";
 
 void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages) {
-  constexpr const char* kHint =
-      "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.";
   if (is_rejected_itself(view)) {
     messages.push_back({"node_rejects",
                         false,
                         fmt::format("the other nodes refuse the handshake of {}", view.name_of(view.self)),
-                        kHint,
+                        kRejectedHint,
                         {view.self}});
     return;
   }
@@ -57,7 +55,7 @@ void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages
         {"node_rejects",
          false,
          fmt::format("a process runs at the address of {}, but refuses the handshake", view.name_of(node.id)),
-         kHint,
+         kRejectedHint,
          {node.id}});
   }
 }
@@ -170,8 +168,10 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
   if (nodes.empty()) return {};
   return {
       {"on_probation", false,
-       fmt::format("other nodes lead the ranges of {}, whose links were slow or broken lately", view.names_of(nodes)),
-       "It ends by itself, after eleven minutes at most. If it keeps coming back, look at that network.", nodes}};
+       fmt::format("other nodes lead the ranges of {}, after slow or broken links or a series of restarts",
+                   view.names_of(nodes)),
+       "It ends by itself, after eleven minutes at most. If it keeps coming back, look at that node's log and network.",
+       nodes}};
 }
 
 std::vector<HealthMessage> outcome_messages(const HealthView& view) {

@@ -7,6 +7,9 @@
 
 namespace cairn::server {
 
+inline constexpr const char* kRejectedHint =
+    "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.";
+
 // The messages about slow and cut-off nodes, refused handshakes, and ill links. Pure.
 std::vector<HealthMessage> network_messages(const HealthView& view);
 // Whether one of those messages says why this node does not reach `node`.

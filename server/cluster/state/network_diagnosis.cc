@@ -11,6 +11,8 @@ constexpr Duration kSlowHolds = 3 * kSecond;
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
 constexpr Duration kProbationMin = 5 * kSecond, kProbationMax = 640 * kSecond;
 constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
+constexpr Duration kShortLife = 5 * kSecond;
+constexpr uint32_t kShortLivesOfCrashLoop = 2;
 
 using LinkViews = std::map<NodeId, LinkView>;
 
@@ -109,6 +111,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   std::erase_if(links_.seen, has_ill_end);
   links_.update(now, found.links);
   update_probations(now, unfit_to_lead(now, found.living), views);
+  add_crash_loops(now, views);
 }
 
 // A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
@@ -141,6 +144,15 @@ void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& un
   }
   std::erase_if(probations_,
                 [&](const auto& entry) { return now > entry.second.ill_at + entry.second.length + kRelapseWithin; });
+}
+
+void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views) {
+  for (const auto& [node, view] : views) {
+    Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
+    if (life.incarnation != view.life)
+      life = {view.life, now + kShortLife, now < life.short_until ? life.short_ones + 1 : 0};
+    if (life.short_ones >= kShortLivesOfCrashLoop && now < life.short_until) on_probation_.insert(node);
+  }
 }
 
 }  // namespace cairn::server

@@ -40,7 +40,8 @@ class NetworkDiagnosis {
   const std::map<NodeId, Ailment>& ill_nodes() const { return nodes_.confirmed; }
   const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
   // Whether the node should lead no range: it is slow or at the end of an ill link, or it was so lately. Each relapse
-  // doubles that time, because a weak link often looks well as soon as it carries less.
+  // doubles that time, because a weak link often looks well as soon as it carries less. A node that keeps restarting is
+  // on probation too, until one of its lives has lasted.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
 
  private:
@@ -66,13 +67,20 @@ class NetworkDiagnosis {
     Duration length = 0;
     bool ill = false;
   };
+  struct Life {
+    Incarnation incarnation;
+    Instant short_until = 0;  // The life is short if it ends before this time. 0: its beginning was not seen.
+    uint32_t short_ones = 0;  // So many lives in a row before this one were short.
+  };
 
   std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views);
+  void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
 
   Lasting<NodeId> nodes_;
   Lasting<Link> links_;
   std::map<NodeId, Probation> probations_;
+  std::map<NodeId, Life> lives_;
   std::set<NodeId> on_probation_;
 };
 

@@ -51,9 +51,9 @@ struct NodeState final : consensus::LivenessView {
   Directory directory;
   bool directory_loaded = false;
   std::map<NodeId, PeerReport> liveness;
-  NetworkDiagnosis network;      // NetworkMonitor writes it.
-  std::vector<NodeId> bypassed;  // See Findings. NetworkMonitor writes it.
-  Outcomes outcomes;             // OutcomeMonitor writes it.
+  NetworkDiagnosis network;  // NetworkMonitor writes it.
+  LoopFindings findings;     // What the links were last told of the data connections. PathProber writes it.
+  Outcomes outcomes;         // OutcomeMonitor writes it.
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   ClusterWallClock time;

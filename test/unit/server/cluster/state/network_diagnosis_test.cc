@@ -107,3 +107,17 @@ TEST_CASE("each relapse doubles a probation, and a restart ends it") {
   cluster.views[{3}].life = {2};
   CHECK(cluster.rest_of_probation({3}) < kSecond);
 }
+
+TEST_CASE("a node that keeps restarting is on probation until a life has lasted") {
+  DiagnosedCluster cluster(3);
+  cluster.run(kSecond);
+  for (uint64_t restarts = 1; restarts <= 5; ++restarts) {
+    cluster.views[{3}].life = {restarts};
+    cluster.run(2 * kSecond);
+    CHECK(cluster.diagnosis.on_probation({3}) == (restarts >= 3));
+  }
+  CHECK(cluster.rest_of_probation({3}) / kSecond == 3);
+  cluster.views[{3}].life = {6};
+  cluster.run(kSecond);
+  CHECK_FALSE(cluster.diagnosis.on_probation({3}));
+}
