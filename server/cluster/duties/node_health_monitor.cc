@@ -401,7 +401,8 @@ HealthView NodeHealthMonitor::view() const {
   view.now = loop_.now();
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
-  view.ill_links = state_.network.ill_links();
+  // A node that is cut off has only old news of the links between the others.
+  if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.ill_links();
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
