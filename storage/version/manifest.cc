@@ -81,6 +81,30 @@ Result<size_t> read_records(std::string_view bytes, const std::string& path,
   return bytes.size() - at;
 }
 
+// Callers take kNoSpace for a promise that nothing was written. An error that leaves this open must not have that code.
+Error undecided(Error error) {
+  if (error.code == ErrorCode::kNoSpace) error.code = ErrorCode::kIoError;
+  return error;
+}
+
+Result<std::unique_ptr<File>> write_new(FileSystem& fs, const std::string& path, std::string_view bytes) {
+  CAIRN_TRY(auto file, fs.open(path, OpenMode::kCreateNew));
+  CAIRN_TRY_VOID(file->write_at(0, bytes));
+  CAIRN_TRY_VOID(file->sync());
+  CAIRN_TRY_VOID(fs.sync_dir(parent_dir(path)));
+  return file;
+}
+
+// kNoSpace: CURRENT is as it was.
+Result<void> name_as_current(FileSystem& fs, const std::string& dir, const std::string& name) {
+  const std::string path = join_path(dir, "CURRENT"), line = name + "\n";
+  Result<void> written = write_file_atomic(fs, path, line);
+  if (written || written.error().code != ErrorCode::kNoSpace) return written;
+  const auto present = read_file(fs, path);
+  const bool unchanged = present ? *present != line : present.error().code == ErrorCode::kNotFound;
+  return unchanged ? written.error() : undecided(written.error());
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Manifest>> Manifest::open(FileSystem& fs, const std::string& dir) {
@@ -150,17 +174,19 @@ Result<void> Manifest::roll(uint32_t features) {
   std::snprintf(name, sizeof name, "MANIFEST-%010llu", static_cast<unsigned long long>(number));
   const std::string path = join_path(dir_, name);
   std::string bytes = encode_record(0, header_payload(features));
-  next_record_ = 1;
+  uint64_t records = 1;
   for (const auto& [life, tablet] : state_.tablets) {
-    bytes += encode_record(next_record_++, encode_edits({state_.snapshot(life)}));
+    bytes += encode_record(records++, encode_edits({state_.snapshot(life)}));
   }
-  CAIRN_TRY(auto file, fs_.open(path, OpenMode::kCreateNew));
-  CAIRN_TRY_VOID(file->write_at(0, bytes));
-  CAIRN_TRY_VOID(file->sync());
-  CAIRN_TRY_VOID(fs_.sync_dir(dir_));
-  CAIRN_TRY_VOID(write_file_atomic(fs_, join_path(dir_, "CURRENT"), std::string(name) + "\n"));
+  auto file = write_new(fs_, path, bytes);
+  const Result<void> named = file ? name_as_current(fs_, dir_, name) : Result<void>(file.error());
+  if (!named) {
+    if (named.error().code == ErrorCode::kNoSpace) (void)fs_.remove(path);  // CURRENT is as it was.
+    return named;
+  }
   if (!file_name_.empty()) (void)fs_.remove(join_path(dir_, file_name_));  // of no use any more, harmless if it stays
-  file_ = std::move(file);
+  file_ = std::move(*file);
+  next_record_ = records;
   file_name_ = name;
   file_bytes_ = snapshot_bytes_ = bytes.size();
   features_ = features;
@@ -192,7 +218,7 @@ Result<bool> Manifest::commit(const std::vector<TabletEdit>& edits) {
   }
   if (written) written = file_->sync();
   if (!written) {
-    broken_ = with_context(std::move(written).error(), "manifest");
+    broken_ = undecided(with_context(std::move(written).error(), "manifest"));
     return *broken_;
   }
   (void)state_.apply(edits);  // it fits

@@ -546,6 +546,34 @@ TEST_CASE("a full disk closes the log for new writes before what is under way is
   CHECK(f.group(1).hard_state.term == Term{9});
 }
 
+TEST_CASE("no durable entry is lost when any one call of the log finds no space, and the power fails later") {
+  for (uint64_t failing_call = 1;; ++failing_call) {
+    CAPTURE(failing_call);
+    LogFixture f;
+    FaultyFileSystem faulty(f.fs);
+    REQUIRE(f.open(&faulty));
+    uint64_t calls = 0, durable = 0;
+    faulty.set_policy({.fail = [&](FileOp, const std::string& path) -> std::optional<Error> {
+      return ++calls == failing_call ? std::optional(Error{ErrorCode::kNoSpace, path}) : std::nullopt;
+    }});
+    for (uint64_t index = 1; index <= 30 && !f.fatal; ++index) {
+      f.entry(1, index, std::string(10'000, 'x'));
+      if (index % 8 == 0) f.log->compact_to({1}, {{index - 4}, {1}, "members"});
+      f.log->flush();
+      f.machine.settle();
+      if (f.log->durable() == f.log->end()) durable = index;
+    }
+    CHECK((f.fatal || durable == 30));
+    f.log.reset();
+    f.machine.settle();
+    if (calls < failing_call) break;
+    f.fs.crash(f.machine.random);
+    REQUIRE(f.open());
+    CHECK_FALSE(f.recovery.suspect);
+    CHECK((durable == 0 || f.group(1).entries.back().index.value >= durable));
+  }
+}
+
 TEST_CASE("a record larger than a segment gets a segment of its own") {
   LogFixture f;
   REQUIRE(f.open());

@@ -1,0 +1,91 @@
+// Every write of the engine fails once for want of space. The store goes on, the power fails, and no flushed row is
+// lost.
+#include <catch2/catch.hpp>
+
+#include "tablet_fixture.h"
+
+namespace cairn::storage::test {
+namespace {
+
+bool takes_space(FileOp op) {
+  using enum FileOp;
+  return op == kOpen || op == kWrite || op == kWriteDurable || op == kSync || op == kRename || op == kLink ||
+         op == kSyncDir || op == kCreateDirs;
+}
+
+std::string numbered_key(uint64_t index) { return "row" + std::to_string(1000 + index); }
+
+// Flushes, compactions in slices, and a state, for which the manifest has to be written anew. Returns the highest index
+// that a flush has reported.
+uint64_t write_and_flush(TabletFixture& f) {
+  constexpr uint64_t kRounds = 5, kRows = 20;
+  Tablet* tablet = f.tablet();
+  if (tablet == nullptr) tablet = f.tablet();
+  if (tablet == nullptr) return 0;
+  (void)f.tablet(2);  // With a second tablet, a manifest that is written anew has another number of records.
+  for (uint64_t index = 1; index <= kRounds * kRows && !f.fatal; ++index) {
+    put(tablet, index, numbered_key(index), std::string(500, 'v'));
+    if (index == 2 * kRows) (void)tablet->apply_state(at(++index), "a state");
+    if (index % kRows > 1) continue;
+    tablet->flush();
+    f.machine.settle();
+    (void)f.tablet(2 + index);
+    if (!tablet->writable() && f.machine.loop.fire_timer()) f.machine.settle();
+  }
+  return tablet->flushed().index.value;
+}
+
+}  // namespace
+
+TEST_CASE("no flushed row is lost when any one write finds no space, and the power fails later") {
+  for (uint64_t failing_call = 1;; ++failing_call) {
+    CAPTURE(failing_call);
+    TabletFixture f;
+    f.options.compression = Compression::kNone;
+    REQUIRE(f.open());
+    uint64_t calls = 0;
+    const auto is_the_call = [&](FileOp op, const std::string&) { return takes_space(op) && ++calls == failing_call; };
+    f.faulty.set_policy(failing(is_the_call, ErrorCode::kNoSpace));
+    const uint64_t flushed = write_and_flush(f);
+    if (calls < failing_call) {
+      CHECK(failing_call > 50);
+      break;
+    }
+    f.store.reset();
+    f.faulty.set_policy({});
+    f.machine.settle();
+    f.fs.crash(f.machine.random);
+    REQUIRE(f.open());
+    Tablet* tablet = f.tablet();
+    REQUIRE(tablet->flushed().index.value >= flushed);
+    REQUIRE_FALSE(tablet->stats().corrupt);
+    CHECK(f.everything(tablet).size() + 1 >= flushed);
+  }
+}
+
+TEST_CASE("a manifest that could not be written anew goes on with the numbers of its own records") {
+  TabletFixture f;
+  REQUIRE(f.open());
+  Tablet* tablet = f.tablet();
+  for (uint64_t index = 1; index <= 2; ++index) {
+    put(tablet, index, numbered_key(index), "v");
+    tablet->flush();
+    f.machine.settle();
+  }
+  const auto is_new_manifest = [](FileOp op, const std::string& path) {
+    return op == FileOp::kWrite && path.contains("MANIFEST-") && !path.ends_with("01");
+  };
+  f.faulty.set_policy(failing(is_new_manifest, ErrorCode::kNoSpace));
+  REQUIRE(tablet->apply_state(at(3), "a state, which the present file does not declare"));
+  tablet->flush();
+  while (tablet->writable() && f.machine.step()) {
+  }
+  REQUIRE(f.tablet(2) != nullptr);
+  CHECK(*f.fs.list("/data/shard-1") == std::vector<std::string>{"CURRENT", "MANIFEST-0000000001"});
+  f.store.reset();
+  f.faulty.set_policy({});
+  REQUIRE(f.open());
+  CHECK(f.store->tablets().size() == 2);
+}
+
+}  // namespace cairn::storage::test
