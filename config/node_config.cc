@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 
+#include "config/disk_budget.h"
 #include "config/memory_budget.h"
 #include "config/sources.h"
 #include "config/text.h"
@@ -208,6 +209,10 @@ Result<void> validate(const NodeConfig& config) {
     return invalid(origin("memory.budget"),
                    "`memory.budget` is '" + visible(config.node.memory_budget) + "'; " + budget.error().message);
   }
+  if (const auto budget = disk_budget_bytes(config.node.disk_budget, 0); !budget) {
+    return invalid(origin("disk.budget"),
+                   "`disk.budget` is '" + visible(config.node.disk_budget) + "'; " + budget.error().message);
+  }
   if (const auto stores = parse_stores(config.backup.stores); !stores)
     return invalid(origin("backup.stores"), "`backup.stores`: " + stores.error().message);
   constexpr size_t kMachineNameMax = 255;
@@ -264,6 +269,7 @@ Result<NodeConfig> load(const LoadRequest& request) {
   }
   if (const auto valid = validate(config); !valid) return valid.error();
   divide_memory_budget(config, request.memory);
+  divide_disk_budget(config, request.volume_bytes ? request.volume_bytes(config.data_dir) : 0);
   return config;
 }
 

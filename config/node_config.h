@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <string>
@@ -122,6 +123,8 @@ struct LoadRequest {
   // The host that other nodes are told if this one listens on all addresses; empty: unknown.
   std::string own_host = {};  // kUnknownHost: the kernel does not tell
   MachineMemory memory = {};
+  // Returns the size of the file system that has, or will have, this directory. 0 or empty: it is not known.
+  std::function<uint64_t(const std::string& dir)> volume_bytes = {};
 };
 
 // Errors (kInvalidArgument) name file and line, or flag, or variable, the key and, for an unknown one, the nearest key.

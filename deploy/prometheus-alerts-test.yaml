@@ -17,8 +17,8 @@ tests:
       - {series: 'cairn_log_sync_duration_seconds_bucket{instance="b",le="+Inf"}', values: '0+100x20'}
       - {series: 'cairn_lsm_tablets{instance="b",condition="read_only"}', values: '2x20'}
       - {series: 'cairn_lsm_pending_overlap_depth_max{instance="b"}', values: '70x20'}
-      - {series: 'cairn_disk_free_bytes{instance="b"}', values: '10x20'}
-      - {series: 'cairn_disk_size_bytes{instance="b"}', values: '100x20'}
+      - {series: 'cairn_disk_room_bytes{instance="b"}', values: '10x20'}
+      - {series: 'cairn_disk_budget_bytes{instance="b"}', values: '100x20'}
       - {series: 'cairn_loop_seconds_total{instance="b",loop="range",phase="idle"}', values: '0+1x40'}
     alert_rule_test:
       - {eval_time: 15m, alertname: CairnNodeDown, exp_alerts: [{exp_labels: {severity: critical, job: cairn, instance: a}, exp_annotations: {summary: "a does not answer", action: "Start it again, or look at its log. The others carry on as long as a majority of each range's replicas is up."}}]}
@@ -28,7 +28,7 @@ tests:
       - {eval_time: 15m, alertname: CairnFollowerLags, exp_alerts: [{exp_labels: {severity: warning, instance: b, node: "3"}, exp_annotations: {summary: "Node 3 is 20000 entries behind b", action: "Its disk or network is too slow, or it is receiving a snapshot: `cairnd job list` on the leader."}}]}
       - {eval_time: 15m, alertname: CairnBackgroundWorkFails, exp_alerts: [{exp_labels: {severity: warning, instance: b, condition: read_only}, exp_annotations: {summary: "2 replicas on b are read_only", action: "`cairnd storage levels` there says why: mostly a full or failing disk. It is tried again at least once a minute."}}]}
       - {eval_time: 18m, alertname: CairnCompactionsLag, exp_alerts: [{exp_labels: {severity: warning, instance: b}, exp_annotations: {summary: "Compactions on b do not keep up with its writes", action: "Reads get slower and the disk fuller: `cairnd storage levels` there shows where. Spread the writes, or choose a strategy that writes less."}}]}
-      - {eval_time: 15m, alertname: CairnDiskFilling, exp_alerts: [{exp_labels: {severity: warning, instance: b}, exp_annotations: {summary: "10% of the disk of b is free", action: "Make room before writes are refused."}}]}
+      - {eval_time: 15m, alertname: CairnDiskFilling, exp_alerts: [{exp_labels: {severity: warning, instance: b}, exp_annotations: {summary: "10% of the disk of b is left for writes", action: "Make room before writes are refused."}}]}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{labels: '{}', value: 13}]}
   - interval: 1m
@@ -53,8 +53,8 @@ tests:
       - {series: 'cairn_lsm_pending_overlap_depth_max{instance="a"}', values: '9 50 9x38'}
       - {series: 'cairn_lsm_pending_compaction_bytes{instance="a"}', values: '200x40'}
       - {series: 'cairn_lsm_sstable_bytes{instance="a"}', values: '100x40'}
-      - {series: 'cairn_disk_free_bytes{instance="a"}', values: '50x40'}
-      - {series: 'cairn_disk_size_bytes{instance="a"}', values: '100x40'}
+      - {series: 'cairn_disk_room_bytes{instance="a"}', values: '50x40'}
+      - {series: 'cairn_disk_budget_bytes{instance="a"}', values: '100x40'}
       - {series: 'cairn_consensus_indeterminate_total{instance="a"}', values: '0x40'}
       - {series: 'cairn_transaction_oldest_intent_seconds{instance="a"}', values: '2x37 40 0 0'}
       - {series: 'cairn_loop_seconds_total{instance="a",loop="range",phase="idle"}', values: '0+40x40'}

@@ -152,7 +152,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} takes no writes: no space left"
-          action: "Make room on the file system of data_dir; it goes on by itself. Other nodes lead its ranges meanwhile; with one more failure these take no writes."
+          action: "Delete keys, or make room on the file system of data_dir; it goes on by itself. Other nodes lead its ranges meanwhile; with one more failure these take no writes."
       - alert: CairnBackgroundWorkFails
         expr: sum by (instance, condition) (cairn_lsm_tablets{condition=~"retrying|read_only"}) > 0
         for: 2m
@@ -168,11 +168,11 @@ groups:
           summary: "Compactions on {{ $labels.instance }} do not keep up with its writes"
           action: "Reads get slower and the disk fuller: `cairnd storage levels` there shows where. Spread the writes, or choose a strategy that writes less."
       - alert: CairnDiskFilling
-        expr: cairn_disk_free_bytes / cairn_disk_size_bytes < 0.15
+        expr: cairn_disk_room_bytes / cairn_disk_budget_bytes < 0.15
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is left for writes"
           action: "Make room before writes are refused."
       - alert: CairnOutcomesUnknown
         expr: increase(cairn_consensus_indeterminate_total[10m]) > 0 or increase(cairn_resp_forward_lost_total[10m]) > 0

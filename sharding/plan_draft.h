@@ -10,6 +10,11 @@
 
 namespace cairn::sharding {
 
+// These are percent of a node's disk. They lie apart, so that no range moves back.
+inline constexpr uint64_t kRoomToGiveAway = 10;  // A node with less gives ranges to those with kRoomToRelieve.
+inline constexpr uint64_t kRoomAfterMove = 15;   // Only a repair leaves its target less.
+inline constexpr uint64_t kRoomToRelieve = 20;
+
 struct PlanDraft {
   struct Range {
     const RangeCondition* is = nullptr;
@@ -25,10 +30,13 @@ struct PlanDraft {
     uint64_t weight = 0;
     uint32_t moves = 0;
     uint64_t replicas = 0, bytes = 0;  // What it has after the orders so far.
+    int64_t incoming_bytes = 0;        // Moves bring so much more than they take away.
     std::vector<Range*> ranges;        // before this plan
     size_t looked_at = 0;              // the next search in `ranges` begins here
     bool stays() const { return is->role == NodeCondition::Role::kUp || is->role == NodeCondition::Role::kDrained; }
     bool takes() const { return is->role == NodeCondition::Role::kUp && is->takes_replicas; }
+    // Whether so many percent of its disk are still room once it has `bytes` more.
+    bool keeps_room(uint64_t percent, uint64_t more_bytes = 0) const;
   };
 
   PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings);
@@ -53,6 +61,7 @@ struct PlanDraft {
 
 // The duties, in their order.
 void plan_repairs(PlanDraft& draft);
+void plan_room(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);
 void plan_machines(PlanDraft& draft);
 void plan_shapes(PlanDraft& draft);

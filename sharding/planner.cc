@@ -18,10 +18,11 @@ constexpr size_t kBusyDestinationsMax = 1024;
 // The emptiest node among those where a copy would be least crowded. Null: none can take it.
 PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
   PlanDraft::Node* best = nullptr;
-  std::pair<Crowding, uint64_t> best_rank;
+  std::tuple<Crowding, bool, uint64_t> best_rank;
   for (PlanDraft::Node& node : draft.nodes) {
-    if (!node.takes() || range.on(node.is->id)) continue;
-    const std::pair rank(draft.crowding(range, node, from), node.weight);
+    if (!node.takes() || range.on(node.is->id) || !node.keeps_room(0, range.is->bytes)) continue;
+    const std::tuple rank(draft.crowding(range, node, from), !node.keeps_room(kRoomAfterMove, range.is->bytes),
+                          node.weight);
     if (best != nullptr && rank >= best_rank) continue;
     best = &node;
     best_rank = rank;
@@ -113,7 +114,8 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
   for (PlanDraft::Node* from : sharing) {
     const Crowding before = draft.crowding(range, *from, from);
     PlanDraft::Node* to = free_destination(draft, range, from);
-    if (to == nullptr || draft.crowding(range, *to, from) >= before) continue;
+    if (to == nullptr || draft.crowding(range, *to, from) >= before || !to->keeps_room(kRoomAfterMove, range.is->bytes))
+      continue;
     draft.move(range, from, to,
                "machine " + from->is->machine + " has " + std::to_string(before.machine_mates + 1) + " of its copies");
     return;
@@ -122,6 +124,14 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
 }  // namespace
 
 bool PlanDraft::Range::on(NodeId node) const { return std::ranges::find(replicas, node) != replicas.end(); }
+
+bool PlanDraft::Node::keeps_room(uint64_t percent, uint64_t more_bytes) const {
+  if (is->disk_bytes == 0) return true;
+  // What is moving away makes room only when it is gone, so it counts for no move to here.
+  const int64_t change = more_bytes == 0 ? incoming_bytes : std::max<int64_t>(incoming_bytes, 0);
+  return static_cast<int64_t>(is->room_bytes) - change >=
+         static_cast<int64_t>(more_bytes + is->disk_bytes / 100 * percent);
+}
 
 PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
     : options(settings), traffic(facts.traffic) {
@@ -145,9 +155,14 @@ PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
       holder.ranges.push_back(&range);
       if (std::ranges::binary_search(condition.replicas, id)) continue;
       ++holder.moves;
+      holder.incoming_bytes += static_cast<int64_t>(condition.bytes);
       if (!range.on(range.preferred)) range.preferred = id;
     }
-    for (const NodeId id : condition.replicas) node(id).moves += range.on(id) ? 0 : 1;
+    for (const NodeId id : condition.replicas) {
+      if (range.on(id)) continue;
+      ++node(id).moves;
+      node(id).incoming_bytes -= static_cast<int64_t>(condition.bytes);
+    }
   }
 }
 
@@ -166,6 +181,7 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
     from->weight -= range.weight;
     --from->replicas;
     from->bytes -= range.is->bytes;
+    from->incoming_bytes -= static_cast<int64_t>(range.is->bytes);
     ++from->moves;
   }
   if (to != nullptr) {
@@ -173,6 +189,7 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
     to->weight += range.weight;
     ++to->replicas;
     to->bytes += range.is->bytes;
+    to->incoming_bytes += static_cast<int64_t>(range.is->bytes);
     ++to->moves;
     if (!range.on(range.preferred)) range.preferred = to->is->id;
   }
@@ -191,6 +208,25 @@ void plan_repairs(PlanDraft& draft) {
   }
   for (PlanDraft::Range& range : draft.ranges) {
     if (may_repair(draft, range)) repair(draft, range, Role::kLeaving);
+  }
+}
+
+// The largest ranges go first, each to the node that is least crowded and then has the least of the keyspace.
+void plan_room(PlanDraft& draft) {
+  for (PlanDraft::Node& from : draft.nodes) {
+    if (!from.stays() || from.keeps_room(kRoomToGiveAway)) continue;
+    std::vector<PlanDraft::Range*> ranges = from.ranges;
+    std::ranges::stable_sort(ranges, std::ranges::greater(), [](const auto* range) { return range->is->bytes; });
+    for (PlanDraft::Range* range : ranges) {
+      if (!draft.may_move(from) || from.keeps_room(kRoomToGiveAway) || range->is->bytes == 0) break;
+      // A copy on a full disk lags, so its range need not be healthy.
+      if (range->busy || !range->is->led || range->is->pinned) continue;
+      PlanDraft::Node* to = free_destination(draft, *range, &from);
+      if (to == nullptr || !to->keeps_room(kRoomToRelieve) || !to->keeps_room(kRoomAfterMove, range->is->bytes) ||
+          draft.crowding(*range, *to, &from) > draft.crowding(*range, from, &from))
+        continue;
+      draft.move(*range, &from, to, "the disk of " + node_text(from.is->id) + " is nearly full");
+    }
   }
 }
 
@@ -214,6 +250,7 @@ void plan_zones(PlanDraft& draft) {
     if (mates <= unavoidable || !draft.may_move(from)) continue;
     PlanDraft::Node* to = free_destination(draft, range, &from);
     if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
+    if (!to->keeps_room(kRoomAfterMove, range.is->bytes)) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its copies");
   }
 }
@@ -231,6 +268,7 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
   PlanDraft draft(facts, options);
   plan_repairs(draft);
   if (options.balance) {
+    plan_room(draft);
     plan_zones(draft);
     plan_machines(draft);
     plan_shapes(draft);

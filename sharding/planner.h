@@ -23,9 +23,11 @@ struct NodeCondition {
   NodeId id;
   std::string zone = {};
   Role role = Role::kUp;
-  bool takes_replicas = true;  // now: it answers, and has room
-  bool given_up = false;       // it has not for a while, so moves to it are taken back
-  std::string machine = {};    // Empty: the node shares its machine with no other.
+  bool takes_replicas = true;        // now: it answers, and has room
+  bool given_up = false;             // it has not for a while, so moves to it are taken back
+  std::string machine = {};          // Empty: the node shares its machine with no other.
+  uint64_t room_bytes = UINT64_MAX;  // What is left on its disk for more data.
+  uint64_t disk_bytes = 0;           // Shares of its disk refer to this. 0: the room is not known.
   friend bool operator==(const NodeCondition&, const NodeCondition&) = default;
 };
 

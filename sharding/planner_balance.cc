@@ -25,6 +25,7 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
     Range& range = *from.ranges[from.looked_at++ % from.ranges.size()];
     compared += best != nullptr ? 1 : 0;
     if (!range.free() || range.on(to.is->id) || 3 * range.weight > 2 * (from.weight - to.weight)) continue;
+    if (!to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
     if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
     if (best == nullptr || distance(range.weight, wanted) < distance(best->weight, wanted)) best = &range;
   }
@@ -52,6 +53,7 @@ void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& ow
   for (const NodeId id : owners) {
     Node& to = draft.node(id);
     if (range.on(id) || !to.takes() || !draft.may_move(to) || static_cast<double>(to.weight + 1) > share) continue;
+    if (!to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
     for (const NodeId holder : range.replicas) {
       Node& from = draft.node(holder);
       if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;

@@ -169,7 +169,7 @@ class Shapes {
     // The right one moves to the nodes of the left one first.
     const auto has_place = [&](NodeId id) {
       const PlanDraft::Node& node = draft_.node(id);
-      return b.on(id) || (node.takes() && draft_.may_move(node));
+      return b.on(id) || (node.takes() && draft_.may_move(node) && node.keeps_room(kRoomAfterMove, b.is->bytes));
     };
     return a.free() && b.free() && !a.is->merge_failed && a.replicas.size() == b.replicas.size() &&
            std::ranges::all_of(a.replicas, has_place);

@@ -33,8 +33,8 @@ struct NodeSettings {
   Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises
   RedirectMode redirect = RedirectMode::kAuto;
   std::string requirepass;
-  uint64_t reserve_bytes = 256u << 20;     // kept back for a full disk at most: see storage/io/disk_reserve.h
-  uint64_t log_budget_bytes = 512u << 20;  // above it the tablets that pin the oldest segment are flushed
+  uint64_t reserve_bytes = uint64_t{1} << 40;  // kept back for a full disk at most: see storage/io/disk_account.h
+  uint64_t log_budget_bytes = 512u << 20;      // above it the tablets that pin the oldest segment are flushed
   Duration scrub_interval = 7 * 24 * 3600 * kSecond;  // between two scrubs of all replicas; 0: only on request
   storage::TabletStoreOptions store;
   // These two are as the configuration states them. The two below, and the sizes in `store`, follow from them.
@@ -43,6 +43,11 @@ struct NodeSettings {
   uint64_t memory_budget_bytes = 0;   // 0: the node has no budget.
   bool cache_follows_budget = false;  // The block cache gets what the budget leaves, up to store.block_cache_bytes.
   std::string machine = {};           // Nodes with the same name here fail together. Empty: the node is alone.
+  // The first is as the configuration states it. The others follow from it, and from the file system of data_dir.
+  std::string disk_budget = "auto";
+  uint64_t disk_budget_bytes = 0;  // 0: only the file system bounds the node's files.
+  uint64_t volume_bytes = 0;       // The size of that file system. 0: it is not known.
+  uint64_t log_segment_bytes_max = UINT64_MAX;
 };
 
 }  // namespace cairn::config

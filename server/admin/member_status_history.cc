@@ -72,6 +72,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
   own_.disk_bytes = node.disk_bytes();
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
+  own_.disk = node.disk_facts();
   node.watch_intents();
   own_.transactions = node.transactions();
   own_.load = own_load();

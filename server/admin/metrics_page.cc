@@ -75,7 +75,7 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
 void add_status_messages(MetricsText& page, const NodeAdmin& node) {
   std::map<std::string, bool> present;
   for (const char* name : {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "commands_fail",
-                           "range_stuck", "connection_blocked", "keyspace_full", "backup_failing"})
+                           "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low"})
     present[name] = false;
   for (const HealthMessage& message : node.health().messages) present[message.name] = true;
   for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;
@@ -467,7 +467,7 @@ void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {
 void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& host) {
   for (const auto& [kind, bytes] :
        {std::pair("sstables", used.tables), std::pair("unfinished_sstables", used.unfinished),
-        std::pair("log", used.log), std::pair("reserve", used.reserve)}) {
+        std::pair("held", used.held), std::pair("log", used.log), std::pair("reserve", used.reserve)}) {
     page.gauge("cairn_disk_bytes", "Bytes on disk by kind.", number(bytes), fmt::format("kind=\"{}\"", kind));
   }
   page.gauge("cairn_log_live_bytes", "Bytes of the log on disk that are still needed.", number(used.log_live));

@@ -182,8 +182,10 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
              "When the newest complete scrub ended; 0: none was since the start.",
              number(node.scrub_status().ended_ms) / 1000);
   page.gauge("cairn_disk_has_room", "0 while writes are refused for want of space.", node.has_room() ? 1 : 0);
-  page.gauge("cairn_disk_reserve_bytes", "Disk space kept back; 0 while it is in use because the disk is full.",
+  page.gauge("cairn_disk_reserve_bytes", "Disk space kept back for starts, flushes, deletions and compactions.",
              number(used.reserve));
+  page.gauge("cairn_disk_room_bytes", "Disk space that is left for writes that add data.", number(used.room));
+  page.gauge("cairn_disk_budget_bytes", "What disk.budget allows the node's files.", number(used.disk_budget));
   page.gauge("cairn_writes_flow", "0 while writes wait because flushes lag.", node.has_memory() ? 1 : 0);
 }
 

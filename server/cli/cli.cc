@@ -43,9 +43,24 @@ namespace {
 
 constexpr uint32_t kInitialNodesMax = 100;
 
+// The directory may not exist yet.
+uint64_t volume_bytes(const std::string& dir) {
+  for (std::filesystem::path path = dir; !path.empty(); path = path.parent_path()) {
+    std::error_code error;
+    const std::filesystem::space_info space = std::filesystem::space(path, error);
+    if (!error) return space.capacity;
+    if (path == path.parent_path()) break;
+  }
+  return 0;
+}
+
 config::LoadRequest request(const std::string& file, const CliInput& input) {
-  return {file.empty() ? file : std::filesystem::absolute(file).string(), input.settings, process_environment(),
-          own_host(), machine_memory()};
+  return {file.empty() ? file : std::filesystem::absolute(file).string(),
+          input.settings,
+          process_environment(),
+          own_host(),
+          machine_memory(),
+          volume_bytes};
 }
 
 int wrong_argument(const std::string& why) {

@@ -16,7 +16,10 @@ Footprint disk_footprint(const Node& node) {
     f.log += shard->log().metrics().file_bytes.get();
     f.log_live += shard->log().metrics().live_bytes.get();
   }
-  f.reserve = node.reserve_bytes();
+  f.held = node.disk().held_bytes();
+  f.reserve = node.disk().reserve_bytes();
+  f.room = node.disk().facts().room_bytes;
+  f.disk_budget = node.disk().account().size();
   return f;
 }
 

@@ -12,11 +12,14 @@ class Node;
 
 struct Footprint {
   // Disk.
-  uint64_t tables = 0;      // The finished SSTables.
-  uint64_t unfinished = 0;  // The SSTables that compactions are writing.
-  uint64_t log = 0;         // The segment files of the shared log.
-  uint64_t log_live = 0;    // The part of `log` that is written and still needed.
-  uint64_t reserve = 0;     // Space that is kept back for when the disk is full.
+  uint64_t tables = 0;       // The finished SSTables.
+  uint64_t unfinished = 0;   // The SSTables that compactions are writing.
+  uint64_t log = 0;          // The segment files of the shared log.
+  uint64_t log_live = 0;     // The part of `log` that is written and still needed.
+  uint64_t held = 0;         // Files that no tablet has: pinned, incoming or not yet deleted.
+  uint64_t reserve = 0;      // Space that is kept back for when the disk is full.
+  uint64_t room = 0;         // What is left for writes that add data.
+  uint64_t disk_budget = 0;  // What disk.budget allows.
   // Memory.
   struct Consumer {
     uint64_t bytes = 0, waits = 0, refusals = 0;
@@ -27,7 +30,7 @@ struct Footprint {
   // Files.
   uint64_t open_tables = 0, closed_tables = 0;  // See storage::StoreResources.
 
-  uint64_t disk() const { return tables + unfinished + log + reserve; }
+  uint64_t disk() const { return tables + unfinished + held + log + reserve; }
   uint64_t& memory(MemoryConsumer consumer) { return consumers.at(static_cast<size_t>(consumer)).bytes; }
   uint64_t memory(MemoryConsumer consumer) const { return consumers.at(static_cast<size_t>(consumer)).bytes; }
 };

@@ -42,6 +42,7 @@ void Node::tick() {
     clock_news_.reset();
     clock_news_at_ = now + kClockNewsPause;
   }
+  disk_.tick(now);
   for (const auto& shard : shards_) shard->tick(now);
   link_waker_.tick(now);
   outcomes_.tick(now);
@@ -63,28 +64,6 @@ void Node::tick() {
 void Node::reconfigure(const config::NodeSettings& settings) {
   static_cast<config::NodeSettings&>(state_.options) = settings;
   for (const auto& shard : shards_) shard->options_changed();
-}
-
-// ---- the disk ----
-
-// What is in memory gets written with it, and the log gets shorter by that.
-bool Node::use_reserve() {
-  if (!reserve_->release()) return false;
-  loop_.note(LogLevel::kError,
-             "the disk is full: writes are refused, and the reserve is given up to finish what is under way");
-  return true;
-}
-
-void Node::check_reserve() {
-  if (reserve_->held()) {
-    return reserve_->suit(loop_.now(), [this] {
-      uint64_t bytes = 0;
-      for (const auto& shard : shards_) bytes += shard->store().table_bytes() + shard->store().memtable_bytes();
-      return bytes;
-    });
-  }
-  reserve_->check();
-  if (reserve_->held()) loop_.note(LogLevel::kInfo, "there is space on the disk again: writes go on");
 }
 
 // ---- other nodes ----

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/cluster/duties/disk_keeper.h"
 #include "server/cluster/duties/leadership_transfers.h"
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/link_waker.h"
@@ -30,7 +31,6 @@
 #include "server/cluster/membership/quorum_loss_recovery.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/shard/shards.h"
-#include "storage/io/disk_reserve.h"
 
 namespace cairn::server {
 
@@ -84,7 +84,7 @@ class Node final : private ShardHost {
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
   bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
-  uint64_t reserve_bytes() const { return reserve_->bytes(); }  // of disk, kept back for when it is full
+  const DiskKeeper& disk() const { return disk_; }
   // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and has a way to a leader.
   // A node whose cluster waits for its initial nodes is not ready: it could serve nothing. Nor is one that is slow or
   // cut off. `why` (may be null) gets what is missing.
@@ -101,9 +101,9 @@ class Node final : private ShardHost {
   void system_applied(std::string_view operations) override;
   void system_replaced() override;
   uint64_t new_session_id() override { return next_session_++; }
-  bool holds_reserve() const override { return reserve_->held(); }
-  bool use_reserve() override;
-  void check_reserve() override;
+  std::optional<TempBytes> claim_disk(uint64_t bytes, storage::DiskUse use) override { return disk_.claim(bytes, use); }
+  bool make_room() override { return disk_.make_room(); }
+  bool would_fit(uint64_t bytes, uint64_t freed) const override { return disk_.would_fit(bytes, freed); }
   void hear_links() override;
   void connection_lost(NodeId peer, Channel channel) override { prober_.connection_lost(peer, channel); }
   Topology topology() const override;
@@ -147,7 +147,7 @@ class Node final : private ShardHost {
   bool removed_ = false;
   bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;
-  std::optional<storage::DiskReserve> reserve_;
+  DiskKeeper disk_{part_};
   Shards shards_;
   std::unique_ptr<LinkDriver> links_;
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded

@@ -154,6 +154,7 @@ bool NodeAdmin::has_memory() const {
 
 // ---- requests ----
 
+DiskFacts NodeAdmin::disk_facts() const { return node_.disk().facts(); }
 void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
 

@@ -125,8 +125,9 @@ class NodeAdmin : NodePart {
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
   uint64_t disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
-  bool has_room() const;        // false: writes are refused because the disk is full
-  bool has_memory() const;      // false: writes wait because flushes lag
+  DiskFacts disk_facts() const;
+  bool has_room() const;    // false: writes are refused because the disk is full
+  bool has_memory() const;  // false: writes wait because flushes lag
 
   // ---- transactions across ranges ----
   TransactionFacts transactions() const;

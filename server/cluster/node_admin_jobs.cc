@@ -107,6 +107,7 @@ Advice NodeAdmin::advice() const {
       facts.nodes.back().stale_users =
           told != nullptr ? told->users.stale && state_.reaches(id) : shards_.of(kSystemRange).user_row().facts().stale;
     }
+    if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
   }
   if (const Replica* system = shards_.system_replica(); located && system != nullptr) {
     facts.ranges.push_back({kSystemRange, {}});

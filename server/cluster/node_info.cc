@@ -255,7 +255,8 @@ InfoSections Node::info_sections() const {
   for (const auto& [name, bytes] :
        {std::pair("disk_used", used.disk()), std::pair("disk_tables", used.tables + used.unfinished),
         std::pair("disk_log", used.log), std::pair("disk_log_live", used.log_live),
-        std::pair("disk_reserve", used.reserve)}) {
+        std::pair("disk_reserve", used.reserve), std::pair("disk_held", used.held), std::pair("disk_room", used.room),
+        std::pair("disk_budget", used.disk_budget)}) {
     sections.back().second.emplace_back(name, std::to_string(bytes));
   }
   sections.back().second.emplace_back("compaction_strategy", storage::to_string(state_.compaction_strategy()));

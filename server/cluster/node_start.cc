@@ -22,12 +22,10 @@ Result<void> Node::start() {
   // Durable before the first message of this life.
   state_.identity.incarnation = state_.identity.incarnation.next();
   for (const auto& shard : shards_) shard->range_router().forwarding().begin_life(state_.identity.incarnation);
+  disk_.begin_start();
   auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity);
-  if (!saved && saved.error().code == ErrorCode::kNoSpace) {
-    // A node has to start on a full disk, or nobody can delete anything: that is what the reserve is for.
-    (void)env_.fs->remove(join_path(state_.options.data_dir, "RESERVE"));
+  if (!saved && saved.error().code == ErrorCode::kNoSpace && disk_.make_room())
     saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity);
-  }
   CAIRN_TRY_VOID(saved);
   CAIRN_TRY_VOID(joining_.load());
   CAIRN_TRY_VOID(open_storage());
@@ -46,10 +44,8 @@ Result<void> Node::start() {
 Result<void> Node::open_storage() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(join_path(state_.options.data_dir, "log")));
   for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->storage().create_folders());
-  reserve_.emplace(*env_.fs, join_path(state_.options.data_dir, "RESERVE"), state_.options.reserve_bytes);
-  CAIRN_TRY_VOID(reserve_->start(0));  // grows with the data
-  if (!reserve_->held()) loop_.note(LogLevel::kError, "the disk is full: writes are refused until there is space");
   for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->open());
+  disk_.end_start();
   return {};
 }
 

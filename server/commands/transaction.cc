@@ -96,6 +96,14 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
     ctx.reply.error(std::string(bare ? "" : "EXECABORT Transaction discarded because of: ").append(kOutOfMemory));
     return EvalStatus::kRefused;
   }
+  if (ctx.rows.across_ranges || ctx.rows.cache.no_room != NoRoom::kNone) {
+    const bool adds_data = any_takes_room(commands);
+    ctx.rows.cache.took_room = ctx.rows.cache.took_room || adds_data;
+    if (adds_data && ctx.rows.cache.no_room != NoRoom::kNone) {
+      ctx.reply.error(error_for(ctx.rows.cache.no_room));
+      return EvalStatus::kRefused;
+    }
+  }
   bool changed = false;
   if (const Answered answered = find_changes(ctx, watched, changed)) return *answered;
   if (changed) {

@@ -107,6 +107,9 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   static_cast<config::NodeSettings&>(options) = config.node;
   options.open_tables_at_start = descriptors_for_tables(config.connections.clients_max);
   options.data_dir = config.data_dir;
+  for (uint64_t* bytes : {&options.log.first_segment_bytes, &options.log.segment_bytes})
+    *bytes = std::min(*bytes, config.node.log_segment_bytes_max);
+  options.log.batch_bytes_max = std::min(options.log.batch_bytes_max, config.node.log_segment_bytes_max / 2);
   options.asks_for_users = true;
   options.addresses = {config.peer_advertise, config.has_plain_port() ? config.client_advertise : "",
                        config.admin_advertise, config.client_tls_advertise};

@@ -13,12 +13,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::string_view kMisconf =
-    "MISCONF the disk of the node that leads this range is full: writes are refused until there is space";
-constexpr std::string_view kCopiesFull =
-    "MISCONF the disks of other nodes with copies of this range are full: writes are refused until there is space";
-constexpr std::string_view kCannotWrite =
-    "MISCONF rows of this range cannot be written to disk: writes are refused until they can";
 constexpr std::string_view kTooMuchFetched =
     "-ERR the command needs more than 536870912 bytes at once that are not in memory; ask for less\r\n";
 // For a command that cannot leave the loop, and asks for other rows each time.
@@ -66,6 +60,7 @@ bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
   return long_commands_.has_ready() ||
+         (replica_.host.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
@@ -290,6 +285,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   // One whose long strings are written already only has to name them.
   const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !replica_.host.admits_writes(replica_.self);
   if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
+  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
   if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
   if (!waiting.state.on_loop && long_commands_.takes(call)) return long_commands_.detach(waiting);
   std::string bytes;
@@ -300,13 +296,23 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
 }
 
-std::string_view CommandRunner::no_room_error() const {
-  if (!replica_.host.has_room()) return kMisconf;
-  if (!replica_.tablet.writable()) return kCannotWrite;
-  return replica_.copies_full ? kCopiesFull : std::string_view();
+NoRoom no_room(const ReplicaState& replica) {
+  if (!replica.host.has_room()) return NoRoom::kOwnDisk;
+  if (!replica.tablet.writable()) return NoRoom::kUnwritable;
+  return replica.copies_full ? NoRoom::kOtherDisks : NoRoom::kNone;
 }
 
-void CommandRunner::refuse_for_room(WaitingCommand& waiting) { answer(waiting, error_reply(no_room_error())); }
+// A script is judged call by call, so that one which reads or deletes still runs.
+void CommandRunner::tell_of_room() {
+  CacheState& state = replica_.retention.cache;
+  state.no_room = no_room(replica_);
+  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica_.host.deletion_room() == DeletionRoom::kLeft;
+  evaluator_.set_retention(replica_.retention);
+}
+
+void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
+  answer(waiting, error_reply(error_for(no_room(replica_))));
+}
 
 bool CommandRunner::must_hold(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return false;
@@ -326,7 +332,7 @@ void CommandRunner::resume_held() {
     if (WaitingCommand* waiting = queues_.release(WaitsFor::kMemory))
       can_store() ? start_again(*waiting) : refuse_for_room(*waiting);
   }
-  if (staged_rows_.has_work()) replica_.touch();
+  if (staged_rows_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
 
 // Some of what was proposed is committed: writes go on until the log is full again.

@@ -10,6 +10,8 @@
 
 namespace cairn::server {
 
+NoRoom no_room(const ReplicaState& replica);  // Why a range that is led here stores no more data.
+
 // Invariant: a command whose effects are in the log is never evaluated again here, and only the ReplyGate answers it.
 // Every reply and every proposal may end the runner. Its queues are empty then and leads() is false, so its functions
 // that are still on the stack find nothing more to do.
@@ -41,8 +43,9 @@ class CommandRunner {
   void end(ReplyGate::Leftovers& left);  // Ends the runner, and adds the commands without effects to `left`.
   bool ended() const { return life_.over(); }
   bool leads() const;
-  bool can_store() const { return no_room_error().empty(); }
-  // True: so much is proposed and not committed that the log has no room for another batch. Writes wait then.
+  bool can_store() const { return no_room(replica_) == NoRoom::kNone; }
+  // True: so much is proposed and not committed that the log has no room for another batch, or a full disk
+  // has none for deletions yet. Writes wait then.
   bool log_is_full() const;
 
   // The functions from here to send_back() are in replica_evaluate.cc. Their `waiting` is null for a command that has
@@ -105,7 +108,7 @@ class CommandRunner {
   void run_ready();
   void run_one(WaitingCommand& waiting);
   // Returns the error for a write that the disks cannot take, or an empty text.
-  std::string_view no_room_error() const;
+  void tell_of_room();
   // True: the write has to wait for memory, because flushes lag or because it is large and memory is short.
   bool must_hold(const CommandCall& call);
   void resume_behind();

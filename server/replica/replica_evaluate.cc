@@ -144,8 +144,9 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
       replica_.load.note_key(ordering_key(call));
     if ((call.spec->flags & kWrite) != 0) replica_.load.count_write();
   }
-  if ((call.spec->flags & kDenyOom) != 0 && !can_store()) {
-    reply.error(no_room_error());
+  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
+  if ((call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom && !can_store()) {
+    reply.error(error_for(no_room(replica_)));
     return true;
   }
   const bool behind = (call.spec->flags & kWrite) != 0 && (queues_.held(WaitsFor::kLog) > 0 || log_is_full());

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/temp_bytes.h"
 #include "storage/rows/row.h"
 #include "storage/sstable/sstable.h"
 #include "storage/version/newer_runs.h"
@@ -37,29 +38,6 @@ class OlderRuns {
 inline bool sequence_may_go(const PrefixTombstones& deleted, std::string_view key) {
   return deleted.covering(key) == 0;
 }
-
-// What is written and not installed yet, as a part of a sum. Thread safety: one thread at a time; the sum: any.
-class TempBytes {
- public:
-  TempBytes() = default;
-  explicit TempBytes(std::shared_ptr<std::atomic<uint64_t>> sum) : sum_(std::move(sum)) {}
-  TempBytes(TempBytes&& other) noexcept : sum_(std::move(other.sum_)), bytes_(std::exchange(other.bytes_, 0)) {}
-  TempBytes& operator=(TempBytes&& other) noexcept {
-    set(0);
-    sum_ = std::move(other.sum_);
-    bytes_ = std::exchange(other.bytes_, 0);
-    return *this;
-  }
-  ~TempBytes() { set(0); }
-  void set(uint64_t bytes) {
-    if (sum_ != nullptr) sum_->fetch_add(bytes - bytes_, std::memory_order_relaxed);  // modulo 2^64
-    bytes_ = bytes;
-  }
-
- private:
-  std::shared_ptr<std::atomic<uint64_t>> sum_;  // null: nobody asks
-  uint64_t bytes_ = 0;
-};
 
 struct OutputPlan {
   FileSystem* fs = nullptr;

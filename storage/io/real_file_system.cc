@@ -194,9 +194,12 @@ class RealFile final : public File {
   }
 
   Result<void> allocate(uint64_t size) override {
+    // Some file systems pass over every block of the range, so only what is new is asked for.
+    CAIRN_TRY(const uint64_t present, this->size());
+    if (size <= present) return {};
     int code;
     do {
-      code = ::posix_fallocate(fd_.get(), 0, static_cast<off_t>(size));
+      code = ::posix_fallocate(fd_.get(), static_cast<off_t>(present), static_cast<off_t>(size - present));
     } while (code == EINTR);
     if (code != 0) return errno_error(code, "allocation", path_);
     return {};

@@ -11,6 +11,7 @@ namespace cairn::storage {
 namespace {
 constexpr Duration kQuietAfter = 60 * kSecond;
 constexpr uint64_t kQuietBytes = 1u << 20;  // of the log in that time: 4 writes a second
+constexpr uint64_t kScarceSegmentBytes = 256U << 10;
 }  // namespace
 
 Result<void> SharedLogImpl::start(LogRecovery& recovery) {
@@ -34,7 +35,10 @@ Result<void> SharedLogImpl::start(LogRecovery& recovery) {
   durable_batch_ = next_batch_ - 1;
   end_ = durable_ = {stream.records};
   // Never append to a file that was read: its tail may hold pieces of a torn batch.
-  return create_first(options_.first_segment_bytes);
+  // Each start leaves a segment behind, and a node on a full disk must survive many.
+  const auto claim = try_claim(env_.claim, options_.first_segment_bytes, DiskUse::kIncoming);
+  return create_first(claim ? options_.first_segment_bytes
+                            : std::min(options_.first_segment_bytes, kScarceSegmentBytes));
 }
 
 // It makes links where it can, which need no space. The old names go when nothing needs them any more.
@@ -216,6 +220,16 @@ void SharedLogImpl::shorten() {
   env_.on_quiet(groups_.groups_up_to(segments_[segments_.size() - 2].sequence));
 }
 
+// A group may not have applied its entries when it is first asked to flush them, as after a start.
+void SharedLogImpl::give_back() {
+  if (const Instant now = env_.clock->now(); now >= ask_again_.at) {
+    ask_again_.pause = std::clamp(2 * ask_again_.pause, kSecond / 4, kQuietAfter);
+    ask_again_.at = now + ask_again_.pause;
+    shortened_in_ = 0;
+  }
+  shorten();
+}
+
 // A batch without records. A segment may go once a batch behind its end is durable, and in a quiet log none would come.
 void SharedLogImpl::vouch() {
   if (in_flight_) return;
@@ -236,8 +250,10 @@ void SharedLogImpl::prepare(uint64_t bytes) {
   }
   background_busy_ = true;
   auto maker = std::make_shared<SegmentMaker>(*env_.fs, dir_, next_segment_++, bytes, recycle);
-  env_.background->submit(JobPriority::kLow, [maker, loop = env_.loop, weak = std::weak_ptr(self_)] {
+  auto claim = std::make_shared<TempBytes>(recycle == 0 ? claim_owed(env_.claim, bytes) : TempBytes());
+  env_.background->submit(JobPriority::kLow, [maker, claim, loop = env_.loop, weak = std::weak_ptr(self_)] {
     if (maker->step()) return true;
+    claim->set(0);
     loop->post([maker, weak] {
       if (const auto self = weak.lock()) (*self)->prepared(std::move(maker->result()));
     });

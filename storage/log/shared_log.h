@@ -16,6 +16,7 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "storage/io/disk_claim.h"
 #include "storage/io/file_system.h"
 #include "storage/log/durable_writer.h"
 #include "storage/log/options.h"
@@ -102,6 +103,7 @@ class SharedLog {
     std::function<bool()> make_room = {};  // on a full disk; true: there is more than before
     // Hardly anything was written for a minute, and these groups keep older segments alive: flush their tablets.
     std::function<void(const std::vector<RangeId>&)> on_quiet = {};
+    ClaimDisk claim = {};  // It is asked for each new segment. May be empty.
   };
 
   // Reads all segments of `dir`, fills `recovery`, and is ready to append. kCorruption only where nothing can
@@ -142,6 +144,8 @@ class SharedLog {
   virtual bool has_room() const = 0;
   // So many bytes still fit where the log is written now. The default knows no bound while there is room.
   virtual uint64_t room_bytes() const { return has_room() ? ~uint64_t{0} : 0; }
+  // The disk is full: spare segments go, and on_quiet names the groups that keep older ones. Call it again and again.
+  virtual void give_back() {}
   // Groups whose entries keep the oldest segment alive although the log has more than `budget_bytes`; flush
   // their tablets.
   virtual std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const = 0;

@@ -43,6 +43,7 @@ class SharedLogImpl final : public SharedLog {
     const uint64_t used = write_at_ + waiting_bytes(), total = segments_.back().file_bytes;
     return used < total ? total - used : 0;
   }
+  void give_back() override;
   std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const override;
   uint64_t live_bytes() const override;
   const SharedLogMetrics& metrics() const override;
@@ -120,6 +121,10 @@ class SharedLogImpl final : public SharedLog {
   uint32_t spares_max_ = options_.recycled_segments_max;  // dead segments that are kept to be used again
   bool watching_ = false;
   uint64_t shortened_in_ = 0;  // segment in which on_quiet was last called
+  struct {
+    Instant at = 0;
+    Duration pause = 0;
+  } ask_again_;  // give_back() calls on_quiet again in the same segment, ever more seldom
   bool background_busy_ = false;
   bool no_space_ = false;
   uint64_t wanted_bytes_ = 0;  // a batch waits for a segment of at least this size; 0 = none waits

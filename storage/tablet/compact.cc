@@ -17,6 +17,7 @@ namespace {
 
 constexpr uint64_t kKeptMax = 16u << 20;  // bytes of blocks that one job brings to the cache: well below a millisecond
 constexpr uint64_t kLongCompactionBytes = 256U << 20;
+constexpr Duration kWaitForRoom = kSecond;
 constexpr uint64_t kFreshMs = 10'000;  // of estimates: rows expire meanwhile
 
 bool contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::ranges::find(ids, id) != ids.end(); }
@@ -119,12 +120,11 @@ void TabletImpl::maybe_compact() {
   if (compacting_ || compaction_timer_ != 0 || frozen_ || corruption_ || dropped_ || store_.failed()) return;
   if (start_full()) return;
   const std::vector<SstableInfo> infos = tables();
-  const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
-  auto plan = choice_.strategy().pick({infos, {}, dead_before_ms(), free ? *free : ~0ull, applied_.time_ms});
-  if (!plan) {
-    reshaped_ = {};
-    plan = sweeper_.pick({infos, {}});
-  }
+  const StoreSpace& space = *store_.space();
+  auto plan = choice_.strategy().pick({infos, {}, dead_before_ms(), space.room_bytes(), applied_.time_ms});
+  if (!plan) reshaped_ = {};
+  if (plan && plan->kind == CompactionPlan::Kind::kMerge && space.disk_is_full()) plan.reset();
+  if (!plan && !space.reclaims()) plan = sweeper_.pick({infos, {}});
   if (plan) start_compaction(std::move(*plan));
 }
 
@@ -148,19 +148,22 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   // It would only fill the disk, and fail then.
   const uint64_t bytes_out =
       plan.swept_to_bytes.value_or(plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in);
-  const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
-  if (free && *free < bytes_out) {
-    return compaction_failed(plan, {ErrorCode::kNoSpace, "a compaction needs " + std::to_string(bytes_out) +
-                                                             " bytes of disk, " + std::to_string(*free) + " are free"});
+  auto claim = store_.space()->claim_for(plan, bytes_out);
+  if (!claim && store_.env().claim && plan.strategy != kFullCompaction) return compaction_failed(plan, std::nullopt);
+  if (!claim) {
+    return compaction_failed(plan, Error{ErrorCode::kNoSpace, "a compaction needs " + std::to_string(bytes_out) +
+                                                                  " bytes of disk, and fewer are free"});
   }
   auto cursor = std::make_unique<CompactionCursor>(version_, plan.inputs);
   const CompactionCursor* const source = cursor.get();  // lives as long as the job
   auto job = std::make_shared<OutputJob>(std::move(output), std::move(cursor));
   const JobKind kind = bytes_out > kLongCompactionBytes ? JobKind::kLongCompaction : JobKind::kCompaction;
   auto step = [job, source, moved = uint64_t{0}, plan = std::move(plan), loop = store_.env().loop,
-               weak = weak_from_this(), life = life_]() mutable -> PacedSlice {
+               claim = std::make_shared<TempBytes>(std::move(*claim)), bytes_out, weak = weak_from_this(),
+               life = life_]() mutable -> PacedSlice {
     if (weak.expired()) return {};
     const bool more = job->step();
+    claim->set(more ? bytes_out - std::min(bytes_out, job->bytes_so_far()) : 0);
     const uint64_t now = std::max(moved, source->bytes_read() + job->bytes_so_far());
     const uint64_t bytes = now - std::exchange(moved, now);
     if (more) return {true, bytes};
@@ -255,12 +258,12 @@ TabletStoreMetrics::Moved& TabletImpl::moved_by(const CompactionPlan& plan) {
 }
 
 // Whatever was picked is picked again later.
-void TabletImpl::compaction_failed(const CompactionPlan& plan, const Error& error) {
+void TabletImpl::compaction_failed(const CompactionPlan& plan, const std::optional<Error>& error) {
   compaction_ended();
-  if (plan.strategy == kFullCompaction) end_full(error);
+  if (error && plan.strategy == kFullCompaction) end_full(*error);
   if (corruption_) return;
-  if (error.code == ErrorCode::kNoSpace) store_.need_space();
-  const Duration delay = compaction_errors_.failed(error, store_.env().clock->wall_ms());
+  if (!error || error->code == ErrorCode::kNoSpace) store_.space()->hurry_deletions();
+  const Duration delay = error ? compaction_errors_.failed(*error, store_.env().clock->wall_ms()) : kWaitForRoom;
   compaction_timer_ = store_.env().loop->run_after(delay, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (!self) return;
@@ -271,6 +274,7 @@ void TabletImpl::compaction_failed(const CompactionPlan& plan, const Error& erro
 
 void TabletImpl::commit_compaction(CompactionPlan plan, Tables output, std::optional<std::string> rest) {
   committing_ = true;
+  if (plan.kind != CompactionPlan::Kind::kMerge) store_.space()->make_room_for_edit();
   // Inputs that a clear has taken meanwhile make the edit unfit, as they should.
   TabletEdit edit = edit_of(life_, *version_, plan, rest);
   for (const uint64_t id : plan.inputs) {

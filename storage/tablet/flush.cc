@@ -44,7 +44,9 @@ void TabletImpl::next_flush() {
 }
 
 void TabletImpl::build(int attempt) {
-  const Sealed& front = sealed_.front();
+  Sealed& front = sealed_.front();
+  front.claim = {};
+  front.claim = claim_owed(store_.env().claim, front.table->empty() ? 0 : front.table->bytes());
   if (front.table->empty()) return wait_durable();
   const auto& shared = store_.shared();
   OutputPlan plan;
@@ -78,6 +80,7 @@ void TabletImpl::built(const std::shared_ptr<FlushJob>& job, int attempt) {
   metrics.bytes_flushed.add(job->bytes_written());
   amplification_.flushed_bytes += job->bytes_written();
   sealed_.front().output = job->take(*version_);
+  sealed_.front().claim.set(0);
   wait_durable();
 }
 
@@ -157,8 +160,9 @@ void TabletImpl::flush_committed(Result<bool> result) {
 // The memtable stays, writes are refused, and the same is tried again in a while.
 void TabletImpl::stall(const Error& error) {
   flushing_ = false;
+  sealed_.front().claim = {};
   const bool no_space = error.code == ErrorCode::kNoSpace;
-  if (no_space) store_.need_space();
+  if (no_space) store_.space()->hurry_deletions();
   if (no_space && store_.env().on_no_space && store_.env().on_no_space()) return next_flush();
   stalled_ = true;
   out_of_space_ = no_space;

@@ -281,6 +281,7 @@ void StoreImpl::run_reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::sh
     });
     return;
   }
+  space_.make_room_for_edit();
   std::vector<ReshapeJob::Parent> from;
   for (const auto& parent : parents) from.push_back({parent->life(), parent->version(), parent->flushed()});
   job->start(std::move(from));

@@ -62,6 +62,7 @@ struct TabletStats {
   std::string corruption;  // what and where
   TabletHealth health;
   TimeWindows windows;
+  uint64_t deletions = 0;  // Of single rows, since the store was opened.
 };
 
 // The memory and the files that a store holds at the moment.

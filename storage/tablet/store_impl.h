@@ -24,6 +24,7 @@
 #include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
+#include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_store.h"
 #include "storage/version/manifest.h"
 #include "storage/version/version.h"
@@ -96,6 +97,7 @@ class StoreImpl final : public TabletStore {
   void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) override;
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
+  StoreSpace* space() override { return &space_; }
   bool has_memory() const override {
     return sealed_bytes_ == 0 || memtable_bytes_ < kMemtableLimit * options_.memtable_budget_bytes;
   }
@@ -145,8 +147,10 @@ class StoreImpl final : public TabletStore {
   void memtable_changed(int64_t delta, int64_t sealed);       // bytes; of those what waits for a flush
   void memtable_flushed(uint64_t bytes);                      // before memtable_changed() tells that they are free
   void out_of_space(int change) { out_of_space_ += change; }  // tablets whose flush has found no space
-  void need_space() { shared_->deleter->hurry(); }
-  void tables_changed() { table_bytes_.reset(); }
+  void tables_changed() {
+    table_bytes_.reset();
+    space_.tables_changed();
+  }
   void fatal(const Error& error);
   // What goes with its last owner goes in the background: unlinking a large file or freeing a memtable takes the loop
   // milliseconds. Call after everything else has let go of it.
@@ -202,6 +206,7 @@ class StoreImpl final : public TabletStore {
   bool failed_ = false;
   std::vector<std::string> leftovers_;
   MissingTables missing_tables_{*this};
+  StoreSpace space_;
   Scrubber scrubber_;
 };
 

@@ -31,7 +31,11 @@ class Sweeper {
     recent_.bytes += bytes;
     if (!armed_) arm();
   }
-  void removed() { ++recent_.deletions; }
+  void removed() {
+    ++recent_.deletions;
+    ++deletions_;
+  }
+  uint64_t deletions() const { return deletions_; }  // Of single rows, since the start.
   void removed_prefix(std::string_view prefix);
   void flushed() { arm(); }
   void passed(uint64_t deleted_rows);  // by a read
@@ -61,6 +65,7 @@ class Sweeper {
   Recent recent_;  // since the last look
   // So many bytes of tables may have become obsolete since the last samples; of them by deleted prefixes.
   uint64_t doubted_ = 0, doubted_by_prefixes_ = 0;
+  uint64_t deletions_ = 0;
   uint64_t passed_ = 0;          // since the last samples
   uint64_t gain_min_ = 0;        // of the rounds that are left
   uint32_t rounds_left_ = 0;     // of samples without a new reason: a sweep leaves tombstones that hide nothing

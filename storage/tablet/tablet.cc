@@ -346,7 +346,9 @@ void TabletImpl::report_corruption(const Error& error) {
 void TabletImpl::condemn(const AppliedPosition& position, const Error& damage) {
   CAIRN_ASSERT_MSG(mutable_->empty() && sealed_.empty(), "a tablet is condemned before anything is applied");
   applied_ = flushed_ = position;
-  report_corruption({ErrorCode::kCorruption, damage.message});
+  if (damage.code != ErrorCode::kNoSpace) return report_corruption({ErrorCode::kCorruption, damage.message});
+  corruption_ = Error{ErrorCode::kCorruption, damage.message};
+  corrupt_since_ms_ = store_.env().clock->wall_ms();
 }
 
 TabletStats TabletImpl::stats() const {
@@ -368,6 +370,7 @@ TabletStats TabletImpl::stats() const {
   stats.windows = choice_.windows();
   stats.compression = compression_;
   stats.compacting = compacting_;
+  stats.deletions = sweeper_.deletions();
   if (!full_.empty()) stats.full_compaction_at = full_.back().target.value;
   stats.amplification = amplification_;
   stats.amplification.total_bytes = stats.sstable_bytes;

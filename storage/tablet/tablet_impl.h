@@ -95,6 +95,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position);
   void set_stored_state(const std::string& state) { state_ = flushed_state_ = state; }  // as the manifest has it
   void report_corruption(const Error& error) override;
+  // A `damage` with the code kNoSpace says that the rows were given up, and that nothing is wrong with the disk.
   void condemn(const AppliedPosition& position, const Error& damage);
   void maybe_compact();
   const std::shared_ptr<const Version>& version() const override { return version_; }
@@ -124,6 +125,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
     uint64_t clear_sequence = 0;
     Tables output;
     std::string state;
+    TempBytes claim = {};  // For its table, until that is written.
   };
   struct PendingImage {
     LogIndex target;
@@ -159,7 +161,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void flush_committed(Result<bool> result);
   void stall(const Error& error);
   void end_stall();
-  void compaction_failed(const CompactionPlan& plan, const Error& error);
+  // Without an error the compaction only waits for room.
+  void compaction_failed(const CompactionPlan& plan, const std::optional<Error>& error);
   void compaction_ended();
   TabletStoreMetrics::Moved& moved_by(const CompactionPlan& plan);
   TabletHealth health() const;

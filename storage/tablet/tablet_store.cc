@@ -82,6 +82,11 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
                metrics_.io_waits.add_owned();
                metrics_.io_wait_ns.add_owned(wait);
              }}),
+      space_(*this, tablets_,
+             [this](RangeId range) {
+               const auto is_for_it = [range](const auto& job) { return job->range() == range; };
+               return reshaping_.contains(range) || std::ranges::any_of(installs_, is_for_it);
+             }),
       scrubber_(*this, options.scrub_bytes_per_second) {
   shared_->tables->set_files_max(options.open_tables_max);
   for (const StrategyKind kind : kStrategyKinds) {
@@ -186,6 +191,7 @@ Result<void> StoreImpl::create_all(std::span<const RangeId> ranges) {
     edit.created = range;
   }
   if (edits.empty()) return {};
+  space_.make_room_for_edit();
   CAIRN_TRY(const bool fits, shared_->manifest->commit(edits));
   if (!fits) return taken(*edits.front().created);  // by an installation that was not reported yet
   for (const TabletEdit& edit : edits) {
@@ -206,6 +212,7 @@ Result<void> StoreImpl::drop_all(std::span<const RangeId> ranges) {
   }
   // An installation may have put another tablet there that this store does not know yet.
   if (const auto edits = shared_->manifest->drops_of(all); !edits.empty()) {
+    space_.make_room_for_edit();
     CAIRN_TRY(const bool fits, shared_->manifest->commit(edits));
     CAIRN_ASSERT_MSG(fits, "nobody else replaces the tablet of a range that is being dropped");
   }
@@ -234,6 +241,7 @@ void StoreImpl::install(RangeId range, const std::string& dir, const std::string
   auto job = std::make_shared<InstallJob>(shared_, range, dir, manifest, position);
   auto callback = std::make_shared<std::move_only_function<void(Result<void>)>>(std::move(done));
   installs_.push_back(job);
+  space_.make_room_for_edit();
   env_.background->submit(JobPriority::kHigh, [job, callback, loop = env_.loop, weak = std::weak_ptr(self_)] {
     if (job->step()) return true;
     loop->post([job, callback, weak] {

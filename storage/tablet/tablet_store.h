@@ -14,6 +14,7 @@
 #include "base/executor.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "storage/io/disk_claim.h"
 #include "storage/io/file_system.h"
 #include "storage/tablet/options.h"
 #include "storage/tablet/scrub_status.h"
@@ -27,6 +28,7 @@ namespace cairn::storage {
 class AsyncReader;
 class CachedReader;
 class PacedDeleter;
+class StoreSpace;
 class Tablet;
 
 // A split or a merge that an entry of a log decides.
@@ -69,6 +71,8 @@ class TabletStore {
     std::function<void(RangeId range, const std::string& path, const Result<void>& rewritten)> on_missing = nullptr;
     // Reads files that bypass the page cache, while that mostly misses. Null: it is never bypassed. Outlives the store.
     AsyncReader* direct_reader = nullptr;
+    // It is asked before files are written. Empty: each compaction looks at the free space by itself.
+    ClaimDisk claim = {};
   };
 
   // `manifest_dir` = DATA/shard-N, `sst_dir` = DATA/sst, `snap_dir` = DATA/snap. Reads the manifest; does not
@@ -139,6 +143,7 @@ class TabletStore {
 
   // False while a flush could not get space: new writes are refused with MISCONF until true again.
   virtual bool has_room() const = 0;
+  virtual StoreSpace* space() { return nullptr; }  // Null: the store takes no part in an account of the disk.
   // False while flushes lag: the memtables take kMemtableLimit times memtable_budget_bytes, and some of them wait to be
   // written. New writes wait until on_flushed finds it true again.
   virtual bool has_memory() const = 0;

@@ -1,25 +1,30 @@
 #!/usr/bin/env python3
 """One node's disk gets full: the others take the writes within two seconds, and it leads again once there is room. With one
-more node down reads go on, and writes are refused with the reason. Disks are small tmpfs in mount namespaces (needs root).
+more node down reads go on, and writes are refused with the reason. Nodes start without a free byte, and take writes
+again once half of the keys are deleted; --full tries that on 128 MiB and 2 GiB, with one node and three. Disks are small tmpfs in
+mount namespaces (needs root).
 """
+import itertools
 import json
 import os
+import random
 import subprocess
 import time
 
-from cluster import Cluster, Runner, expect, http_get, metrics, need_root, wait_for
+from cluster import Cluster, Runner, expect, http_get, info, metrics, need_root, wait_for
 from resp import Error
 
 DISK = 200 << 20
+VALUE = 16000
 
 
 class SmallDisk:
     """A tmpfs that only the processes started with `prefix` see; a process that waits keeps it."""
 
-    def __init__(self, path):
+    def __init__(self, path, size=DISK):
         self.path = path
         need_root("a small disk")
-        self.keeper = subprocess.Popen(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=%d none '%s' && echo mounted && exec cat" % (DISK, path)],
+        self.keeper = subprocess.Popen(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=%d none '%s' && echo mounted && exec cat" % (size, path)],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         expect(self.keeper.stdout.readline().strip() == "mounted", "no tmpfs: this test needs root")
         self.prefix = ["nsenter", "-t", str(self.keeper.pid), "-m"]
@@ -58,9 +63,11 @@ def write_all(client, value, keys=64):
     return client.pipeline([("SET", "k%d" % i, value) for i in range(keys)])
 
 
-def start(workspace):
-    disks = [SmallDisk(workspace.sub("disk%d" % i)) for i in range(3)]
-    cluster = Cluster(workspace.path, settings={"storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 64 << 20})
+def start(workspace, nodes=3, size=DISK, settings=None):
+    disks = [SmallDisk(workspace.sub("disk%d" % i), size) for i in range(nodes)]
+    if settings is None:
+        settings = {"storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 64 << 20}
+    cluster = Cluster(workspace.path, nodes, settings)
     for node, disk in zip(cluster.nodes, disks):
         node.kill()
         with open(node.file) as f:
@@ -141,10 +148,94 @@ def full_disk_and_a_node_down(workspace):
             disk.close()
 
 
+def fill_with_keys(client, most):
+    """Writes values that do not compress until one is refused. Returns the keys that were acknowledged."""
+    keys, value = [], random.Random(1).randbytes(VALUE * 200)
+    for first in range(0, most, 100):
+        numbers = range(first, first + 100)
+        replies = client.pipeline([("SET", "key:%d" % n, value[n * 7919 % (VALUE * 199):n * 7919 % (VALUE * 199) + VALUE]) for n in numbers])
+        keys += ["key:%d" % n for n, reply in zip(numbers, replies) if reply == b"OK"]
+        expect(all(r == b"OK" or r.startswith("MISCONF") for r in replies), "replies: %s" % set(replies))
+        if replies[-1] != b"OK":
+            break
+    return keys
+
+
+def in_batches(client, command, keys):
+    return [reply for at in range(0, len(keys), 500) for reply in client.pipeline([(command, key) for key in keys[at:at + 500]])]
+
+
+def way_out(workspace, nodes, size, foreign):
+    cluster, disks = start(workspace, nodes, size, {"storage.compression": "none"})
+    first = cluster.nodes[0]
+    try:
+        with first.client_connection(60) as client:
+            keys = fill_with_keys(client, size // VALUE // (2 if foreign else 1))
+            share = max(int(info(node.client, "persistence")["disk_tables"]) for node in cluster.nodes) / size
+            if foreign:
+                def refuses():
+                    for disk in disks:
+                        disk.fill()
+                    return isinstance(client("SET", "more:%f" % time.monotonic(), os.urandom(VALUE)), Error)
+                wait_for(refuses, "the disks to be full", 60, 0)
+            else:
+                expect(share >= (0.6 if size < 1 << 30 else 0.75), "the first write is refused with tables of %.2f of the disk" % share)
+            wait_for(lambda: {"disk_full", "disk_low"} & set(names(first)), "status to name the disk")
+        for _ in range(10 if nodes == 1 or size < 1 << 30 else 3):
+            first.kill()
+            disks[0].fill()
+            first.start(prefix=disks[0].prefix)
+            first.wait_ready()
+            with first.client_connection(60) as client:
+                expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after a start")
+        with first.client_connection(60) as client:
+            expect(set(in_batches(client, "DEL", keys[::2])) == {1}, "a deletion has failed")
+            began = time.monotonic()
+            wait_for(lambda: all(r == b"OK" for r in write_all(client, b"1")), "writes to go on", 60, 0.1)
+            resumed = time.monotonic() - began
+            wait_for(lambda: all(said(node)["status"] == "ok" for node in cluster.nodes), "all to be well", 180, 0.2)
+            expect(in_batches(client, "STRLEN", keys[1::2]) == [VALUE] * len(keys[1::2]), "keys are missing in the end")
+        print("  %stables took %.2f of the disk; writes resume %.1f s after the deletions, and all is well after %.1f s" %
+              ("another program fills the disk; " * foreign, share, resumed, time.monotonic() - began))
+    finally:
+        cluster.kill()
+        for disk in disks:
+            disk.close()
+
+
+def never_without_space(workspace, written):
+    """A node that is alone on its disk meets no ENOSPC: neither as a cache, nor when it fills the disk."""
+    cluster, disks = start(workspace, 1, 128 << 20, {})
+    node, trace = cluster.nodes[0], os.path.join(workspace.path, "failed-calls")
+    tracer = subprocess.Popen(["strace", "-f", "-Z", "-o", trace, "-e", "trace=write,pwrite64,pwritev2,writev,fallocate,ftruncate,openat",
+                               "-p", str(node.pid)], stderr=subprocess.PIPE)
+    try:
+        expect(b"attached" in tracer.stderr.readline(), "strace does not attach")
+        with node.client_connection(60) as client:
+            expect(client("CONFIG", "SET", "maxmemory", "10mb", "maxmemory-policy", "allkeys-lru") == b"OK", "CONFIG SET")
+            expect(len(fill_with_keys(client, written // VALUE)) >= written // VALUE, "a cache of 10 MiB has refused a write")
+            expect(client("CONFIG", "SET", "maxmemory", "0") == b"OK", "CONFIG SET")
+            keys = fill_with_keys(client, (128 << 20) // VALUE)
+            in_batches(client, "DEL", keys[::2])
+            wait_for(lambda: client("SET", "probe", 1) == b"OK", "writes to go on", 60, 0.1)
+    finally:
+        cluster.kill()
+        tracer.wait(10)
+        disks[0].close()
+    with open(trace) as lines:
+        failed = [line for line in lines if "ENOSPC" in line]
+    expect(not failed, "%d calls found no space, first %s" % (len(failed), failed[:1]))
+
+
 def main():
     runner = Runner(__doc__)
     for check in (full_disk, full_disk_and_a_node_down):
         runner.check(check.__name__, check)
+    cases = itertools.product((1, 3), (128, 2048), (False, True)) if runner.arguments.full else [(1, 128, True), (3, 128, False)]
+    for nodes, mebibytes, foreign in cases:
+        runner.check("way_out_%d_%d_%s" % (nodes, mebibytes, "foreign" if foreign else "clients"),
+                     lambda workspace: way_out(workspace, nodes, mebibytes << 20, foreign))
+    runner.check("never_without_space", lambda workspace: never_without_space(workspace, runner.rounds(50, 1000) * 10 ** 6))
     runner.finish()
 
 

@@ -28,14 +28,15 @@ function showParts(id, parts, whole = 1) {
 function showDisk(metrics) {
   const kind = (name) => total(metrics, "cairn_disk_bytes", { kind: name }),
     live = total(metrics, "cairn_log_live_bytes");
-  const size = total(metrics, "cairn_disk_size_bytes"),
-    free = total(metrics, "cairn_disk_free_bytes");
+  const size = total(metrics, "cairn_disk_budget_bytes"),
+    free = total(metrics, "cairn_disk_room_bytes");
   [$("t-disk").textContent, $("u-disk").textContent] = bytes(total(metrics, "cairn_disk_bytes"));
   const full = size ? 1 - free / size : 0;
-  $("t-disk-sub").textContent = `${bytes(free).join(" ")} free, the disk is ${Math.round(full * 100)}% full`;
+  $("t-disk-sub").textContent = `${bytes(free).join(" ")} left for writes, the disk is ${Math.round(full * 100)}% full`;
   $("t-disk-sub").className = "sub" + (full > 0.95 ? " bad" : full > 0.85 ? " warn" : "");
   showParts("p-disk", [
     ["Tables", kind("sstables") + kind("unfinished_sstables"), "The data"],
+    ["Held", kind("held"), "Manifests, snapshots, and files that wait to be deleted"],
     ["Log", kind("log"), "Of it " + bytes(live).join(" ") + " are still needed"],
     ["Reserve", kind("reserve"), "Kept back for when the disk is full"],
   ]);

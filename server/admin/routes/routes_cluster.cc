@@ -175,7 +175,8 @@ json facts_json(const NodeFacts& facts) {
           {"memory_bytes", facts.memory_bytes},
           {"disk_bytes", facts.disk_bytes},
           {"disk_free_bytes", facts.disk_free_bytes},
-          {"disk_size_bytes", facts.disk_size_bytes}};
+          {"disk_size_bytes", facts.disk_size_bytes},
+          {"disk_room_bytes", facts.disk ? facts.disk->room_bytes : facts.disk_free_bytes}};
 }
 
 json node_json(const NodeAdmin& node, const MemberStatusHistory& watch, const PeerView& peer) {

@@ -45,9 +45,8 @@ void NodeHealthMonitor::tick(Instant now) {
 
 // The others shall know at once who leads, and where they can hand leadership to.
 bool NodeHealthMonitor::changed() const {
-  return own_.has_room == state_.full.own || own_.log_full == shards_.logs_have_room() ||
-         own_.draining != state_.draining || own_.disk != disk_pace(state_.identity.node) ||
-         own_leaderships_ != leaderships();
+  return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
+         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != leaderships();
 }
 
 // Differs once a range here has another leader or other copies, or a node has come or gone.
@@ -56,6 +55,8 @@ uint64_t NodeHealthMonitor::leaderships() const {
   for (const auto& shard : shards_) sum += shard->status_changes();
   return sum;
 }
+
+bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !shards_.logs_have_room(); }
 
 void NodeHealthMonitor::look_for_room(Instant now) {
   if (!shards_.has_room()) room_at_ = now + kRoomSettles;
@@ -170,7 +171,7 @@ CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, L
 void NodeHealthMonitor::send(Instant now) {
   HealthReport report;
   report.has_room = !state_.full.own;
-  report.log_full = !shards_.logs_have_room();
+  report.log_full = refuses_entries();
   report.draining = state_.draining;
   report.disk = disk_pace(state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
@@ -277,6 +278,12 @@ const NodeHealthMonitor::Peer* NodeHealthMonitor::fresh(NodeId node) const {
 const NodeFacts* NodeHealthMonitor::facts(NodeId node) const {
   const auto found = peers_.find(node);
   return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
+}
+
+std::optional<DiskFacts> NodeHealthMonitor::disk_facts(NodeId node) const {
+  if (node == state_.identity.node) return own_facts_ ? own_facts_->disk : std::nullopt;
+  const NodeFacts* told = facts(node);
+  return told != nullptr ? told->disk : std::nullopt;
 }
 
 std::optional<TlsFacts> NodeHealthMonitor::tls(NodeId node) const {
@@ -388,6 +395,15 @@ void NodeHealthMonitor::refuse_writes() {
       if (!state_.reaches(voter.node)) continue;
       ++reachable;
       with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
+    }
+    // A copy that waits for a snapshot stores nothing either, so the full one would have to.
+    if (with_room < reachable && replica->leads()) {
+      for (const consensus::PeerStatus& peer : replica->core().status().peers) {
+        const NodeId node = peer.member.node;
+        if (peer.voter && (peer.snapshotting || (peer.match.value != 0 && !follows_log(*replica, peer))) &&
+            state_.peer(node).reachable && std::ranges::find(full, node) == full.end())
+          --with_room;
+      }
     }
     const size_t majority = voters.size() / 2 + 1;
     replica->set_copies_full(reachable >= majority && with_room < majority);

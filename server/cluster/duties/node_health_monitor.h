@@ -38,6 +38,7 @@ class NodeHealthMonitor : NodePart {
   std::optional<int64_t> clock_ms(NodeId node) const;
   // What another node has last said of itself, however long ago; null: nothing.
   const NodeFacts* facts(NodeId node) const;
+  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Of this node too.
   // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
   // reported lately.
   uint32_t level(NodeId node) const;
@@ -95,6 +96,7 @@ class NodeHealthMonitor : NodePart {
   uint64_t rest_rounds() const;  // An unchanged report goes to each peer in one of so many rounds.
   bool repeats_itself(Instant now);
   void extend_unchanged_reports(Instant now);
+  bool refuses_entries() const;  // See HealthReport::log_full.
   void look_for_room(Instant now);
   void hand_away(Instant now);
   NodeId relief_for(const Replica& replica, bool must) const;

@@ -150,6 +150,12 @@ PlannerFacts PlannerDriver::facts() const {
   for (const auto& [id, record] : state_.directory.nodes()) {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
+    if (const auto disk = health_.disk_facts(id)) {
+      // In whole percent, so that not every write calls for a new plan.
+      const uint64_t percent = std::max<uint64_t>(disk->scale_bytes / 100, 1);
+      node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
+      node.disk_bytes = disk->scale_bytes;
+    }
     node.on_probation = state_.on_probation(id);
     node.heard = state_.hears(id) || heard_by_peers.contains(id);
     node.level = health_.level(id);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <map>
 
 #include "server/cluster/planner/network_messages.h"
@@ -82,6 +83,7 @@ class Adviser {
       tell_load(keyspace);
     }
     for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) tell_full(keyspace);
+    for (const AdviceFacts::Node& node : facts_.nodes) tell_room(node);
     tell_backups();
     return std::move(out_);
   }
@@ -296,6 +298,19 @@ class Adviser {
          fmt::format("Delete keys, or raise the limit with `cairnd keyspace set {} --max-bytes`. If it is a cache, "
                      "choose a policy that evicts any key, such as `--eviction allkeys-lru`.",
                      keyspace.name));
+  }
+
+  void tell_room(const AdviceFacts::Node& node) {
+    constexpr uint64_t kLowShare = 10;
+    constexpr std::array<std::string_view, 4> kParts{"its tables", "its log", "snapshots and files that readers hold",
+                                                     "other files on its file system"};
+    if (!node.disk || node.disk->room_bytes >= node.disk->scale_bytes / kLowShare) return;
+    const size_t part = std::min<size_t>(static_cast<size_t>(node.disk->largest), kParts.size() - 1);
+    warn("disk_low",
+         fmt::format("the disk of node {} has {} left for writes; the largest part is {}, with {}", node.id.value,
+                     mebibytes_text(node.disk->room_bytes), kParts.at(part), mebibytes_text(node.disk->largest_bytes)),
+         "Delete keys or other files, grow the disk or disk.budget, or add a node. A full disk refuses writes that add "
+         "data.");
   }
 
   void tell_backups() {

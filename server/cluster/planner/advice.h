@@ -1,6 +1,6 @@
 // What an operator should know beyond the health of the copies, and the next step: jobs that are blocked, a recovery
-// that is half done, zones and machines, versions, addresses at which nobody answers, splits that would hurt, full
-// keyspaces, and backups that fail. Pure.
+// that is half done, zones and machines, versions, addresses at which nobody answers, splits that would hurt, disks
+// that fill, full keyspaces, and backups that fail. Pure.
 #pragma once
 
 #include <map>
@@ -12,6 +12,7 @@
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/workload_history.h"
+#include "server/cluster/wire/node_facts.h"
 
 namespace cairn::server {
 
@@ -24,6 +25,7 @@ struct AdviceFacts {
     uint32_t level = 0;        // The highest format version (cluster level) that the node's build can read.
     bool stale_users = false;
     std::string machine = {};
+    std::optional<DiskFacts> disk = {};  // None: it is not known, or the disk is full already.
   };
   struct Range {
     RangeId id;

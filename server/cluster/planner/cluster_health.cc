@@ -316,7 +316,7 @@ class Summary {
       if (!reports(node) || !reachable(node.id)) continue;
       if (!node.report->has_room) {
         blame({node.id}, "disk_full", name_of(node) + " has no disk space left: it takes no writes",
-              "Make room on the file system of its data_dir; it takes its part again by itself.");
+              "Delete keys, or make room on the file system of its data_dir; it takes its part again by itself.");
       }
       if (const auto halted = halted_.find(node.id); halted != halted_.end()) {
         blame({node.id}, "replica_halted",

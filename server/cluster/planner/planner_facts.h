@@ -25,10 +25,11 @@ struct PlannedNode {
   std::vector<NodeId> hears = {};  // The nodes that this one reaches.
   uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
   Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
-  std::optional<std::string> zone = {};  // The zone that the node has reported.
-  std::string machine = {};              // The machine that the node has reported together with its zone.
-  bool on_probation = false;             // See NetworkDiagnosis.
-  bool heard = false;                    // The node runs, even if it is not reachable.
+  std::optional<std::string> zone = {};              // The zone that the node has reported.
+  std::string machine = {};                          // The machine that the node has reported together with its zone.
+  bool on_probation = false;                         // See NetworkDiagnosis.
+  bool heard = false;                                // The node runs, even if it is not reachable.
+  uint64_t room_bytes = UINT64_MAX, disk_bytes = 0;  // See sharding::NodeCondition.
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }

@@ -36,8 +36,8 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
     if (facts.is_dead(id) || record.membership == Membership::kLost) role = NodeRole::kDead;
     // It gets nothing before its zone and machine are known.
     const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.is_located_by(record);
-    nodes.push_back(
-        {id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room, record.machine});
+    nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room,
+                     record.machine, node.room_bytes, node.disk_bytes});
   }
   return nodes;
 }

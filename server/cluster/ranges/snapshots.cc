@@ -39,9 +39,21 @@ using storage::join_path;
 uint64_t Snapshots::new_id() {
   return node_.identity.incarnation.value << 32 | (++ids_given_ * node_.shards + storage_.number());
 }
-bool Snapshots::may_receive(NodeId node) const {
-  return node_.peer(node).reachable && node_.has_room(node, loop_.now());
+
+// A node with a full disk may have room in the place of its stale copy. It is asked once, and again when the range has
+// shrunk.
+bool Snapshots::may_begin(const Outgoing& out) const {
+  constexpr uint64_t kShrunkShare = 16;
+  if (!node_.peer(out.peer).reachable) return false;
+  const auto failure = failures_.find({out.range, out.peer});
+  if (failure == failures_.end()) return true;
+  const Failure& last = failure->second;
+  if (loop_.now() < last.again_at) return false;
+  Replica* replica = ranges_.find(out.range);
+  return node_.has_room(out.peer, loop_.now()) ||
+         (replica != nullptr && replica->tablet().stats().sstable_bytes < last.bytes - last.bytes / kShrunkShare);
 }
+
 bool Snapshots::resumes() const { return node_.level() >= kOrdersLevel; }
 
 // ---- sending ----
@@ -70,9 +82,7 @@ void Snapshots::start_queued() {
   for (const auto& [id, out] : outgoing_) running += out.started && !out.broken ? 1 : 0;
   for (auto& [id, out] : outgoing_) {
     if (running >= kOutgoingMax) return;
-    if (out.started || !may_receive(out.peer)) continue;
-    const auto failure = failures_.find({out.range, out.peer});
-    if (failure != failures_.end() && loop_.now() < failure->second.again_at) continue;
+    if (out.started || !may_begin(out)) continue;
     Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up
     out.started = true;
@@ -230,6 +240,8 @@ void Snapshots::end_outgoing(uint64_t id, const std::string& failure) {
     const Duration pause =
         known.times == 0 ? 0 : std::min(kRetryPauseMax, kSecond << std::min(known.times - 1, kDoublingsMax));
     ++known.times;
+    Replica* replica = ranges_.find(out.range);
+    known.bytes = replica != nullptr ? replica->tablet().stats().sstable_bytes : 0;
     known.again_at = loop_.now() + pause;
     loop_.note(LogLevel::kError, out.range,
                fmt::format("the snapshot for node {} has failed: {}", out.peer.value, failure));
@@ -253,7 +265,11 @@ void Snapshots::asked(NodeId from, const SnapshotRequestFrame& request) {
   Replica* replica = ranges_.find(request.range);
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return;
   const auto* member = replica->core().configuration().find(from);
-  if (member != nullptr && member->replica == request.from) want(*replica, {from, request.from});
+  if (member == nullptr || member->replica != request.from) return;
+  // It may have made room, although its disk still counts as full.
+  if (const auto failure = failures_.find({request.range, from}); failure != failures_.end())
+    failure->second.bytes = UINT64_MAX;
+  want(*replica, {from, request.from});
 }
 
 // ---- frames ----
@@ -332,7 +348,7 @@ void Snapshots::tick(Instant now) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.
       const bool slow = out.reading && now > out.progress + kSecond && resumes();
-      if ((!out.broken && !slow) || now < out.ask_at || !may_receive(out.peer)) continue;
+      if ((!out.broken && !slow) || now < out.ask_at || !node_.peer(out.peer).reachable) continue;
       out.ask_at = now + kResumePause;
       sender_.send_bulk(out.peer, SnapshotResumeFrame{id}.encode());
     } else if (!wanted) {

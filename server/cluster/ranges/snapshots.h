@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/metrics.h"
+#include "base/temp_bytes.h"
 #include "consensus/replicated_log.h"
 #include "server/cluster/state/shard_part.h"
 #include "server/cluster/wire/snapshot_frames.h"
@@ -22,6 +23,7 @@ namespace cairn::server {
 class RangeObserver;
 class Ranges;
 class Replica;
+class ShardHost;
 class ShardStorage;
 
 struct SnapshotMetrics {
@@ -54,8 +56,8 @@ std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t sna
 // Thread safety: on the range loop; file reads and writes run in the background.
 class Snapshots : ShardPart {
  public:
-  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeObserver& events)
-      : ShardPart(part), storage_(storage), ranges_(ranges), events_(events) {}
+  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeObserver& events, ShardHost& host)
+      : ShardPart(part), storage_(storage), ranges_(ranges), events_(events), host_(host) {}
 
   // Leader: `need` came out of the core.
   void want(Replica& replica, const consensus::NeedSnapshot& need);
@@ -93,6 +95,7 @@ class Snapshots : ShardPart {
   struct Failure {
     uint32_t times = 0;  // in a row
     Instant again_at = 0;
+    uint64_t bytes = 0;  // The size of the tablet at the last failure.
   };
   struct Incoming {
     uint64_t transfer = 0;
@@ -101,6 +104,7 @@ class Snapshots : ShardPart {
     SnapshotBeginFrame begin;
     std::string dir;
     uint64_t received = 0, expected = 0;
+    TempBytes claim;                 // For what is not written yet.
     uint64_t confirmed = 0;          // of them, to the sender
     std::deque<SharedBytes> chunks;  // to be written, in order
     bool broken = false;
@@ -115,9 +119,8 @@ class Snapshots : ShardPart {
 
   // No other shard, and no other life of the node, gives this id.
   uint64_t new_id();
-  // False: the node is not there, or has no room. A snapshot for it waits.
-  bool may_receive(NodeId node) const;
-  bool resumes() const;  // every node can
+  bool may_begin(const Outgoing& out) const;  // False: it waits for its receiver.
+  bool resumes() const;                       // every node can
   void asked(NodeId from, const SnapshotRequestFrame& request);
   void start_queued();
   void send_more(uint64_t id);
@@ -133,6 +136,7 @@ class Snapshots : ShardPart {
   Duration patience(const Outgoing& out) const;
   void let_logs_go(Instant now);
   void begin_incoming(NodeId from, SnapshotBeginFrame begin);
+  void refuse_for_room(Incoming& incoming);
   void write_more(uint64_t key);
   void write_failed(uint64_t key, const Error& error);
   void received_all(uint64_t key);
@@ -151,6 +155,7 @@ class Snapshots : ShardPart {
   ShardStorage& storage_;
   Ranges& ranges_;
   RangeObserver& events_;
+  ShardHost& host_;
   uint64_t ids_given_ = 0;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
   std::map<uint64_t, Incoming> incoming_;  // by snapshot id

@@ -9,9 +9,11 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_host.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/snapshot_check.h"
+#include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -166,6 +168,12 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
     return reply(incoming, SnapshotReplyFrame::Status::kFailed);
   }
   for (const auto& file : incoming.begin.files) incoming.expected += file.bytes;
+  // The system range is small, and a node that lacks it is of no use.
+  const storage::DiskUse use =
+      incoming.begin.range == kSystemRange ? storage::DiskUse::kFreeing : storage::DiskUse::kIncoming;
+  auto claim = host_.claim_disk(incoming.expected, use);
+  if (!claim) return refuse_for_room(incoming);
+  incoming.claim = std::move(*claim);
   incoming.files = std::make_shared<std::vector<std::unique_ptr<storage::File>>>();
   const auto prepare = [&]() -> Result<void> {
     CAIRN_TRY_VOID(storage_.env().fs->create_dirs(incoming.dir));
@@ -181,6 +189,28 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   incoming_.emplace(key, std::move(incoming));
   if (!prepared) return write_failed(key, prepared.error());
   write_more(key);
+}
+
+// A copy that needs a snapshot lacks entries that were committed without it. So a majority has all that it has, and it
+// may make way for the snapshot. Its log stays, with its votes. Like a damaged replica it then asks for the next
+// snapshot.
+void Snapshots::refuse_for_room(Incoming& incoming) {
+  const RangeId range = incoming.begin.range;
+  Replica& replica = *ranges_.find(range);
+  const auto& voters = replica.core().configuration().voters;
+  const auto is_there = [&](const consensus::Member& voter) { return node_.peer(voter.node).reachable; };
+  const uint64_t own_bytes = replica.tablet().stats().sstable_bytes;
+  std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
+                                 incoming.from.value, incoming.expected);
+  if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_there) > std::ssize(voters) &&
+      host_.would_fit(incoming.expected, own_bytes) &&
+      storage_.store().space()->give_up(range,
+                                        "this stale copy was given up, so that a snapshot has room on the full disk")) {
+    replica.step(consensus::Damaged{});
+    text += ", so the stale copy makes way for the next one";
+  }
+  loop_.note(LogLevel::kWarn, range, text);
+  reply(incoming, SnapshotReplyFrame::Status::kFailed);
 }
 
 void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
@@ -226,7 +256,7 @@ void Snapshots::write_more(uint64_t key) {
   }
   auto job = std::make_shared<ReceiveJob>(*storage_.env().fs, incoming.dir, std::exchange(incoming.chunks, {}),
                                           incoming.files, std::move(last), incoming.steps);
-  auto then = loop_.unless_stopped([this, key, job] {
+  auto then = loop_.unless_stopped([this, key, job, written = incoming.received] {
     const auto found = incoming_.find(key);
     if (found == incoming_.end()) return;
     found->second.writing = false;
@@ -234,6 +264,7 @@ void Snapshots::write_more(uint64_t key) {
     if (!job->result()) return write_failed(key, job->result().error());
     if (job->last()) return received_all(key);
     found->second.confirmed = found->second.received;
+    found->second.claim.set(found->second.expected - std::min(found->second.expected, written));
     found->second.told_at = found->second.progress;
     reply(found->second, SnapshotReplyFrame::Status::kContinue);
     write_more(key);
@@ -260,6 +291,7 @@ void Snapshots::received_all(uint64_t key) {
   if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install(begin.position))
     return end_incoming(key, why_refused(begin));
   incoming.installing = true;
+  incoming.claim.set(0);
   replica->applier().begin_install();
   storage::SnapshotMarkRecord mark;
   mark.start = {begin.position.index, begin.position.term, begin.configuration};

@@ -82,6 +82,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void event(Replica& replica, const consensus::Event& event) override;
   void replica_failed(Replica& replica, const Error& error) override;
   bool has_room() const override { return admission_.has_room(); }
+  DeletionRoom deletion_room() const override { return admission_.deletion_room(); }
   bool has_memory_for_large() const override { return admission_.has_memory_for_large(); }
   bool has_memory() const override { return admission_.has_memory(); }
   bool admits_writes(Replica& replica) override;

@@ -67,12 +67,9 @@ void Shard::tick(Instant now) {
   reports_.tick();
   convergent_.tick(now);
   messaging_.tick(now);
-  purge_.tick(log().pinning_groups(node_.options.log_budget_bytes));
-  if (!log().has_room()) {
-    host_.use_reserve();
-    log().flush();  // looks for space again
-  }
-  host_.check_reserve();
+  // Once the room for deletions is used up, the log keeps nothing for followers that lag.
+  purge_.tick(log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
+  if (!log().has_room()) log().flush();  // looks for space again
   admission_.resume();
   driver_.expire_keys();
   size_limits().tick();

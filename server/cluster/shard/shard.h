@@ -115,10 +115,10 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   TimedLogWriter disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
   CutImages cut_images_{part_, ranges_, convergent_};
-  WriteAdmission admission_{part_, storage_, ranges_, host_};
+  WriteAdmission admission_{part_, storage_, ranges_};
   ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,
                         convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_,   shared_rows_};
-  Snapshots snapshots_{part_, storage_, ranges_, *this};
+  Snapshots snapshots_{part_, storage_, ranges_, *this, host_};
   ConvergentRanges convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
   SplitsAndMerges reshapes_{part_, storage_, ranges_, driver_};

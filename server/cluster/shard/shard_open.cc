@@ -29,7 +29,8 @@ Result<void> Shard::open() {
     if (!loop_.stopped()) driver_.on_log_durable(position);
   };
   log_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
-  log_env.make_room = [this] { return host_.use_reserve(); };
+  log_env.make_room = [this] { return host_.make_room(); };
+  log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return host_.claim_disk(bytes, use); };
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { purge_.flush_in_turn(ranges); };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.adopt(std::move(recovered));
@@ -55,7 +56,8 @@ Result<void> Shard::open() {
   store_env.direct_reader = env_.direct_reader;
   store_env.cached_reader = env_.cached_reader;
   store_env.wait_log_durable = [this](RangeId, LogIndex, Task task) { storage_.when_log_durable(std::move(task)); };
-  store_env.on_no_space = [this] { return host_.use_reserve(); };
+  store_env.on_no_space = log_env.make_room;
+  store_env.claim = log_env.claim;
   store_env.on_flushed = [this](RangeId range) {
     if (loop_.stopped()) return;
     if (Replica* replica = ranges_.find(range)) {

@@ -12,7 +12,15 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kRoomForVotes = 128U << 10;
+constexpr uint64_t kLogBlockBytes = 4U << 10;  // The least that a write takes of the log.
+constexpr Duration kTrickleBurst = 250 * kMillisecond;
+constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks no more is not behind.
+constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
 }  // namespace
+
+bool follows_log(const Replica& leader, const consensus::PeerStatus& peer) {
+  return !peer.snapshotting && peer.match.next() >= leader.core().first_index();
+}
 
 bool WriteAdmission::has_memory() const { return storage_.store().has_memory(); }
 
@@ -34,8 +42,10 @@ bool WriteAdmission::has_memory_for_large() const {
 }
 
 bool WriteAdmission::has_room() const {
-  return storage_.log().has_room() && storage_.store().has_room() && host_.holds_reserve();
+  return storage_.log().has_room() && storage_.store().has_room() && !node_.full.account;
 }
+
+DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions; }
 
 void WriteAdmission::resume() {
   if (!has_memory() && has_room()) return;
@@ -78,30 +88,59 @@ void WriteAdmission::wrote(Replica& replica, size_t bytes) {
   if (const double delay = follower_write_delay(replica); delay > 0) replica.pacer().wrote(bytes, delay, loop_.now());
 }
 
-// More than a majority can be reached: it may do without one of them.
+// More than a majority can be reached and has room, so it may do without this node.
 bool WriteAdmission::others_suffice(const Replica& replica) const {
   const auto& voters = replica.core().configuration().voters;
-  const auto reached = [&](const consensus::Member& voter) { return node_.reaches(voter.node); };
-  return static_cast<size_t>(std::ranges::count_if(voters, reached)) > voters.size() / 2 + 1;
+  const auto serves = [&](const consensus::Member& voter) {
+    return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now());
+  };
+  return static_cast<size_t>(std::ranges::count_if(voters, serves)) > voters.size() / 2;
 }
 
+// Only the leader knows which followers keep up. Where it needs a full one, it takes those that lack least.
 bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Message& message) const {
   if (!node_.full.any_log || range == kSystemRange) return false;
+  const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
   const auto* append = std::get_if<consensus::AppendRequest>(&message);
-  if (append == nullptr || append->entries.empty() || !FullDisks::holds(node_.full.logs, to, loop_.now())) return false;
   const Replica* replica = ranges_.find(range);
-  return replica != nullptr && others_suffice(*replica);
+  if (append == nullptr || append->entries.empty() || !is_full(to) || replica == nullptr) return false;
+  const consensus::Status status = replica->core().status();
+  uint64_t own_match = 0;
+  for (const consensus::PeerStatus& peer : status.peers)
+    own_match = peer.member.node == to ? peer.match.value : own_match;
+  const auto stands_in = [&](const consensus::PeerStatus& peer) {
+    const NodeId node = peer.member.node;
+    return peer.voter && node != to && node_.peer(node).reachable && follows_log(*replica, peer) &&
+           (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
+  };
+  const auto copies = static_cast<size_t>(std::ranges::count_if(status.peers, stands_in)) + 1;
+  return copies > replica->core().configuration().voters.size() / 2;
 }
 
-// A quarter of a segment is left then. It is kept for what no majority can do without, and the last of it for votes.
-bool WriteAdmission::takes(const Replica& replica, const consensus::AppendRequest& append) const {
+// A full log has a quarter of a segment left. It is kept for what no majority can do without, and the last of it for
+// votes.
+bool WriteAdmission::takes(const Replica& replica, const consensus::AppendRequest& append) {
   if (!has_memory()) return false;
   const storage::SharedLog& log = storage_.log();
-  if (log.has_room()) return true;
-  if (others_suffice(replica)) return false;
-  uint64_t bytes = kRoomForVotes;
+  const bool log_has_room = log.has_room();
+  if (log_has_room && (!node_.full.account || replica.range() == kSystemRange)) return true;
+  // Leaders that have heard of the full disk send only what they need.
+  const bool is_news = loop_.now() < node_.full.account_since + kFullDiskHeardAfter;
+  if ((!log_has_room || is_news) && others_suffice(replica)) return false;
+  uint64_t bytes = 0;
   for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
-  return bytes <= log.room_bytes();
+  if (!log_has_room && kRoomForVotes + bytes > log.room_bytes()) return false;
+  return node_.full.deletions == DeletionRoom::kLeft || trickles(bytes);
+}
+
+// A follower whose room for deletions is used up takes one segment a second. Its flushes and compactions keep up with
+// that, and its leader still commits.
+bool WriteAdmission::trickles(uint64_t bytes) {
+  const Instant now = loop_.now();
+  if (trickled_until_ > now + kTrickleBurst) return false;
+  const Duration cost = std::max(bytes, kLogBlockBytes) * kSecond / node_.options.log.first_segment_bytes;
+  trickled_until_ = std::max(trickled_until_, now) + std::min(cost, kSecond);
+  return true;
 }
 
 }  // namespace cairn::server

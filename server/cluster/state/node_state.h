@@ -18,12 +18,16 @@
 #include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/state/node_options.h"
 #include "server/cluster/wire/node_links.h"
+#include "server/commands/rows/no_room.h"
 
 namespace cairn::server {
 
-// Which disks and logs are full. NodeHealthMonitor writes it. A peer's disk or log counts as full until the instant in
-// its map.
+// Which disks and logs are full. DiskKeeper writes the first three fields, and NodeHealthMonitor the others. A peer's
+// disk or log counts as full until the instant in its map.
 struct FullDisks {
+  bool account = false;  // See storage::DiskAccount::full().
+  Instant account_since = 0;
+  DeletionRoom deletions = DeletionRoom::kLeft;
   bool own = false;      // This node's disk is full, or was a moment ago.
   bool any_log = false;  // Some peer's last report, however old, says that its log is full.
   std::map<NodeId, Instant> disks, logs;

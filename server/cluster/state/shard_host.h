@@ -8,6 +8,7 @@
 #include "server/call/command_sink.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/transport.h"
+#include "storage/io/disk_claim.h"
 
 namespace cairn::server {
 
@@ -24,10 +25,10 @@ class ShardHost {
 
   virtual uint64_t new_session_id() = 0;  // The id is unique among all shards.
 
-  // The shards share a disk, and the space that is kept back on it.
-  virtual bool holds_reserve() const = 0;
-  virtual bool use_reserve() = 0;  // Frees the reserve. True: the disk was full, and there is space now.
-  virtual void check_reserve() = 0;
+  // The shards share a disk. DiskKeeper says what these three do.
+  virtual std::optional<TempBytes> claim_disk(uint64_t bytes, storage::DiskUse use) = 0;
+  virtual bool make_room() = 0;
+  virtual bool would_fit(uint64_t bytes, uint64_t freed) const = 0;
 
   // Takes in the heartbeat reports about peers that were not urgent enough to wake the event loop.
   virtual void hear_links() = 0;

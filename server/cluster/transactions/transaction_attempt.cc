@@ -353,7 +353,8 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
           .encode();
   const std::vector<std::string> words = step_words();
   const std::vector<std::string_view> views(words.begin(), words.end());
-  sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
+  const bool takes_room = plan_.takes_room || evaluation().cache.took_room;
+  sender_.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
                std::move(done));
 }
 

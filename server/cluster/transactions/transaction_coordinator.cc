@@ -287,7 +287,7 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(const Group& group) {
     writes = writes || !member.only_reads;
     plan.watches = plan.watches || member.watches;
     plan.without_text = plan.without_text && needs_no_text(spec);
-    plan.takes_room = plan.takes_room || (spec.flags & kDenyOom) != 0;
+    plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
     plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
   }
   // A time that is far ahead has come from a wrong clock, and is not passed on.

@@ -59,6 +59,7 @@ class TransactionEvaluator final : private ReplicaView {
   const indexing::Catalog* indexes() const { return catalog; }
   Effects part_max() const;                      // The most that the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // TransactionReadCache::Key::share is an index into the parts.
+  using ReplicaView::cache;
   void note_changed_watch() { watch_changed_ = true; }
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().

@@ -125,7 +125,13 @@ void put_facts(std::string& out, const NodeFacts& facts) {
   if (!has_users && !facts.load) return;
   put_varint(out, facts.users.version);
   put_u8(out, has_users && facts.users.stale ? 1 : 0);
-  if (facts.load) put_load(out, *facts.load);
+  if (!facts.load) return;
+  put_load(out, *facts.load);
+  if (!facts.disk) return;
+  put_varint(out, facts.disk->room_bytes);
+  put_varint(out, facts.disk->scale_bytes);
+  put_u8(out, static_cast<uint8_t>(facts.disk->largest));
+  put_varint(out, facts.disk->largest_bytes);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -139,6 +145,8 @@ NodeFacts get_facts(Decoder& in) {
   if (in.ok() && !in.at_end()) facts.transactions = get_transactions(in);
   if (in.ok() && !in.at_end()) facts.users = {in.varint(), in.u8() != 0};
   if (in.ok() && !in.at_end()) facts.load = get_load(in);
+  if (in.ok() && !in.at_end())
+    facts.disk = {in.varint(), in.varint(), static_cast<DiskFacts::Part>(in.u8()), in.varint()};
   return facts;
 }
 

@@ -58,7 +58,7 @@ struct HealthReport {
   };
 
   bool has_room = true;
-  bool log_full = false;  // The sender's log is full, so it takes only entries that no majority can commit without it.
+  bool log_full = false;  // The sender's disk is full, so it takes only entries that no majority can commit without it.
   bool draining = false;
   DiskPace disk = DiskPace::kFine;
   TlsFacts tls;

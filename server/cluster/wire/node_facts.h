@@ -47,6 +47,17 @@ struct LoadFacts {
   friend bool operator==(const LoadFacts&, const LoadFacts&) = default;
 };
 
+// How much room a node has for writes that add data. See DiskKeeper.
+struct DiskFacts {
+  // The numbers are sent, and must not change.
+  enum class Part : uint8_t { kTables, kLog, kHeldFiles, kOtherPrograms };
+  uint64_t room_bytes = 0;
+  uint64_t scale_bytes = 0;  // Shares of the disk refer to this: its size, or less where the node has little data.
+  Part largest = Part::kTables;
+  uint64_t largest_bytes = 0;
+  friend bool operator==(const DiskFacts&, const DiskFacts&) = default;
+};
+
 struct NodeFacts {
   std::string version;
   uint64_t uptime_s = 0;
@@ -59,6 +70,7 @@ struct NodeFacts {
   std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
   std::optional<LoadFacts> load = {};  // None: the node runs an earlier version.
+  std::optional<DiskFacts> disk = {};  // Likewise. It is sent only together with `load`.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/commands/rows/no_room.h"
+
 namespace cairn::server {
 
 // The numbers are stored, and must not change.
@@ -61,6 +63,10 @@ struct CacheState {
   EvictionPolicy policy = EvictionPolicy::kNoEviction;
   bool limited = false;
   bool full = false;  // The keyspace is above its limit, and none of its keys can be evicted.
+  // These three concern the disk. They are current only for scripts and for EXEC.
+  NoRoom no_room = NoRoom::kNone;
+  bool may_finish = false;  // A script that has begun with a deletion may add data all the same.
+  bool took_room = false;   // The evaluation has run a command that adds data.
 };
 
 // How a key has been used, as the leader of its range has seen it.

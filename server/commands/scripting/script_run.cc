@@ -76,6 +76,7 @@ class ScriptRun final : private lua::Host {
       calls_.note(command, false, std::string_view(text).substr(start));
       return true;
     }
+    if ((command.flags() & kDenyOom) != 0 && !take_room()) return false;
     if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
     const bool reads_unnamed = lists_keys(*spec) || !pattern_heads(*spec, argv).empty();
     if (reads_unnamed && ctx_.rows.has_all_keys && has(ScriptCall::kMayLeave) && !ctx_.rows.use_all_keys())
@@ -164,6 +165,8 @@ class ScriptRun final : private lua::Host {
     const uint64_t refused_if_full = call_.program.text.starts_with("#!") ? kWrite : kDenyOom;
     if (ctx_.rows.cache.full && (flags & refused_if_full) != 0 && !call_.allows_oom && !has_called_write_)
       return std::string(kOutOfMemory);
+    if ((flags & kDenyOom) != 0 && !has_called_write_ && !call_.allows_oom && ctx_.rows.cache.no_room != NoRoom::kNone)
+      return std::string(error_for(ctx_.rows.cache.no_room));
     has_called_write_ = has_called_write_ || (flags & kWrite) != 0;
     return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
   }
@@ -218,6 +221,13 @@ class ScriptRun final : private lua::Host {
     return refuse(
         "ERR Script attempted to access keys that do not hash to the same slot: give them one {tag}; nothing was "
         "changed");
+  }
+
+  // The script may have written already, so a refusal takes back all of it.
+  bool take_room() {
+    CacheState& state = ctx_.rows.cache;
+    state.took_room = true;
+    return state.no_room == NoRoom::kNone || state.may_finish || refuse(error_for(state.no_room));
   }
 
   bool leave() {

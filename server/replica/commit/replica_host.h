@@ -12,6 +12,7 @@
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
+#include "server/commands/rows/no_room.h"
 #include "server/replica/commit/lock_contention_stats.h"
 
 namespace cairn::storage {
@@ -101,6 +102,7 @@ class ReplicaHost {
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;
   virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
+  virtual DeletionRoom deletion_room() const = 0;
   // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memory().
   virtual bool has_memory_for_large() const = 0;
   virtual bool has_memory() const = 0;  // False: flushes lag, and new writes wait for Replica::resume_held().

@@ -233,7 +233,7 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
     CHECK(names.insert(name).second);
     const std::string value = key.range.ends_with("HOST:PORT") ? "127.0.0.1:9"
                               : key.name == "backup.stores"    ? "main=/backups"
-                              : key.name == "memory.budget"    ? "1GiB"
+                              : key.name.ends_with(".budget")  ? "1GiB"
                               : key.kind == KeyKind::kBool     ? "true"
                               : key.kind == KeyKind::kBytes    ? "32MiB"
                               : key.kind == KeyKind::kDuration ? (key.low > kMillisecond ? "1s" : "1ms")

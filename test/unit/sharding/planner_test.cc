@@ -318,3 +318,39 @@ TEST_CASE("a plan that stops searching for destinations leaves the other repairs
   const std::vector<uint64_t> copies = c.weights();
   for (size_t i = 0; i < 30; ++i) CHECK(copies[i] == Approx(i % 3 == 0 ? 0 : 450).margin(5));
 }
+
+TEST_CASE("a node that is short of room gives ranges away, and gets none back") {
+  const Rebalancing policy = GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional);
+  ModelCluster c(policy, 5, 100);
+  c.options.reshapes_max = 0;
+  REQUIRE(c.settle());
+  const auto bytes_on = [&](NodeId node) {
+    uint64_t bytes = 0;
+    for (const RangeCondition& range : c.facts.ranges) bytes += std::ranges::count(range.replicas, node) * range.bytes;
+    return bytes;
+  };
+  for (NodeCondition& node : c.facts.nodes)
+    node.disk_bytes = bytes_on(node.id) * (node.id.value == 1 ? 101 : 200) / 100;
+  for (int plans = 0;; ++plans) {
+    REQUIRE(plans < 100);
+    for (NodeCondition& node : c.facts.nodes) node.room_bytes = node.disk_bytes - bytes_on(node.id);
+    const std::vector<Order> orders = plan(c.facts, c.options);
+    if (orders.empty()) break;
+    c.carry_out(orders);
+  }
+  CHECK(c.facts.nodes[0].room_bytes >= c.facts.nodes[0].disk_bytes / 100 * 10);
+  CHECK(c.facts.nodes[0].room_bytes < c.facts.nodes[0].disk_bytes / 100 * 20);
+}
+
+TEST_CASE("a node with little room gets a copy that is missing, and none for the balance") {
+  ModelCluster c(Rebalancing::kDynamic, 3, 30);
+  c.options.reshapes_max = 0;
+  c.add_node();
+  c.facts.nodes.back().disk_bytes = 100 * c.options.split_bytes;
+  c.facts.nodes.back().room_bytes = 12 * c.options.split_bytes;
+  REQUIRE(c.settle());
+  CHECK(c.moves == 0);
+  c.facts.nodes[0].role = NodeCondition::Role::kDead;
+  const std::vector<Order> orders = plan(c.facts, c.options);
+  CHECK(std::ranges::count(orders, Order::Kind::kMove, &Order::kind) == c.options.moves_per_node);
+}

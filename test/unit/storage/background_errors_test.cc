@@ -1,7 +1,6 @@
 // Flushes and compactions that fail: how a tablet shows it, when they are tried again, what a full disk leaves.
 #include <catch2/catch.hpp>
 
-#include "storage/io/disk_reserve.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage {
@@ -178,79 +177,6 @@ TEST_CASE("a damaged tablet says since when and why") {
   CHECK(health.condition == TabletCondition::kFailed);
   CHECK(health.since_ms == f.machine.clock.wall_ms());
   CHECK(!f.tablet()->writable());
-}
-
-TEST_CASE("a full disk is left with the help of the reserve, which is taken back when there is room for it twice") {
-  MemoryFileSystem fs;
-  REQUIRE(fs.create_dirs("/data"));
-  constexpr uint64_t kReserve = 1 << 20, kStart = 16 << 20;
-  fs.set_capacity(200 << 20);
-  DiskReserve reserve(fs, "/data/RESERVE", kReserve);
-  REQUIRE(reserve.start());
-  CHECK(reserve.held());
-  CHECK(reserve.bytes() == kReserve);
-  CHECK(fs.used_bytes() == kReserve);
-  fs.set_capacity(kReserve);
-  CHECK(reserve.release());
-  CHECK(!reserve.held());
-  CHECK(reserve.bytes() == 0);
-  CHECK(fs.used_bytes() == 0);
-  CHECK(!reserve.release());
-  fs.set_capacity(kStart + 2 * kReserve - 1);
-  reserve.check();
-  CHECK(!reserve.held());
-  fs.set_capacity(kStart + 2 * kReserve);
-  reserve.check();
-  CHECK(reserve.held());
-  CHECK(fs.used_bytes() == kReserve);
-}
-
-TEST_CASE("the reserve is as large as the data need, up to a hundredth of what is free") {
-  MemoryFileSystem fs;
-  REQUIRE(fs.create_dirs("/data"));
-  constexpr uint64_t kMiB = 1 << 20, kMost = 256 * kMiB;
-  fs.set_capacity(100'000 * kMiB);
-  DiskReserve reserve(fs, "/data/RESERVE", kMost);
-  REQUIRE(reserve.start(0));
-  Instant now = 0;
-  const auto suits = [&](uint64_t data_bytes) {
-    reserve.suit(now += kSecond, [&] { return data_bytes; });
-    CHECK(fs.used_bytes() == reserve.bytes());
-    return reserve.bytes() / kMiB;
-  };
-  CHECK(suits(0) == 8);
-  CHECK(suits(20 * kMiB) == 32);
-  CHECK(suits(10'000 * kMiB) == 256);
-  CHECK(suits(100 * kMiB) == 256);  // for small changes it stays
-  CHECK(suits(10 * kMiB) == 16);
-  fs.set_capacity(7000 * kMiB);
-  CHECK(suits(10'000 * kMiB) == 64);
-  DiskReserve next(fs, "/data/RESERVE", kMost);
-  REQUIRE(next.start(0));
-  CHECK(next.bytes() == 64 * kMiB);
-  next.release();
-  next.suit(now += kSecond, [] { return kMost; });
-  CHECK(fs.used_bytes() == 0);
-}
-
-TEST_CASE("the reserve of a life before is taken over, and given up at once where nothing else is free") {
-  MemoryFileSystem fs;
-  REQUIRE(fs.create_dirs("/data"));
-  const auto start = [&](uint64_t bytes) {
-    DiskReserve reserve(fs, "/data/RESERVE", bytes);
-    REQUIRE(reserve.start());
-    return std::pair(reserve.held(), reserve.bytes());
-  };
-  fs.set_capacity(100 << 20);
-  CHECK(start(~0ull) == std::pair(true, uint64_t{1 << 20}));  // a hundredth
-  CHECK(start(~0ull) == std::pair(true, uint64_t{1 << 20}));
-  CHECK(start(512 << 10) == std::pair(true, uint64_t{512 << 10}));
-  fs.set_capacity(fs.used_bytes() + 1000);
-  CHECK(start(512 << 10) == std::pair(false, uint64_t{0}));
-  CHECK(fs.used_bytes() == 0);
-  fs.set_capacity(100 << 20);
-  CHECK(start(0) == std::pair(true, uint64_t{0}));
-  CHECK(fs.exists("/data/RESERVE") == Result<bool>(false));
 }
 
 TEST_CASE("a flush that finds no space tries again at once when some was made, and otherwise until there is some") {

@@ -1,0 +1,33 @@
+// Why a range stores no more data, and what may still be done then (docs/operating/repairing.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+namespace cairn::server {
+
+enum class NoRoom : uint8_t { kNone, kOwnDisk, kOtherDisks, kUnwritable };
+
+// Empty for NoRoom::kNone.
+constexpr std::string_view error_for(NoRoom cause) {
+  switch (cause) {
+    case NoRoom::kNone: break;
+    case NoRoom::kOwnDisk:
+      return "MISCONF the disk of the node that leads this range is full: writes are refused until there is space";
+    case NoRoom::kOtherDisks:
+      return "MISCONF the disks of other nodes with copies of this range are full: writes are refused until there is "
+             "space";
+    case NoRoom::kUnwritable:
+      return "MISCONF rows of this range cannot be written to disk: writes are refused until they can";
+  }
+  return {};
+}
+
+// A full disk keeps room for one round of deletions.
+enum class DeletionRoom : uint8_t {
+  kLeft,
+  kComing,  // It is used up, and a compaction or a shorter log frees more. Deletions wait for that.
+  kSpent,   // It is used up, and nothing can be freed yet. Deletions go on, since only they can change that.
+};
+
+}  // namespace cairn::server

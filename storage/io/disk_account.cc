@@ -1,0 +1,69 @@
+#include "storage/io/disk_account.h"
+
+#include <algorithm>
+#include <bit>
+
+namespace cairn::storage {
+namespace {
+constexpr uint64_t kCountedMax = uint64_t{1} << 60;  // Sums of a few such numbers fit an int64_t.
+constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
+// Tables from a time before the budget may be very large beside it. They must not make a half-empty disk full.
+constexpr uint64_t kMergeShare = 6;
+constexpr uint64_t kReserveSteps = 8;  // Between two powers of two.
+
+int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
+uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>(bytes, 0)); }
+}  // namespace
+
+void DiskAccount::update(const Facts& facts) {
+  facts_ = facts;
+  facts_.free = std::min(facts.free, kCountedMax);
+  facts_.debts.merge = std::min(facts.debts.merge, size() / kMergeShare);
+  room_ = available() - counted(owed()) - counted(facts_.claimed);
+  full_ = room_ < (full_ ? counted(std::min(size() / kResumeShare, kResumeRoomMax)) : 0);
+}
+
+uint64_t DiskAccount::size() const {
+  const uint64_t volume = std::max(limits_.volume, facts_.free + facts_.reserve + facts_.used);  // It may have grown.
+  return limits_.budget != 0 ? std::min(limits_.budget, volume) : volume;
+}
+
+int64_t DiskAccount::available() const {
+  const int64_t on_disk = counted(facts_.free + facts_.reserve);
+  return limits_.budget != 0 ? std::min(on_disk, counted(limits_.budget) - counted(facts_.used)) : on_disk;
+}
+
+int64_t DiskAccount::unclaimed() const { return available() - counted(facts_.claimed + facts_.drawn + limits_.slack); }
+
+uint64_t DiskAccount::owed() const {
+  const Debts& debts = facts_.debts;
+  return debts.start + debts.writes + debts.deletions + debts.merge + limits_.slack;
+}
+
+// Freeing may exceed the budget, for a node whose budget was lowered could otherwise never come below it.
+bool DiskAccount::grants(uint64_t bytes, DiskUse use) const {
+  const uint64_t kept = facts_.claimed + facts_.drawn + limits_.slack + facts_.debts.start;
+  switch (use) {
+    case DiskUse::kOwed: return true;
+    case DiskUse::kFreeing: return counted(bytes) <= counted(facts_.free + facts_.reserve) - counted(kept);
+    case DiskUse::kCompaction: return !full_ && bytes <= room() / 2;
+    case DiskUse::kIncoming: return counted(bytes) <= room_;
+  }
+  return false;
+}
+
+uint64_t DiskAccount::reserve_wanted() const {
+  const uint64_t debts = owed(), step = std::max<uint64_t>(std::bit_floor(debts) / kReserveSteps, 1);
+  const uint64_t ahead = std::min((debts / step + 1) * step, limits_.reserve_max);
+  if (facts_.reserve >= ahead)
+    return facts_.reserve > std::min(2 * ahead, limits_.reserve_max) ? ahead : facts_.reserve;
+  // What a start needs comes before the slack, and whatever the budget says.
+  const uint64_t for_start = std::min(facts_.debts.start, facts_.free + facts_.reserve);
+  return std::clamp(std::max(or_zero(unclaimed()), for_start), facts_.reserve, ahead);
+}
+
+uint64_t DiskAccount::reserve_beside_claims(uint64_t more) const {
+  return std::min(facts_.reserve, std::max(or_zero(unclaimed() - counted(more)), facts_.debts.start));
+}
+
+}  // namespace cairn::storage

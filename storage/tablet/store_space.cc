@@ -1,0 +1,159 @@
+#include "storage/tablet/store_space.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/assert.h"
+#include "storage/compaction/full.h"
+#include "storage/tablet/tablet_impl.h"
+
+namespace cairn::storage {
+namespace {
+constexpr Duration kReclaimLookEvery = 250 * kMillisecond;
+constexpr Duration kReclaimPauseAfterFailure = 2 * kSecond;
+// A tablet is written anew for such a share of its bytes. It is the smaller, the greater the need is.
+constexpr uint64_t kGainShareIfLow = 8, kGainShareIfFull = 64, kGainShareIfOverdrawn = 512;
+constexpr uint64_t kManifestBytesOfTable = 256;
+
+// A table stays on the disk until its last row has left it. So one of each run lies beside the one that is written.
+uint64_t bytes_to_merge(const Version& version, uint64_t table_bytes_max) {
+  uint64_t inputs = 0, all = 0;
+  for (const Run& run : version.runs) {
+    uint64_t largest = 0;
+    for (const SstableInfo& info : run.infos) {
+      largest = std::max(largest, info.bytes);
+      all += info.bytes;
+    }
+    inputs += largest;
+  }
+  return std::min(all, inputs + std::min(all, table_bytes_max));
+}
+
+uint64_t mean_row_bytes(const Version& version) {
+  uint64_t bytes = 0, rows = 0;
+  for (const Run& run : version.runs) {
+    for (const SstableInfo& info : run.infos) {
+      bytes += info.bytes;
+      rows += info.entries - std::min(info.entries, info.tombstones);
+    }
+  }
+  return bytes / std::max<uint64_t>(rows, 1);
+}
+
+// About what a flush and a compaction of all runs would free.
+uint64_t reclaimable_bytes(const TabletImpl& tablet) {
+  const Amplification bytes = tablet.stats().amplification;
+  uint64_t gain = bytes.total_bytes - std::min(bytes.total_bytes, bytes.live_bytes);
+  for (const Run& run : tablet.version()->runs) {
+    for (const SstableInfo& info : run.infos) gain += info.dead_bytes;
+  }
+  const uint64_t deletions_in_memory = tablet.view().memtables.front()->deletions();
+  return gain + std::min(deletions_in_memory * mean_row_bytes(*tablet.version()), bytes.live_bytes);
+}
+}  // namespace
+
+StoreSpace::Needs StoreSpace::needs() const {
+  if (needs_) return *needs_;
+  Needs needs;
+  for (const auto& [range, tablet] : tablets_) {
+    const uint64_t table_bytes_max = store_.options().compaction.table_bytes_max(std::get<0>(tablet->profile()));
+    needs.merge_bytes = std::max(needs.merge_bytes, bytes_to_merge(*tablet->version(), table_bytes_max));
+    needs.manifest_bytes += kManifestBytesOfTable;
+    for (const Run& run : tablet->version()->runs) needs.manifest_bytes += run.infos.size() * kManifestBytesOfTable;
+  }
+  needs_ = needs;
+  return needs;
+}
+
+uint64_t StoreSpace::room_bytes() const {
+  if (news_) return news_->room_bytes;
+  const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
+  return free ? *free : UINT64_MAX;
+}
+
+// A compaction on request and a sweep are known to free room, so they may draw on the reserve.
+std::optional<TempBytes> StoreSpace::claim_for(const CompactionPlan& plan, uint64_t bytes) const {
+  if (const ClaimDisk& claim = store_.env().claim) {
+    const bool frees = plan.strategy == kFullCompaction || plan.swept_to_bytes;
+    return claim(bytes, frees ? DiskUse::kFreeing : DiskUse::kCompaction);
+  }
+  return room_bytes() < bytes ? std::nullopt : std::optional(TempBytes());
+}
+
+// Any claim sets some slack free.
+void StoreSpace::make_room_for_edit() const { (void)claim_owed(store_.env().claim, 0); }
+
+void StoreSpace::hurry_deletions() const { store_.shared()->deleter->hurry(); }
+
+bool StoreSpace::follow(const News& news) {
+  const bool was_full = disk_is_full();
+  news_ = news;
+  if (news.full != was_full) {
+    illusions_.clear();
+    for (const auto& [range, tablet] : tablets_) news.full ? tablet->flush() : tablet->maybe_compact();
+  }
+  if (!news.full && news.room_bytes >= store_.options().compaction.space.reserve_bytes) return false;
+  hurry_deletions();
+  if (!reclaims_ && store_.env().clock->now() >= look_at_)
+    reclaim_best(news.overdrawn ? kGainShareIfOverdrawn : news.full ? kGainShareIfFull : kGainShareIfLow);
+  return reclaims_;
+}
+
+void StoreSpace::reclaim_best(uint64_t share) {
+  look_at_ = store_.env().clock->now() + kReclaimLookEvery;
+  TabletImpl* best = nullptr;
+  std::pair<bool, uint64_t> best_rank;
+  for (const auto& [range, tablet] : tablets_) {
+    if (tablet->version()->runs.empty() || tablet->unfreezable() || !tablet->writable()) continue;
+    const auto illusion = illusions_.find(range);
+    const uint64_t seen = reclaimable_bytes(*tablet);
+    const uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
+    const std::pair rank(range != failed_, gain);
+    const uint64_t least = disk_is_full() ? 0 : store_.options().memtable_bytes / kGainShareIfLow;
+    if (gain <= std::max(least, tablet->table_bytes() / share) || (best != nullptr && rank <= best_rank)) continue;
+    best = tablet.get();
+    best_rank = rank;
+  }
+  if (best == nullptr) return;
+  reclaims_ = true;
+  deletions_before_ = best->stats().deletions;
+  best->compact([this, range = best->range(), alive = store_.alive()](const Result<void>& result) {
+    if (!alive.expired()) reclaimed(range, result.has_value());
+  });
+}
+
+void StoreSpace::reclaimed(RangeId range, bool succeeded) {
+  reclaims_ = false;
+  failed_ = succeeded ? std::nullopt : std::optional(range);
+  look_at_ = store_.env().clock->now() + (succeeded ? 0 : kReclaimPauseAfterFailure);
+  // Deletions that came meanwhile explain a part of what is left.
+  if (const TabletImpl* tablet = store_.find_impl(range); succeeded && tablet != nullptr) {
+    const uint64_t left = reclaimable_bytes(*tablet);
+    const uint64_t later = (tablet->stats().deletions - deletions_before_) * mean_row_bytes(*tablet->version());
+    illusions_[range] = left - std::min(left, later);
+  }
+  for (const auto& [id, other] : tablets_) other->maybe_compact();  // Their sweeps have waited.
+}
+
+Result<void> StoreSpace::give_up(RangeId range, const std::string& why) {
+  TabletImpl* tablet = store_.find_impl(range);
+  if (tablet == nullptr || is_changing_(range))
+    return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped or replaced"};
+  Manifest& manifest = *store_.shared()->manifest;
+  std::vector<TabletEdit> edits = manifest.drops_of({range});
+  TabletEdit& create = edits.emplace_back();
+  create.life = manifest.new_life();
+  create.created = range;
+  make_room_for_edit();
+  const Result<bool> fits = manifest.commit(edits);
+  if (!fits && fits.error().code != ErrorCode::kNoSpace) store_.fatal(fits.error());
+  if (!fits) return fits.error();
+  CAIRN_ASSERT_MSG(*fits, "nobody else replaces the tablet of a range that is being given up");
+  const AppliedPosition position = tablet->applied();
+  tablet->replace(create.life, std::make_shared<Version>(), position);
+  tablet->condemn(position, {ErrorCode::kNoSpace, why});
+  hurry_deletions();
+  return {};
+}
+
+}  // namespace cairn::storage

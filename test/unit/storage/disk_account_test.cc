@@ -1,0 +1,91 @@
+#include "storage/io/disk_account.h"
+
+#include <catch2/catch.hpp>
+
+#include "storage/io/disk_reserve.h"
+#include "storage/io/memory_file_system.h"
+
+namespace cairn::storage {
+namespace {
+
+// A volume of 10,000 bytes, on which the node owes 1,000.
+struct SmallVolume {
+  explicit SmallVolume(uint64_t budget = 0)
+      : account({.budget = budget, .volume = 10'000, .reserve_max = UINT64_MAX, .slack = 50}) {}
+
+  const DiskAccount& with(uint64_t used, uint64_t reserve = 0, uint64_t foreign = 0) {
+    facts.used = used;
+    facts.reserve = reserve;
+    facts.free = 10'000 - used - reserve - foreign;
+    account.update(facts);
+    return account;
+  }
+
+  DiskAccount::Facts facts{.debts = {.start = 100, .writes = 250, .deletions = 200, .merge = 400}};
+  DiskAccount account;
+};
+
+}  // namespace
+
+TEST_CASE("a disk is full when its debts cannot be paid, and until 2 % of it are room again") {
+  SmallVolume volume;
+  CHECK(volume.with(8000, 1000).room() == 1000);
+  CHECK_FALSE(volume.with(9000, 1000).full());
+  CHECK(volume.with(9001).full());
+  CHECK_FALSE(volume.with(9200).overdrawn());
+  CHECK(volume.with(9201).overdrawn());
+  CHECK(volume.with(8801).full());
+  CHECK_FALSE(volume.with(8800).full());
+  CHECK(volume.with(100, 0, 8950).full());
+}
+
+TEST_CASE("a budget bounds all files, but not a compaction that frees room") {
+  SmallVolume volume(5000);
+  CHECK(volume.with(3000, 1000).room() == 1000);
+  CHECK(volume.with(6000).full());
+  CHECK(volume.account.grants(400, DiskUse::kFreeing));
+  CHECK(volume.account.reserve_wanted() == 100);
+}
+
+TEST_CASE("claims share the room, and only freeing draws on the reserve") {
+  SmallVolume volume;
+  CHECK(volume.with(8000, 1000).grants(1000, DiskUse::kIncoming));
+  CHECK_FALSE(volume.account.grants(501, DiskUse::kCompaction));
+  volume.facts.claimed = 600;
+  CHECK_FALSE(volume.with(8000, 1000).grants(401, DiskUse::kIncoming));
+  volume.facts.claimed = 0;
+  CHECK(volume.with(9100, 900).grants(750, DiskUse::kFreeing));
+  CHECK_FALSE(volume.account.grants(751, DiskUse::kFreeing));
+  CHECK_FALSE(volume.account.grants(0, DiskUse::kCompaction));
+}
+
+TEST_CASE("the reserve gives way piece by piece, and keeps what a start needs") {
+  SmallVolume volume;
+  CHECK(volume.with(0).reserve_wanted() == 1024);
+  CHECK(volume.with(0, 2000).reserve_wanted() == 2000);
+  CHECK(volume.with(0, 3000).reserve_wanted() == 1024);
+  // Another program has taken all free space. That alone takes nothing from the reserve.
+  CHECK(volume.with(0, 900, 9100).reserve_wanted() == 900);
+  CHECK(volume.account.reserve_beside_claims(300) == 550);
+  CHECK(volume.account.reserve_beside_claims(5000) == 100);
+  volume.facts.drawn = 300;
+  CHECK(volume.with(0, 550, 9100).reserve_wanted() == 550);
+}
+
+TEST_CASE("the file of the reserve is taken over, and has the size that it could get") {
+  MemoryFileSystem fs;
+  REQUIRE(fs.create_dirs("/data"));
+  fs.set_capacity(5000);
+  DiskReserve reserve(fs, "/data/RESERVE"), next(fs, "/data/RESERVE");
+  reserve.resize(3000);
+  reserve.resize(6000);
+  CHECK(reserve.bytes() == 3000);
+  next.adopt();
+  CHECK(next.bytes() == 3000);
+  next.resize(1000);
+  CHECK(fs.used_bytes() == 1000);
+  next.resize(0);
+  CHECK(fs.exists("/data/RESERVE") == Result<bool>(false));
+}
+
+}  // namespace cairn::storage
