@@ -24,13 +24,24 @@ uint32_t number_of(const EvalContext& ctx) {
 }
 
 namespace {
+// The writes that may run in a keyspace that follows an import or a restore. All others are refused there.
+bool passes_fence(const CommandSpec& spec) {
+  constexpr auto kPassing = std::to_array<std::string_view>({
+      "FLUSHALL", "FLUSHDB", "\001GENFLUSH",           // The session has judged them.
+      "\001STEP",                                      // The coordinator of the convergent write has judged it.
+      "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
+      "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
+      "\001PROBE",                                     // It changes no key.
+  });
+  // The origin of a transaction across ranges has judged its commands before it sends the steps.
+  return spec.step_kind != StepKind::kNone || std::ranges::count(kPassing, spec.name) != 0;
+}
+
 // In a keyspace that follows an import. A read may delete what is due, to find it absent; that is taken back.
 EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   const bool carries = is_exec(spec) || (spec.flags & kRunsScripts) != 0;  // each of its commands is judged
   if ((spec.flags & kWrite) != 0 && !carries) {
-    const bool of_client = is_internal(spec.name) ? is_attempt(spec) || &spec == &kSwapDatabasesCommand
-                                                  : spec.place != CommandPlace::kEverywhere;  // sessions judge those
-    if (of_client) return fail(ctx, kFollowsImport);
+    if (!passes_fence(spec)) return fail(ctx, kFollowsImport);
     ctx.rows.importing = true;
   }
   const size_t before = ctx.rows.written().count;
