@@ -145,7 +145,7 @@ void add_export_command(CliTable& table) {
        true,
        false,
        {"redis-7.0", "redis-7.4", "redis-8.0", "redis-8", "valkey-9", "valkey-9-json"}},
-      {"--lossy", "", "leave out what that server cannot hold, and name it"}};
+      {"--lossy", "", "leave out what the file cannot have, and name it"}};
   add_client_access_arguments(arguments);
   table.push_back({"export", "write one moment of a running cluster into an RDB file", std::move(arguments), false,
                    [](const CliInput& input) -> int {

@@ -11,6 +11,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/once.h"
 #include "server/commands/rows/row_class.h"
+#include "server/resp/reply_parser.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -132,12 +133,19 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
   return needs_rows ? EvalStatus::kNeedsRows : EvalStatus::kDone;
 }
 
-// A command that fails leaves the offset of its slot as it was.
+bool contains_error(std::string_view reply) {
+  for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
+    if (head.type == '-') return true;
+  }
+  return false;
+}
+
+// A command that fails, also for only one of its items, changes nothing and leaves the offset of its slot as it was.
 EvalStatus run_imported(EvalContext& ctx, const ImportStep& step, Argv command) {
   if (const Answered answered = take_step(ctx, step)) return *answered;
   const size_t start = ctx.reply.size();
   const EvalStatus status = run_commands(ctx, {}, command, true);
-  const bool failed = std::string_view(ctx.reply.buffer()).substr(start).starts_with('-');
+  const bool failed = contains_error(std::string_view(ctx.reply.buffer()).substr(start));
   return status == EvalStatus::kDone && failed ? EvalStatus::kRefused : status;
 }
 

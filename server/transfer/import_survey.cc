@@ -7,7 +7,9 @@
 #include "server/commands/command.h"
 #include "server/commands/dump/module_parts.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/json/text_parser.h"
 #include "server/commands/rows/level.h"
+#include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/definitions.h"
@@ -18,6 +20,8 @@ namespace {
 constexpr std::string_view kExistsAdvice =
     "exists in the cluster. --existing skip keeps what exists, and finishes an interrupted import; --existing replace "
     "overwrites it";
+
+constexpr std::string_view kRuleApart = " between two slots of a keyspace without the sharding whole";
 
 Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
 
@@ -40,6 +44,21 @@ bool fits(const Piece& piece, const TargetFacts& facts) {
   // The estimate is generous. A piece near the limit goes without a transaction, so its exact size decides.
   return all <= facts.command_bytes || (piece.whole.empty() && std::ranges::all_of(commands_for(piece), is_short));
 }
+
+bool is_too_deep(const std::string& word) {
+  if (std::cmp_less_equal(std::ranges::count_if(word, [](char c) { return c == '[' || c == '{'; }), json::kDepthMax))
+    return false;
+  const auto parsed = json::parse_text(word);
+  return !parsed && parsed.error().message.contains(json::kTooDeep);
+}
+
+bool has_too_many_labels(std::span<const std::string> words) {
+  const auto options = words.subspan(std::min<size_t>(words.size(), 2));
+  auto at = std::ranges::find_if(options, [](const std::string& word) { return equals_ignoring_case(word, "LABELS"); });
+  series::Labels labels;
+  for (; options.end() - at > 2; at += 2) labels.push_back({at[1], at[2]});
+  return !series::within_limits(labels);
+}
 }  // namespace
 
 const uint64_t* Plan::database_of(const Key& key) const {
@@ -56,6 +75,10 @@ std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::str
   if (longest > argument_bytes || all > command_bytes)
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
   if (!takes_modules && (spec.categories & kAclJson) != 0) return needs_documents_level("a JSON document");
+  if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_too_deep))
+    return fmt::format("a JSON document with more than {} arrays and objects within each other", json::kDepthMax);
+  if ((spec.categories & kAclTimeSeries) != 0 && (spec.flags & kTakesSamples) == 0 && has_too_many_labels(words))
+    return "a time series with too many labels";
   if (!spec.name.starts_with("RESTORE") || words[3].empty()) return {};
   rdb::Input in(std::string_view{words[3]});
   const auto type = static_cast<rdb::Type>(in.u8());
@@ -74,10 +97,11 @@ std::string Plan::objection_to(const Command& definition) const {
   if (left_out_keys.reason(definition.database, source) != nullptr ||
       left_out_keys.reason(definition.database, destination) != nullptr)
     return what + " with a key that is left out";
-  const bool apart = sharding::key_slot(source) != sharding::key_slot(destination);
-  return apart && !whole.contains(databases.at(definition.database))
-             ? what + " between two slots of a keyspace without the sharding whole"
-             : "";
+  return can_have_rule(databases.at(definition.database), source, destination) ? "" : what + std::string(kRuleApart);
+}
+
+bool Plan::can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const {
+  return whole.contains(database) || sharding::key_slot(source) == sharding::key_slot(destination);
 }
 
 Result<void> Plan::judge_reply(const Command& definition, std::string_view reply) const {
@@ -176,7 +200,14 @@ Result<void> ImportSurvey::check(const Command& command, const ReplayAction& rep
   for (const uint64_t database : {replay_action.database, replay_action.other.value_or(replay_action.database)}) {
     if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(check_database(database));
   }
-  return {};
+  if (plan_.emptied_document == EmptiedDocument::kUnknown && may_empty_document(command.words))
+    warn("the source does not state its version, so JSON.DEL deletes a document with its last item, as in Redis 8");
+  return is_rule(command) ? check_series_rule(command) : Result<void>();
+}
+
+Result<void> ImportSurvey::check_series_rule(const Command& rule) {
+  if (plan_.can_have_rule(plan_.databases.at(rule.database), rule.words[1], rule.words[2])) return {};
+  return unsupported(nullptr, definition_text(rule).append(kRuleApart));
 }
 
 Result<void> ImportSurvey::take_command(const Command& command) {
@@ -269,7 +300,7 @@ Result<void> ImportSurvey::take_code(Code kind, std::string_view text) {
 Result<void> ImportSurvey::unsupported(const Key* key, const std::string& what) {
   if (!choices_.skip_unsupported) {
     return refusal(fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
-                               key != nullptr ? key->text() : "the file", what));
+                               key != nullptr ? key->text() : "the source", what));
   }
   if (key == nullptr) warn("left out: " + what);
   if (key == nullptr || !plan_.left_out.insert(key->offset).second) return {};

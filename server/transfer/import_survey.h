@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "server/transfer/emptied_documents.h"
 #include "server/transfer/left_out.h"
 #include "server/transfer/replay_action.h"
 #include "server/transfer/target.h"
@@ -55,7 +56,8 @@ struct Plan {
   bool skips_unsupported = false;
   // Keys are written even if they have expired by the writer's clock, because the source has decided what is expired.
   bool writes_due_keys = false;
-  bool takes_modules = true;  // See TargetFacts.
+  bool takes_modules = true;                                     // See TargetFacts.
+  EmptiedDocument emptied_document = EmptiedDocument::kUnknown;  // What the source does with one.
   // The databases of the cluster in which a rule of a time series may join two slots.
   std::set<uint64_t> whole;
   // Tells the user of a definition that the second pass leaves out, or that the cluster has already.
@@ -68,6 +70,8 @@ struct Plan {
   std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
   // Says why the cluster cannot take a definition, as far as that is known without asking. Empty: it may be sent.
   std::string objection_to(const Command& definition) const;
+  // Whether this database of the cluster can have a rule of a time series between the two keys.
+  bool can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const;
   // Takes the cluster's reply to a definition. A refusal is an error, unless the plan skips what is unsupported.
   Result<void> judge_reply(const Command& definition, std::string_view reply) const;
 };
@@ -104,6 +108,7 @@ class ImportSurvey final : public Sink {
   Result<void> take_command(const Command& command) override;
   Result<void> take_definition(const Command& definition) override;
   void take_selected(uint64_t database) override { plan_.selected = database; }
+  void take_version(std::string_view version) override { plan_.emptied_document = emptied_document_in(version); }
   Result<void> take_code(Code kind, std::string_view text) override;
   Result<void> unsupported(const Key* key, const std::string& what) override;
   void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }
@@ -117,6 +122,7 @@ class ImportSurvey final : public Sink {
  private:
   Result<void> plan_groups(const Piece& last);
   Result<void> check_database(uint64_t database);
+  Result<void> check_series_rule(const Command& rule);
   Result<void> check_absent(const Key& key);
   Result<void> learn_rules();
   Result<void> check_rules(const Key& key);

@@ -65,6 +65,8 @@ class Sink {
   virtual Result<void> take_definition(const Command& /*definition*/) { return {}; }
   // Names the database in which the commands that a master sends after this file begin.
   virtual void take_selected(uint64_t /*database*/) {}
+  // Names the version of Redis that the source states.
+  virtual void take_version(std::string_view /*version*/) {}
   virtual Result<void> take_code(Code /*kind*/, std::string_view /*text*/) { return {}; }
   // The source has passed over something that Cairn cannot hold. `key` is null if that was no key. Otherwise some
   // pieces of the key may have come already.

@@ -15,7 +15,8 @@ class PropagatedCommand {
 
   std::string_view rewrite() {
     if (is(0, "XADD") || is(0, "XTRIM")) return rewrite_stream_options();
-    if (is(0, "JSON.SET")) return drop_float_format();
+    if (is(0, "JSON.SET") || is(0, "JSON.MERGE")) return drop_json_formats();
+    if (is(0, "TS.CREATERULE")) words_[0] = "TS.CREATERULE";  // An RDB file yields its rules under this spelling.
     rewrite_index_command();
     if (is(0, "HSETEX") || is(0, "HPEXPIREAT")) put_fields_last();
     const bool of_producers = is(0, "XCFGSET") || is(0, "XIDMPRECORD");
@@ -58,14 +59,15 @@ class PropagatedCommand {
     return idempotent ? kLosesProducers : "";
   }
 
-  // With FPHA, RedisJSON rounds the numbers of arrays to a shorter format.
-  std::string_view drop_float_format() {
-    for (size_t at = 4; at + 1 < words_.size(); ++at) {
-      if (!is(at, "FPHA")) continue;
-      erase(at, 2);
-      return "JSON.SET with FPHA keeps its numbers unrounded";
+  // The formats JSON and STRING both mean JSON text. With FPHA, RedisJSON rounds the numbers of arrays.
+  std::string_view drop_json_formats() {
+    bool rounds = false;
+    for (size_t at = 4; at + 1 < words_.size();) {
+      const bool names_text = is(at, "FORMAT") && (is(at + 1, "JSON") || is(at + 1, "STRING"));
+      rounds = rounds || is(at, "FPHA");
+      names_text || is(at, "FPHA") ? erase(at, 2) : void(++at);
     }
-    return {};
+    return rounds ? "JSON.SET with FPHA keeps its numbers unrounded" : "";
   }
 
   // The search module passes its commands on under names of their own, which may have an underscore in front. With

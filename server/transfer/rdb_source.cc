@@ -31,6 +31,8 @@ enum Opcode : uint8_t {
   kEnd = 255,
 };
 
+constexpr std::string_view kRedisVersionOfValkey = "7.2.4";  // Every Valkey states this one in its INFO.
+
 std::string not_rdb(std::string_view start) {
   if (start.empty()) return "it is empty";
   constexpr std::pair<std::string_view, std::string_view> kPackers[] = {
@@ -147,6 +149,8 @@ class RdbReader {
   void read_note() {
     const std::string name = in_.text(), text = in_.text();
     if (name == "lua") pass_code(Code::kScript, text);
+    if (name == "redis-ver") sink_.take_version(text);
+    if (name == "valkey-ver") sink_.take_version(kRedisVersionOfValkey);
     is_base_ = is_base_ || (name == "aof-base" && text == "1");
     if (name == "repl-stream-db" && !text.starts_with('-'))
       sink_.take_selected(std::strtoull(text.c_str(), nullptr, 10));

@@ -50,6 +50,13 @@ Result<std::vector<std::string>> leaves_of(std::string_view reply) {
   return leaves;
 }
 
+std::optional<std::string_view> first_error_in(std::string_view reply) {
+  for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
+    if (head.type == '-') return head.text;
+  }
+  return std::nullopt;
+}
+
 Result<TargetFacts> TargetFacts::of(Target& target) {
   TargetFacts facts;
   for (auto [name, limit] :

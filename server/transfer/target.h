@@ -4,6 +4,7 @@
 #include <functional>
 #include <initializer_list>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -48,6 +49,9 @@ class Target {
 // Returns the strings and numbers of a reply in their order, without the arrays around them. It fails if the reply
 // contains an error.
 Result<std::vector<std::string>> leaves_of(std::string_view reply);
+
+// Returns the text of the first error in a reply, which may stand inside an array.
+std::optional<std::string_view> first_error_in(std::string_view reply);
 
 // The limits and keyspaces that a cluster reports. A fact that the user may not ask for keeps its default.
 struct TargetFacts {

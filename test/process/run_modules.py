@@ -132,11 +132,11 @@ def import_of_a_file(workspace):
 
 
 @contextlib.contextmanager
-def master(copy, stream):
+def master(copy, stream, version=b"8.2.0"):
     """Yields the port of a server that sends a replica this full copy and these commands, and takes no further writes."""
     class Connection(socketserver.StreamRequestHandler):
         def handle(self):
-            info = b"role:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % len(stream)
+            info = b"redis_version:%s\r\nrole:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % (version, len(stream))
             replies = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info), b"PSYNC": b"+FULLRESYNC history 0\r\n$%d\r\n%s%s" % (len(copy), copy, stream)}
             with contextlib.suppress(ConnectionError):
                 while head := self.rfile.readline():
@@ -191,6 +191,44 @@ def what_is_left_out(workspace):
         expect(pairs(client.pipeline([("SELECT", 30), ("TS.INFO", "sum")])[1])[b"sourceKey"] == b"raw", "a rule in a whole keyspace")
 
 
+def commands_that_fail_or_are_left_out(workspace):
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    with node.client_connection() as client:
+        file = written(workspace, commands("TS.CREATE meter", "TS.MADD meter 1000 5", "TS.MADD meter 1000 7 meter 2000 8"))
+        for _ in range(2):
+            cairnd("import", to(node), file, code=1, says="TS.MADD")
+        expect(samples_of(client, "meter") == [(1000, 5)], "a refused command has changed the series")
+        cairnd("import", to(node), "--abort")
+        client("FLUSHALL")
+        file = written(workspace, commands(
+            "TS.CREATE raw", "TS.CREATE sum", "ts.createrule raw sum AGGREGATION sum 10", "TS.ADD raw 1 1", "TS.DELETERULE raw sum",
+            "TS.CREATE {raw}wide LABELS " + " ".join("l%d v" % i for i in range(257)), "TS.CREATERULE raw {raw}wide AGGREGATION sum 10",
+            "JSON.SET deep $ " + "[" * 129 + "]" * 129, "JSON.SET plain $ 1 FORMAT JSON", "JSON.SET plain $ 2 format string XX"))
+        cairnd("import", to(node), file, code=1, says="the rule from 'raw' to 'sum' between two slots")
+        expect(client("DBSIZE") == 0, "a refused import has written keys")
+        said = cairnd("import", to(node), file, "--skip-unsupported")
+        expect(all(line in said for line in ("'raw' to 'sum'", "'raw' to '{raw}wide'", "too many labels", "128 arrays", "2 keys left out")), said)
+        expect(sorted(client("KEYS", "*")) == [b"plain", b"raw", b"sum"] and samples_of(client, "raw") == [(1, 1)], "the other keys")
+        expect(client("JSON.GET", "plain") == b"2", "JSON.SET with FORMAT")
+
+
+def emptied_documents(workspace):
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    stream = commands('JSON.SET cart $ {"pen":1}', "PEXPIREAT cart %d" % LATER, "JSON.DEL cart $.pen", "JSON.SET list $ [1,2]", "JSON.FORGET list $[*]",
+                      'JSON.SET part $ {"a":{"b":1},"c":1}', "JSON.DEL part $..b", "JSON.DEL part .c", "JSON.SET gone $ {}",
+                      "JSON.DEL gone $", "JSON.DEL absent $.a")
+    kept, deleted = [b"{}", b"[]", b'{"a":{}}', None], [None, None, b'{"a":{}}', None]
+    with node.client_connection() as client, master(rdb_file(), stream, b"7.4.1") as port:
+        for origin, wanted in (("valkey-ver 9.0.0", kept), ("redis-ver 7.4.1", kept), ("redis-ver 8.2.0", deleted), ("ctime 1", deleted), (None, kept)):
+            words = [written(workspace, rdb_file(b"\xfa", *map(records.text, origin.split())) + stream)] if origin else [
+                "--from=redis://127.0.0.1:%d" % port, "--switch", "--pause=0"]
+            said = cairnd("import", to(node), *words, cwd=workspace.path)
+            found = [client("JSON.GET", key) for key in ("cart", "list", "part", "gone")]
+            expect(found == wanted and client("PEXPIRETIME", "cart") == (LATER if wanted is kept else -2), "%s: %s" % (origin, found))
+            expect(("does not state its version" in said) == (origin == "ctime 1"), said)
+            client("FLUSHALL")
+
+
 def exports(workspace):
     node, file = Cluster(workspace.path, 3, FEW_RANGES).start().nodes[1], Path(workspace.sub("files"), "dump.rdb")
     with node.client_connection() as client:
@@ -206,7 +244,7 @@ def exports(workspace):
         with loaded(file) as server:
             expect(server("KEYS", "*") == [b"plain"], "Redis without modules loads the file")
         for target in ("redis-8.0", "valkey-9-json", "redis-8"):
-            cairnd("export", source(node), "--for", target, file, code=1, says="cannot hold 1 Bloom filter")
+            cairnd("export", source(node), "--for", target, file, code=1, says="Cairn does not write into an RDB file: 1 Bloom filter")
             cairnd("export", source(node), "--for", target, "--lossy", file, says="exported 3 keys")
         expect(record("small", document(client("JSON.GET", "small"))) in file.read_bytes(), "a document is of version 3")
         client("FLUSHALL")
@@ -268,7 +306,7 @@ def below_the_level(workspace, released):
 
 def main():
     runner = Runner(__doc__)
-    for check in (payloads, import_of_a_file, what_is_left_out, exports, scan_of_another_cairn):
+    for check in (payloads, import_of_a_file, what_is_left_out, commands_that_fail_or_are_left_out, emptied_documents, exports, scan_of_another_cairn):
         runner.check("modules_" + check.__name__, check)
     runner.check("modules_append_only_file", lambda workspace: import_of_commands(workspace, False))
     runner.check("modules_running_server", lambda workspace: import_of_commands(workspace, True))

@@ -20,7 +20,7 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              "memory: Memory and open files": "run_memory_budget.py",
              "configuration: Configuration": "run_configuration.py", "moving-in: From an RDB file": "run_import.py",
              **{"moving-in: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
-             **{"moving-out: " + name: "run_export.py" for name in ("Export", "What a server cannot hold")},
+             **{"moving-out: " + name: "run_export.py" for name in ("Export", "What a file leaves out")},
              **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}

@@ -32,18 +32,19 @@ uint64_t ExportPrecheck::keys_left_out() const {
   return count(OddKind::kSeries) + count(OddKind::kBloomFilter) + (dialect_.documents ? 0 : count(OddKind::kDocument));
 }
 
-std::vector<std::string> ExportPrecheck::losses(const Directory& directory) const {
-  std::vector<std::string> lines;
+ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const {
+  Losses lost;
   for (const auto& [kind, tally] : odd_) {
-    if (kind == OddKind::kSeries) lines.push_back(counted(tally.count, "time series", "time series", tally.first));
+    if (kind == OddKind::kSeries)
+      lost.unwritten.push_back(counted(tally.count, "time series", "time series", tally.first));
     if (kind == OddKind::kDocument && !dialect_.documents)
-      lines.push_back(counted(tally.count, "JSON document", "JSON documents", tally.first));
+      lost.unsupported.push_back(counted(tally.count, "JSON document", "JSON documents", tally.first));
     if (kind == OddKind::kBloomFilter)
-      lines.push_back(counted(tally.count, "Bloom filter", "Bloom filters", tally.first));
+      lost.unwritten.push_back(counted(tally.count, "Bloom filter", "Bloom filters", tally.first));
     if (kind == OddKind::kSiblings)
-      lines.push_back("the older siblings of " + counted(tally.count, "string", "strings", tally.first));
+      lost.unsupported.push_back("the older siblings of " + counted(tally.count, "string", "strings", tally.first));
     if (kind == OddKind::kExpiringFields && dialect_.field_expiries == rdb::Dialect::FieldExpiries::kNone)
-      lines.push_back("the expiries of fields in " + counted(tally.count, "hash", "hashes", tally.first));
+      lost.unsupported.push_back("the expiries of fields in " + counted(tally.count, "hash", "hashes", tally.first));
   }
   Tally indexes;
   for (const auto& [keyspace, known] : directory.all_indexes()) {
@@ -53,8 +54,8 @@ std::vector<std::string> ExportPrecheck::losses(const Directory& directory) cons
                                   directory.keyspace(keyspace).number);
     }
   }
-  if (indexes.count > 0) lines.push_back(counted(indexes.count, "index", "indexes", indexes.first));
-  return lines;
+  if (indexes.count > 0) lost.unwritten.push_back(counted(indexes.count, "index", "indexes", indexes.first));
+  return lost;
 }
 
 std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const {

@@ -21,8 +21,12 @@ class ExportPrecheck {
   uint64_t keys() const { return keys_; }
   uint64_t keys_left_out() const;
 
-  // Returns one printable line for each kind of data that the file would lose.
-  std::vector<std::string> losses(const Directory& directory) const;
+  // One printable line for each kind of data that the file would lose.
+  struct Losses {
+    std::vector<std::string> unwritten;    // Cairn writes these into no file, though some servers can hold them.
+    std::vector<std::string> unsupported;  // The server of this dialect cannot hold these.
+  };
+  Losses losses(const Directory& directory) const;
   // Returns one printable line for each thing that whoever loads the file should know.
   std::vector<std::string> notes(const Directory& directory) const;
   // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.

@@ -173,13 +173,16 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   void add_progress() { unsent_ += fmt::format(":{}\r\n", 1000 * keys_ / std::max<uint64_t>(survey_.keys(), 1)); }
 
   void begin_file() {
-    const std::vector<std::string> losses = survey_.losses(*directory_);
-    if (!losses.empty() && !choices_.lossy) {
-      return fail(fmt::format("ERR {} cannot hold {}. `cairnd export --lossy` leaves that out",
-                              framed() ? dialect_.name : "Redis", fmt::join(losses, "; ")));
-    }
+    const auto [unwritten, unsupported] = survey_.losses(*directory_);
+    std::string causes;
+    if (!unwritten.empty())
+      causes = fmt::format("Cairn does not write into an RDB file: {}. ", fmt::join(unwritten, "; "));
+    if (!unsupported.empty())
+      causes += fmt::format("{} cannot hold {}. ", framed() ? dialect_.name : "Redis", fmt::join(unsupported, "; "));
+    if (!causes.empty() && !choices_.lossy) return fail("ERR " + causes + "`cairnd export --lossy` leaves that out");
     std::vector<std::string> remarks = survey_.notes(*directory_);
-    for (const std::string& loss : losses) remarks.push_back("left out: " + loss);
+    for (const std::string& loss : unwritten) remarks.push_back("left out: " + loss);
+    for (const std::string& loss : unsupported) remarks.push_back("left out: " + loss);
     for (const std::string& remark : remarks) {
       loop_.note(LogLevel::kInfo, "export: " + remark);
       if (framed()) unsent_ += "+note " + remark + "\r\n";

@@ -44,6 +44,9 @@ class ShardFeed final : private Sink {
         replay_(job.target, following, survey_.plan(), left_out_, shard.slots, spool.refused()),
         link_(job.source, shard.addresses, spool, job.clock) {}
 
+  // An import that resumes no longer has the full copy, which states the version too.
+  void take_version(std::string_view version) override { survey_.take_version(version); }
+
   Result<void> check_copy() {
     for (; spool_.state().history.empty(); ::usleep(kIdleUs)) CAIRN_TRY_VOID(link_.outcome());
     if (spool_.state().applied.offset != 0) return {};
@@ -137,6 +140,7 @@ class LiveImport {
 
   Result<LeftOutKeys> run() {
     CAIRN_TRY(shards_, shards_of(job_.source, job_.source.address));
+    CAIRN_TRY(version_, ask_version());
     CAIRN_TRY_VOID(make_spool_directory(job_.spool));
     for (size_t i = 0; i < shards_.size(); ++i) {
       CAIRN_TRY(spools_.emplace_back(), ReplicationSpool::open(fmt::format("{}/shard-{}", job_.spool, i)));
@@ -173,6 +177,14 @@ class LiveImport {
     const std::string run = spools_[0]->state().run;
     std::random_device chance;
     return run.starts_with("live") ? run.substr(0, run.find('-')) : fmt::format("live{:08x}{:08x}", chance(), chance());
+  }
+
+  // Returns the major version of Redis that the source states, or an empty text.
+  Result<std::string> ask_version() const {
+    CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
+    CAIRN_TRY(const std::string info, client.info("server"));
+    const uint64_t major = info_number(info, "redis_version:");
+    return major != 0 ? std::to_string(major) : "";
   }
 
   // Before the source has the work of a full copy.
@@ -217,6 +229,7 @@ class LiveImport {
   Result<void> follow(ImportProgress& following) {
     std::deque<ShardFeed> feeds;
     for (size_t i = 0; i < shards_.size(); ++i) feeds.emplace_back(job_, following, shards_[i], *spools_[i]);
+    for (ShardFeed& feed : feeds) feed.take_version(version_);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
     last_offsets_.clear();
@@ -309,6 +322,7 @@ class LiveImport {
   const std::function<void(Lag)>& show_;
   LeftOutKeys left_out_;  // It has those of all shards, once they have caught up.
   std::vector<SourceShard> shards_;
+  std::string version_;
   std::vector<std::unique_ptr<ReplicationSpool>> spools_;  // by shard
   std::vector<uint64_t> last_offsets_;                     // the same, once the writes are paused
   Instant pause_ends_ = kNever;

@@ -85,10 +85,9 @@ Result<void> ImportProgress::attach(uint64_t database) {
   return {};
 }
 
-void ImportProgress::note_reply(WriteId write, std::string_view reply) {
-  if (reply.contains("cluster.upgrade_delay")) return;  // The cluster will take it once its level has risen.
-  if (reply.starts_with("-ERR ") || reply.starts_with("-WRONGTYPE ") || reply.starts_with("-NOGROUP "))
-    refused_ = write;
+void ImportProgress::note_error(WriteId write, std::string_view error) {
+  if (error.contains("cluster.upgrade_delay")) return;  // The cluster will take it once its level has risen.
+  if (error.starts_with("ERR ") || error.starts_with("WRONGTYPE ") || error.starts_with("NOGROUP ")) refused_ = write;
 }
 
 void ImportProgress::rewind() {
@@ -108,8 +107,10 @@ Result<void> ImportProgress::apply(uint64_t database, WriteId write, std::span<c
       {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), std::to_string(previous), std::to_string(position)},
       words);
   request.done = [this, write, what = std::move(what)](std::string_view reply, bool /*repeated*/) -> Result<void> {
-    note_reply(write, reply);
-    return reply.starts_with('-') ? with_context(leaves_of(reply).error(), what()) : Result<void>();
+    const std::optional<std::string_view> error = first_error_in(reply);
+    if (!error) return {};
+    note_error(write, *error);
+    return with_context(leaves_of(reply).error(), what());
   };
   return target_->send(0, std::move(request));
 }

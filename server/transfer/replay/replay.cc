@@ -87,8 +87,24 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
     case ReplayAction::Kind::kCopy: return carry(command, replay_action, position, what);
     case ReplayAction::Kind::kSplit: return split(command, replay_action, position, what);
     case ReplayAction::Kind::kApply:
+      if (replay_action.spec->name == "TS.CREATERULE" || replay_action.spec->name == "TS.DELETERULE")
+        return change_rule(command, *replay_action.spec, position, what);
       return write(replay_action.database, *replay_action.spec, command.words, position, what);
   }
+  return {};
+}
+
+// A rule that the cluster cannot have is left out alone, as that of an RDB file is. Its two series stay.
+Result<void> Replay::change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what) {
+  const std::string &source = command.words[1], &destination = command.words[2];
+  const bool can_have = plan_.can_have_rule(place_of(command.database), source, destination);
+  const bool has_keys = left_out_.reason(command.database, source) == nullptr &&
+                        left_out_.reason(command.database, destination) == nullptr;
+  if (!plan_.skips_unsupported || (can_have && has_keys))
+    return write(command.database, spec, command.words, position, what);
+  // The survey has named a rule between two slots, unless a SWAPDB gives its keys to another keyspace.
+  const bool is_named = !plan_.can_have_rule(plan_.databases.at(command.database), source, destination) && !can_have;
+  if (is_rule(command) && !is_named) plan_.warn("left out: " + definition_text(command));
   return {};
 }
 
@@ -105,6 +121,8 @@ Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words wor
   const std::string first(first_key(spec, argv)), objection = objection_to(spec, words, position, first);
   words = omit_left_out_keys(left_out_, database, spec, std::move(words), objection);
   if (words.empty()) return {};
+  if (plan_.emptied_document == EmptiedDocument::kKept && may_empty_document(words))
+    words = keeping_emptied_document(words);
   argv.assign(words.begin(), words.end());
   const CommandSpec& sent = *find_command(argv[0]);
   // Only the slot of its first key notes the position. So nothing else is under way while it uses other slots.

@@ -46,6 +46,7 @@ class Replay final : public Sink {
   Result<void> split(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
   Result<void> carry(const Command& command, const ReplayAction& replay_action, uint64_t position, const What& what);
   Result<void> load_code(const Command& command);
+  Result<void> change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what);
   Result<void> change_index(const Command& command, uint64_t position);
   uint64_t& place_of(uint64_t database);
 
