@@ -6,12 +6,12 @@
 
 #include <charconv>
 #include <future>
-#include <ranges>
 
 #include "base/clock.h"
 #include "base/text.h"
 #include "config/backup_stores.h"
 #include "server/backup/cipher.h"
+#include "server/backup/credentials.h"
 #include "server/backup/object_store.h"
 #include "server/http/admin_message.h"
 
@@ -21,6 +21,7 @@ namespace {
 constexpr int kBucketTries = 8;  // with 13 s of pauses
 constexpr uint64_t kFirstPauseMs = 100;
 constexpr long kConnectSeconds = 10, kStallSeconds = 20;
+constexpr long kNotImplemented = 501;
 
 // With what it needs itself it takes 6 MiB of memory, so it is loaded for the first bucket.
 struct Libcurl {
@@ -46,35 +47,11 @@ const Libcurl& libcurl() {
   return loaded;
 }
 
-struct BucketLogin {
-  std::string key_id, secret, token, region = "us-east-1", addressing_style = "path";
-};
-
-// The section of the store's name, or else [default].
 Result<BucketLogin> read_login(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
   CAIRN_TRY(const std::string text, read_small_file(path));
-  std::map<std::string, BucketLogin> sections;
-  std::string section = "default";
-  for (const auto part : std::views::split(text, '\n')) {
-    const std::string_view line = trimmed(std::string_view(part));
-    if (line.starts_with('[') && line.ends_with(']')) section = line.substr(1, line.size() - 2);
-    const size_t equals = line.find('=');
-    if (equals == std::string_view::npos) continue;
-    const std::string_view name = trimmed(line.substr(0, equals)), value = trimmed(line.substr(equals + 1));
-    if (name == "aws_access_key_id") sections[section].key_id = value;
-    if (name == "aws_secret_access_key") sections[section].secret = value;
-    if (name == "aws_session_token") sections[section].token = value;
-    if (name == "region") sections[section].region = value;
-    if (name == "addressing_style") sections[section].addressing_style = value;
-  }
-  const BucketLogin& login = sections[sections.contains(store) ? store : "default"];
-  if (login.addressing_style != "path" && login.addressing_style != "virtual" && login.addressing_style != "auto")
-    return Error{ErrorCode::kInvalidArgument, path + ": addressing_style is path, virtual or auto"};
-  if (!login.key_id.empty() && !login.secret.empty()) return login;
-  return Error{
-      ErrorCode::kInvalidArgument,
-      fmt::format("{} has no aws_access_key_id and aws_secret_access_key under [{}] or [default]", path, store)};
+  Result<BucketLogin> login = login_for(store, text);
+  return login ? std::move(login) : with_context(login.error(), path);
 }
 
 // What the next such element holds; `xml` goes on behind it.
@@ -109,6 +86,12 @@ class BucketObjects final : public ObjectStore {
 
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
     CAIRN_TRY(const Reply reply, ask({"PUT", prefix_ + name, "", bytes, !replace}));
+    if (!replace && (reply.status == kNotImplemented || element(reply.body, "Code") == "NotImplemented")) {
+      return Error{ErrorCode::kUnsupported,
+                   fmt::format("the provider lacks conditional writes (If-None-Match), which a new store needs for its "
+                               "object {0}. Back up into a directory once, and copy the file {0} from there",
+                               name)};
+    }
     return reply.status == 200 || (reply.status == 412 && !replace) ? Result<void>() : refusal(reply, "PUT " + name);
   }
 
@@ -217,7 +200,8 @@ class BucketObjects final : public ObjectStore {
       // A gateway answers with 502 or 504 when it has given up waiting for the server behind it.
       if (question.method == "DELETE" && (!reply || reply->status == 502 || reply->status == 504))
         has_unanswered_removal_ = true;
-      const bool passes = reply ? reply->status >= 500 || reply->status == 429 || reply->status == 409 ||
+      const bool passes = reply ? (reply->status >= 500 && reply->status != kNotImplemented) || reply->status == 429 ||
+                                      reply->status == 409 ||
                                       (reply->status == 400 && element(reply->body, "Code") == "RequestTimeout")
                                 : reply.error().code == ErrorCode::kUnavailable;
       if (!passes || tries == kBucketTries) return reply;

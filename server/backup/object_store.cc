@@ -104,7 +104,12 @@ Result<std::string> read_small_file(const std::string& path) {
   const auto status = fs->status(path);
   if (!status) return Error{ErrorCode::kIoError, status.error().message};
   if (status->bytes > kBytesMax) return Error{ErrorCode::kIoError, path + " is too large"};
-  return storage::read_file(*fs, path);
+  CAIRN_TRY(std::string text, storage::read_file(*fs, path));
+  if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff"))
+    return Error{ErrorCode::kInvalidArgument, path + " is in UTF-16; save it as UTF-8"};
+  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
+  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
+  return text;
 }
 
 }  // namespace cairn::server::backup

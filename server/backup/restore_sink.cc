@@ -2,6 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <bit>
+#include <cmath>
+#include <limits>
+
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/series/codec/block.h"
@@ -17,6 +21,7 @@ RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> 
     : target_(target),
       convergent_(convergent),
       needs_groups_first_(level < kSafetyLevel),
+      takes_blocks_(level >= kDocumentsLevel),
       keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
   plan_.databases = std::move(databases);
   plan_.writes_due_keys = true;
@@ -85,17 +90,46 @@ Result<void> RestoreSink::begin_series(uint64_t database, const Piece& piece) {
   return target_.wait();
 }
 
-Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
-  const std::string& key = piece.key.name;
+// A block of equal samples is tiny, so a request is bounded by the number of its blocks and not by their bytes.
+Result<void> RestoreSink::add_blocks(uint64_t database, const Piece& piece) {
+  constexpr size_t kBlocksInRequest = 64;
+  rdb::Value part;
+  part.type = ValueType::kSeries;
+  part.series.options = piece.value.series.options;
+  for (Decoder in(piece.value.series.blocks); !in.at_end(); part.series.blocks.clear()) {
+    for (size_t blocks = 0; blocks < kBlocksInRequest && !in.at_end(); ++blocks)
+      put_bytes(part.series.blocks, in.bytes());
+    transfer::Request request;
+    request.add({"RESTORE", piece.key.name, "0", rdb::addition_payload(part), "REPLACE"});
+    CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
+  }
+  return {};
+}
+
+// Text keeps the bits of every value but a NaN with a sign or a payload, such as the stale mark of Prometheus.
+Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& piece) {
+  constexpr auto kPlainNan = std::bit_cast<uint64_t>(std::numeric_limits<double>::quiet_NaN());
   for (Decoder in(piece.value.series.blocks); !in.at_end();) {
     series::Samples samples;
     if (!series::decode_block(in.bytes(), samples))
       return Error{ErrorCode::kCorruption, piece.key.text() + " is damaged"};
     std::vector<std::string> words;
-    for (const series::Sample& sample : samples)
-      words.insert(words.end(), {key, std::to_string(sample.ms), fmt::format("{}", sample.value)});
+    for (const series::Sample& sample : samples) {
+      if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {
+        return Error{ErrorCode::kUnsupported,
+                     fmt::format("{} is a long series with stale marks, which the cluster takes from level {} on",
+                                 piece.key.text(), kDocumentsLevel)};
+      }
+      words.insert(words.end(), {piece.key.name, std::to_string(sample.ms), fmt::format("{}", sample.value)});
+    }
     CAIRN_TRY_VOID(send(database, piece.key, std::move(transfer::Request().add({"TS.MADD"}, words))));
   }
+  return {};
+}
+
+Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
+  const std::string& key = piece.key.name;
+  CAIRN_TRY_VOID(takes_blocks_ ? add_blocks(database, piece) : add_samples_as_text(database, piece));
   if (!piece.last) return {};
   CAIRN_TRY_VOID(target_.wait());
   const series::Options& options = piece.value.series.options;

@@ -27,10 +27,13 @@ class RestoreSink final : public transfer::Sink {
   Result<void> merge(uint64_t database, const transfer::Piece& piece);
   Result<void> begin_series(uint64_t database, const transfer::Piece& piece);
   Result<void> extend_series(uint64_t database, const transfer::Piece& piece);
+  Result<void> add_blocks(uint64_t database, const transfer::Piece& piece);
+  Result<void> add_samples_as_text(uint64_t database, const transfer::Piece& piece);
   Result<void> make_rules();
 
   transfer::Target& target_;
   const bool convergent_, needs_groups_first_;
+  const bool takes_blocks_;  // RESTORE can add blocks of samples to a series.
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
   bool second_pass_ = false;

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import s3_mock
 from cluster import Runner, Skipped, expect
+from command_line import cairnd
 from run_backups import SECRET, Place, credentials, expect_equal, strings
 
 
@@ -167,9 +168,39 @@ def botocore_agrees(workspace):
             expect(request.headers["Authorization"] == headers["authorization"], "%s %s has another signature" % (method, target))
 
 
+def files_of_credentials(workspace):
+    bucket, file, signers = s3_mock.Bucket(SECRET), Path(workspace.path, "credentials"), set()
+    bucket.observe = lambda method, target, headers, body: signers.add((headers["authorization"].split("=")[1].split("/")[0], headers["x-amz-security-token"]))
+    own = "aws_access_key_id = %s\naws_secret_access_key = %s\nregion = %s\n" % (s3_mock.KEY_ID, SECRET, s3_mock.REGION)
+    other = "aws_access_key_id = other\naws_secret_access_key = x\naws_session_token = foreign\n"
+    opens = "no backup was ever written"
+    for text, says in (("[main]\n" + own + "[far]  # the second provider\n" + other, opens), ("[default]\n" + other + "[main];ours [1]\n" + own, opens),
+                       ("\ufeff[main]\r\n" + own.replace("\n", " # note\r\n") + "; region = elsewhere\r\n[default]\r\n" + other, opens),
+                       ("[default]\r" + other.replace("\n", "\r") + "[ main ]\r" + own.replace(" = ", ": ").replace("aws_", "AWS_"), opens),
+                       ("[main]\n" + own + "[far\n" + other, "line 5 is no"), ("[main]\n" + own + "far]\n" + other, "line 5 is no"),
+                       ("[default]\n" + other + "[main]\nrole_arn = x\n", "under [main]"), (("[main]\n" + own).encode("utf-16"), "UTF-16")):
+        file.write_bytes(text if isinstance(text, bytes) else text.encode())
+        cairnd("backup", "list", "--from", bucket.url, "--store", "main", "--credentials-file", file, code=None, says=says)
+    expect(signers == {(s3_mock.KEY_ID, None)}, "the store has seen %s" % signers)
+
+
+def no_conditional_writes(workspace):
+    bucket, directory, conditional = s3_mock.Bucket(SECRET), workspace.sub("store"), []
+    bucket.observe = lambda method, target, headers, body: conditional.append("if-none-match" in headers)
+    bucket.fault = lambda *_: 501 if conditional[-1] else None
+    site = Place(workspace, "site", "main=%s near=%s" % (bucket.url, directory), settings={"backup.credentials_file": credentials(workspace, SECRET)})
+    site.send(strings(10))
+    site.run("backup create", 1, "lacks conditional writes")
+    site.run("backup create --store near")
+    bucket.objects["cairn-store"] = Path(directory, "cairn-store").read_bytes()
+    site.run("backup create")
+    expect_restores(site, "copy")
+
+
 def main():
     runner = Runner(__doc__)
-    for check in archived_chunks, many_backups, lost_objects, plain_store_without_label, unmounted_share, late_removal, virtual_host, botocore_agrees:
+    for check in (archived_chunks, many_backups, lost_objects, plain_store_without_label, unmounted_share, late_removal, virtual_host, botocore_agrees,
+                  files_of_credentials, no_conditional_writes):
         runner.check("stores_" + check.__name__, check)
     runner.finish()
 

@@ -71,7 +71,9 @@ def store_goes_away(workspace):
 
 def proof_fails(workspace):
     """A key that comes after the check for emptiness, and before the fence, is one that the backup lacks."""
-    restore = Restore(workspace, 1, strings(20))
+    restore = Restore(workspace, 1, [*strings(19), ("FT.CREATE", "mails", "PREFIX", 1, "u:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG"),
+                                     ("HSET", "u:1", "mail", "ada"), ("ACL", "SETUSER", "app", "on", ">pw")])
+    restore.site.send([("ACL", "DELUSER", "app")])
     site, opened = restore.site, []
     site.run("keyspace create copy --ranges 1")
     database = site.number("copy")
@@ -81,7 +83,8 @@ def proof_fails(workspace):
         if len(opened) == 2:  # The second step of the job opens the store.
             site.call("SET", "intruder", 1, database=database)
     restore.bucket.fault = intrude
-    site.run("backup restore --keyspace default --as copy", 1, "has 21 keys in place of 20")
+    site.run("backup restore --keyspace default --as copy --users", 1, "has 21 keys in place of 20")
+    expect(site.call("FT.SEARCH", "mails", "@mail:{ada}", database=database)[0] == 1 and b"app" in site.call("ACL", "USERS"), "the rest is lost")
 
 
 def keys_expire_meanwhile(workspace):

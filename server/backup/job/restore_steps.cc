@@ -365,8 +365,12 @@ class Restoration {
     return census.renumbered(databases);
   }
 
+  // A proof that fails ends the job from this stage, so that no other leader can finish it as a good one.
   Result<CatalogEdit> prove() {
-    CAIRN_TRY_VOID(prove_restore(backup_task_, now_ms()));
+    if (const Result<void> proved = prove_restore(backup_task_, now_ms()); !proved) {
+      CAIRN_TRY_VOID(backup_task_.go_on());
+      return finish({proved.error().message});
+    }
     return CatalogEdit([](BackupCatalog& catalog) {
       if (catalog.job) catalog.job->end_proof();
     });
@@ -476,8 +480,8 @@ class Restoration {
   }
 
   // What fails here costs nothing else. The indexes come last, because they take longest.
-  Result<CatalogEdit> finish() {
-    std::vector<std::string> names, flaws;
+  Result<CatalogEdit> finish(std::vector<std::string> flaws = {}) {
+    std::vector<std::string> names;
     std::string remarks;
     const auto note = [&](const Result<void>& done) {
       if (!done) flaws.push_back(done.error().message);
