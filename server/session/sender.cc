@@ -70,6 +70,9 @@ void CommandSender::answer_own(const Invocation& command) {
     const auto in_slot = [slot](std::string_view channel) { return sharding::key_slot(channel) == slot; };
     if (std::ranges::all_of(command.argv.subspan(2), in_slot) && redirected(*command.spec, {{}, slot})) return;
   }
+  // A backup must have the writes that stand before it in a pipeline.
+  const bool saves = command.spec->name == "SAVE" || command.spec->name == "BGSAVE";
+  if (saves && !run_alone(*command.spec, command.argv)) return;
   std::string& target = replies_.immediate();
   const size_t start = target.size();
   LateAnswer late;

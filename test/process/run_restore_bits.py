@@ -82,8 +82,7 @@ def writes_during_a_restore(workspace):
     old.run("keyspace create ruled --prefix ruled: --ranges 1")
     old.run("keyspace create carts --consensus quorum --ranges 1")
     old.send([("SET", "a", 1), ("RPUSH", "list", 1), ("SET", "ruled:a", 1), ("TS.ADD", "{t}raw", 1, 1), ("TS.CREATE", "{t}sum"),
-              ("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 10), ("SELECT", old.number("carts")), ("SET", "a", 1)])
-    old.run("backup create")
+              ("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 10), ("SELECT", old.number("carts")), ("SET", "a", 1), ("SAVE",)])
     goes_on, fenced = threading.Event(), threading.Event()
 
     def hold(_, target):
