@@ -20,12 +20,27 @@ namespace {
 constexpr uint8_t kCatalogFormat = 1;
 constexpr std::string_view kCatalogName = "catalog", kManifestFolder = "backups/";
 
+struct StoredCatalog {
+  std::vector<Summary> backups;
+};
+template <class Io>
+void fields(Io& io, StoredCatalog& catalog) {
+  io(catalog.backups);
+  for (Summary& backup : catalog.backups) io.added_later(backup.notes);
+}
+
 Summary summary_of(const Manifest& manifest) {
   Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
   summary.lacking = manifest.census();
   const auto is_counted = [](const SavedRange& saved) { return saved.counted || saved.range == kSystemRange; };
   if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.keys();
+  if (manifest.notes.skipped_census) {
+    summary.keys = 0;
+    for (const auto& [database, keys] : manifest.notes.keys) *summary.keys += keys;
+  }
   summary.lacking.tallies.clear();
+  summary.notes = manifest.notes;
+  summary.notes.keys.clear();
   for (const CutPart& part : std::span(manifest.cut.parts).subspan(1)) {
     if (part.range.keyspace_id == kCursorKeyspace) continue;
     ++summary.ranges;
@@ -54,7 +69,7 @@ std::string noted_damage(const Manifest& manifest, const Listing& notes) {
 std::vector<Summary> read_catalog(const Store& store) {
   const Result<std::string> document = store.get(std::string(kCatalogName));
   if (!document) return {};
-  return cairn::decode_fields<std::vector<Summary>>(kCatalogFormat, *document).value_or(std::vector<Summary>());
+  return cairn::decode_fields<StoredCatalog>(kCatalogFormat, *document).value_or(StoredCatalog()).backups;
 }
 
 // The names of the manifests of these backups.
@@ -77,6 +92,17 @@ Result<std::vector<std::string>> find_garbage(const Store& store, const std::str
     bytes += size != kArchivedObject ? size : 0;
   }
   return garbage;
+}
+
+// No backup relies on the objects of such a folder, so a late removal does no harm.
+Result<void> clear_folder(const Store& store, const std::string& folder, const std::set<std::string>& needed,
+                          uint64_t& bytes) {
+  CAIRN_TRY(const std::vector<std::string> garbage, find_garbage(store, folder, needed, bytes));
+  for (const std::string& name : garbage) {
+    CAIRN_TRY_VOID(store.go_on()());
+    CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
+  }
+  return {};
 }
 
 }  // namespace
@@ -120,7 +146,31 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
 
 Result<void> write_catalog(const Store& store, std::vector<Summary> backups) {
   std::erase_if(backups, [](const Summary& one) { return !one.manifest_damage.empty(); });
-  return store.put(std::string(kCatalogName), cairn::encode_fields(kCatalogFormat, backups));
+  return store.put(std::string(kCatalogName), cairn::encode_fields(kCatalogFormat, StoredCatalog{std::move(backups)}));
+}
+
+Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id) {
+  CAIRN_TRY(const Listing backups, store.objects().list("backups"));
+  std::vector<std::string> others;
+  for (const auto& [other, bytes] : backups) {
+    if (other != id && is_backup_id(other)) others.push_back(other);
+  }
+  for (std::ranges::sort(others, is_older_backup); !others.empty(); others.pop_back()) {
+    Result<Manifest> manifest = Manifest::read(store, std::string(kManifestFolder) + others.back());
+    if (manifest) {
+      std::erase_if(manifest->notes.losses, [&](const HeldLoss& loss) { return !backups.contains(loss.backup); });
+      return std::optional(std::move(*manifest));
+    }
+    const ErrorCode code = manifest.error().code;
+    if (code != ErrorCode::kCorruption && code != ErrorCode::kUnsupported && code != ErrorCode::kNotFound)
+      return manifest.error();
+  }
+  return std::optional<Manifest>();
+}
+
+Result<void> remove_parts(const Store& store) {
+  uint64_t freed = 0;
+  return clear_folder(store, "parts", {}, freed);
 }
 
 Result<uint64_t> sweep(const Store& store) {
@@ -133,14 +183,8 @@ Result<uint64_t> sweep(const Store& store) {
   };
   CAIRN_TRY_VOID(store.get_each(manifests_in(backups), add));
   uint64_t freed = 0;
-  // No backup relies on these objects, so a late removal does no harm.
-  for (const std::string folder : {"parts", "drafts", "damaged"}) {
-    CAIRN_TRY(const std::vector<std::string> garbage, find_garbage(store, folder, needed, freed));
-    for (const std::string& name : garbage) {
-      CAIRN_TRY_VOID(store.go_on()());
-      CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
-    }
-  }
+  for (const std::string folder : {"parts", "drafts", "damaged"})
+    CAIRN_TRY_VOID(clear_folder(store, folder, needed, freed));
   CAIRN_TRY(const std::vector<std::string> chunks, find_garbage(store, "chunks", needed, freed));
   CAIRN_TRY_VOID(store.remove_chunks(chunks));
   return freed;

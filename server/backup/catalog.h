@@ -15,12 +15,14 @@ struct Summary {
   // The number of keys. It is unknown for a backup that an earlier version has made.
   std::optional<uint64_t> keys = {};
   Census lacking = {};  // The keys that could not be read when the backup was made.
+  RetentionNotes notes = {};
 
   // The store's catalog does not save the two descriptions of damage.
   std::string manifest_damage = {};  // Why the manifest cannot be read, or empty. If it cannot, only the id is known.
   std::string chunk_damage = {};     // Names a chunk of this backup that the store has noted as damaged, or is empty.
 
   std::string damage() const;  // Describes all that is known to be wrong with the backup, or returns an empty string.
+  RetainedBackup retained() const { return {id, wall_ms, damage().empty() && !notes.skipped_census, notes}; }
 };
 
 // Returns the backups of a store, the newest first. It reads the manifests that the catalog lacks, or all manifests
@@ -29,6 +31,12 @@ Result<std::vector<Summary>> list_backups(const Store& store);
 // The catalog is only a cache of the manifests' summaries, so it may be absent, old or damaged.
 Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
 
+// Returns the newest backup but `id` whose manifest can be read, if there is one. Its notes name only losses whose
+// backups exist.
+Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id);
+
+// Removes what the nodes have told each other through the store. Requires: no other job runs.
+Result<void> remove_parts(const Store& store);
 // Removes the chunks that no manifest names, and what earlier backup jobs have left in the store. Returns the number of
 // bytes freed. Requires: no other job runs.
 Result<uint64_t> sweep(const Store& store);

@@ -15,11 +15,13 @@ struct StoredManifest {
   std::string id, cut;
   std::vector<SavedRange> ranges;
   std::vector<std::optional<SavedCensus>> censuses = {};  // one for each range, or none
+  RetentionNotes notes = {};
 };
 template <class Io>
 void fields(Io& io, StoredManifest& m) {
   io(m.id, m.cut, m.ranges);
   io.added_later(m.censuses);
+  io.added_later(m.notes);
 }
 
 // The names become those of files and objects.
@@ -67,8 +69,14 @@ Census Manifest::census() const {
   return sum;
 }
 
+KeysByDatabase Manifest::keys() const {
+  KeysByDatabase counts = notes.keys;
+  for (const Census all = census(); const auto& [group, tally] : all.tallies) counts[group.database] += tally.keys;
+  return counts;
+}
+
 Result<void> Manifest::write(const Store& store, const std::string& name) const {
-  StoredManifest stored{id, cut.encode(), ranges};
+  StoredManifest stored{id, cut.encode(), ranges, {}, notes};
   for (const SavedRange& saved : ranges) stored.censuses.push_back(saved.counted);
   return store.put(name, cairn::encode_fields(kManifestFormat, stored));
 }
@@ -82,7 +90,7 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
     return Error{ErrorCode::kUnsupported, name + " is malformed, or of a later version of Cairn"};
   for (size_t at = 0; at < std::min(stored->ranges.size(), stored->censuses.size()); ++at)
     stored->ranges[at].counted = std::move(stored->censuses[at]);
-  return Manifest{std::move(stored->id), std::move(*cut), std::move(stored->ranges)};
+  return Manifest{std::move(stored->id), std::move(*cut), std::move(stored->ranges), std::move(stored->notes)};
 }
 
 Result<Manifest> Manifest::find(const Store& store, const std::string& id) {

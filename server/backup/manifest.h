@@ -2,6 +2,7 @@
 #pragma once
 
 #include "server/backup/saved_range.h"
+#include "server/cluster/backups/retention.h"
 #include "server/cluster/cut/cut.h"
 
 namespace cairn::server::backup {
@@ -11,12 +12,14 @@ struct Manifest {
   std::string id;
   Cut cut;
   std::vector<SavedRange> ranges;  // A convergent range appears once for each of its copies.
+  RetentionNotes notes = {};
 
   uint64_t bytes() const;
   uint64_t bytes_of(RangeId range) const;
   // Returns the sum of the censuses (key counts and digests) of all ranges. For a convergent range it takes the copy
   // with the most unreadable keys, and among equals the one with the most keys.
   Census census() const;
+  KeysByDatabase keys() const;  // Returns the counts of the census, or else those of the notes.
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
   static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }

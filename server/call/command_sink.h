@@ -119,6 +119,7 @@ class CommandSink {
   virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   // As far as this node knows, one range has all keys of the keyspace. So execute() takes KeyPlace::needs_all_keys.
   virtual bool has_sole_range(KeyspaceId /*keyspace*/) const { return false; }
+  virtual bool flush_needs_backup(KeyspaceId /*keyspace*/) const { return false; }  // As far as this node knows.
   virtual RedirectMode redirect_mode() const = 0;
   // Advertised owner of a place; `moved_to` = "host:port". True if that is this node, or has no port of the kind.
   virtual bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const = 0;

@@ -12,6 +12,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/import.h"
 #include "server/commands/index/maintenance_step.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/index/status_page.h"
@@ -63,7 +64,8 @@ const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite | kFor
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite | kForRange, &run_put_row);
 const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &run_swap_row, true);
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
-const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite | kForRange, &evaluate_flush);
+const CommandSpec kFlushGenerationCommand =
+    internal_command("\x01GENFLUSH", -2, kWrite | kForRange, &evaluate_flush_of_range);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
 const CommandSpec kOutcomeCommand = internal_command("\x01OUTCOME", 2, kReadOnly, nullptr);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);

@@ -25,14 +25,16 @@ uint32_t number_of(const EvalContext& ctx) {
 
 namespace {
 // The writes that may run in a keyspace that follows an import or a restore. All others are refused there.
-bool passes_fence(const CommandSpec& spec) {
+bool passes_fence(const CommandSpec& spec, Argv argv, uint32_t level) {
   constexpr auto kPassing = std::to_array<std::string_view>({
-      "FLUSHALL", "FLUSHDB", "\001GENFLUSH",           // The session has judged them.
       "\001STEP",                                      // The coordinator of the convergent write has judged it.
       "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
       "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
       "\001PROBE",                                     // It changes no key.
   });
+  // Below kUndoLevel the flush of an import brings no number, so only the session can judge it.
+  if (spec.evaluate == &evaluate_flush_of_range) return import_of_range_flush(argv) != 0 || level < kUndoLevel;
+  if (spec.place == CommandPlace::kEverywhere) return level < kUndoLevel;
   // The origin of a transaction across ranges has judged its commands before it sends the steps.
   return spec.step_kind != StepKind::kNone || std::ranges::count(kPassing, spec.name) != 0;
 }
@@ -41,7 +43,7 @@ bool passes_fence(const CommandSpec& spec) {
 EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   const bool carries = is_exec(spec) || (spec.flags & kRunsScripts) != 0;  // each of its commands is judged
   if ((spec.flags & kWrite) != 0 && !carries) {
-    if (!passes_fence(spec)) return fail(ctx, kFollowsImport);
+    if (!passes_fence(spec, argv, ctx.rows.level)) return fail(ctx, kFollowsImport);
     ctx.rows.importing = true;
   }
   const size_t before = ctx.rows.written().count;

@@ -2,8 +2,10 @@
 
 #include "base/checksum.h"
 #include "base/plant.h"
+#include "base/text.h"
 #include "server/commands/key_access.h"
 #include "server/commands/rows/row_class.h"
+#include "server/commands/session_commands.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -88,6 +90,18 @@ Answered take_step(EvalContext& ctx, const ImportStep& step) {
   put_u64(row, step.offset);
   ctx.rows.put(row_key, row);
   return std::nullopt;
+}
+
+uint64_t import_in_word(std::string_view word) {
+  uint64_t import = 0;
+  return parse_whole_text(word, import) ? import : 0;
+}
+
+EvalStatus evaluate_flush_of_range(EvalContext& ctx, Argv argv) {
+  const uint64_t import = import_of_range_flush(argv);
+  if (import == 0) return evaluate_flush(ctx, argv);
+  if (import != ctx.rows.import && !CAIRN_PLANTED("flush-without-epoch")) return fail(ctx, kOtherImport);
+  return evaluate_flushdb(ctx, argv.first(1));
 }
 
 const CommandSpec kImportStepCommand = [] {

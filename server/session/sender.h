@@ -76,7 +76,8 @@ class CommandSender {
   // The session calls one of these functions for each command.
   void answer_own(const Invocation& command);
   void send_to_range(const Invocation& command);
-  void send_everywhere(const CommandSpec& spec, Argv argv);
+  // A flush with `import` empties a range only while its keyspace follows the import or restore of that number.
+  void send_everywhere(const CommandSpec& spec, Argv argv, uint64_t import = 0);
   void send_blocking(const CommandSpec& spec, Argv argv);
   // Withdraws the blocked command, and answers it with `error`. An element that was popped already is still delivered.
   void deny_blocked(std::string_view error);

@@ -115,7 +115,7 @@ std::optional<KeyPlace> CommandSender::atomic_place(const CommandSpec& spec, Arg
   return place && place->slot == kAcrossRanges ? place : std::nullopt;
 }
 
-void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
+void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t import) {
   const bool flushes = (spec.flags & (kWrite | kOfIndexes)) == kWrite;
   if (flushes && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);
@@ -141,7 +141,9 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
     }
   }
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
-  sink_.execute_everywhere(spec, argv, place, slot_for(spec, sequence), client_.proto);
+  const std::string number = import != 0 ? std::to_string(import) : "";
+  const std::array<std::string_view, 2> fenced{spec.name, number};
+  sink_.execute_everywhere(spec, import != 0 ? Argv(fenced) : argv, place, slot_for(spec, sequence), client_.proto);
 }
 
 void CommandSender::send_swap(const CommandSpec& spec, Argv argv) {

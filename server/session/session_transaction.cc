@@ -18,6 +18,8 @@ namespace cairn::server {
 namespace {
 constexpr std::string_view kBadReply = "ERR internal error: the reply of a transaction could not be read";
 constexpr std::string_view kTokenWithoutLeader = "ERR CAIRN.ONCE needs a keyspace with one leader";
+constexpr std::string_view kFlushCannotWait =
+    "ERR FLUSHDB must wait for a backup (`cairnd backup schedule --before-flush`), and cannot be part of a transaction";
 constexpr size_t kAppliedAt = 6;  // CAIRN.IMPORT APPLY id database previous offset
 
 void answer_queued(CommandSender& sender, const QueuedCommand& command, std::string& target) {
@@ -141,6 +143,7 @@ void TransactionCommands::queue(const Invocation& command) {
   if (of_databases && spec.session != SessionCommand::kSelect) {
     if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))
       return sender_.refuse("CROSSSLOT the transaction has keys of another keyspace");
+    if (flushes_selected(spec) && sink_.flush_needs_backup({})) return sender_.refuse(kFlushCannotWait);
     client_.transaction.use_place({}, {});
   } else if (spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk) {
     return sender_.refuse("ERR " + std::string(spec.name) + " concerns all ranges and cannot be part of a transaction");
@@ -311,7 +314,8 @@ void TransactionCommands::run_import(const Invocation& command) {
   const auto followed = imports.find(sender_.places().selection().keyspace);
   if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
   constexpr std::array<std::string_view, 1> kFlush{"FLUSHDB"};
-  if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush);
+  const uint64_t import = sink_.level() >= kUndoLevel ? import_number(argv[2]) : 0;
+  if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush, import);
   const Invocation change = look_up(argv.subspan(3));
   if (!change.known() || !change.has_arity() || (change.flags() & (kOfIndexes | kWrite)) != (kOfIndexes | kWrite))
     return sender_.answer_error("ERR INDEX takes only a command that changes an index");
@@ -356,6 +360,7 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
 
 void TransactionCommands::send_fenced(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
+  if (flushes_selected(spec)) return sender_.send_everywhere(spec, command.argv, client_.import);
   const std::optional<KeyPlace> place = sender_.places().of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(sender_.places().apart_error(spec, command.argv));
   if (place->slot == kAcrossRanges && !sender_.run_alone(spec, command.argv)) return;

@@ -12,6 +12,7 @@ import urllib.parse
 
 from browser import Browser
 from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
+from command_line import cairnd_at
 from operations import contend, get, id_of
 from run_admin import TOKEN, single
 from run_roles import set_user
@@ -550,6 +551,10 @@ def keeps_backups(workspace):
         fits(browser, 390)
         shoot(browser, workspace, "backups-phone")
         click("#restore-form button", "is restored: copy")
+        cairnd_at(node, "backup", "schedule", "--before-flush")
+        with node.client_connection() as client:
+            client("FLUSHALL")
+        shows(browser, "#backups", "Before FLUSHALL, until")
         look_at(browser, workspace, "jobs", "#backups td")
         go_to(browser, "overview")
         shows(browser, "#glance-backups", " s ago")

@@ -56,6 +56,7 @@ backup:
     every: ""            # Such as 6h. "off" ends the schedule, and "" leaves it as it is.
     keepLast: 0
     keepFor: ""          # Such as 30d.
+    beforeFlush: false   # true: FLUSHALL, FLUSHDB and the deletion of a keyspace wait for a backup.
 
 # true: no two pods share a host. false: they do so if they must.
 onePodPerHost: true

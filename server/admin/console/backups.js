@@ -22,6 +22,7 @@ function offerRestore(backup) {
   $("restore-form").dataset.backup = backup.id;
   $("restore-which").textContent = "From " + backup.id;
   $("restore-keyspace").replaceChildren(new Option("everything", ""), ...backup.keyspaces.map((name) => new Option(name)));
+  $("restore-replace").checked = false;
   $("restore-keyspace").focus();
 }
 
@@ -38,6 +39,7 @@ function backupRow(backup) {
     "",
     make("td", "wide", id),
     make("td", "", moment(backup.at_ms)),
+    make("td", "wide", backup.before ? `Before ${backup.before}, until ${moment(backup.kept_until_ms)}` : "–"),
     make("td", "num", sizeText(backup.bytes)),
     make("td", "wide", backup.damage || names.join(", ")),
     holding("td", "", holding("div", "acts", ...actions)),
@@ -49,7 +51,8 @@ function scheduleText(store) {
   return (
     (store.overdue ? "The last good backup is too old. " : "") +
     (store.every ? `Every ${store.every}, next at ${moment(store.next_ms)}.` : "Only on request.") +
-    ` It keeps ${kept.join(" and ") || "all"}.`
+    ` It keeps ${kept.join(" and ") || "all"}.` +
+    (store.before_flush ? " Flushes wait for a backup." : "")
   );
 }
 
@@ -75,7 +78,7 @@ export async function showBackups() {
   if (names.join() !== [...choice.options].map((option) => option.value).join())
     choice.replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));
   const store = stores[choice.selectedIndex],
-    jobs = await askJson("/v1/backup-jobs"),
+    jobs = (await askJson("/v1/backup-jobs")).filter((job) => job.state !== "queued"),
     version = store.store + " " + jobs.find((job) => job.state !== "running")?.id;
   $("backup-schedule").textContent = scheduleText(store);
   $("backup-schedule").className = store.overdue ? "count wrong" : "count";
@@ -97,7 +100,9 @@ $("backup-store").addEventListener("change", () => showBackups().catch(backupsFa
 $("new-backup").addEventListener("click", () => order("POST", ""));
 $("restore-form").addEventListener("submit", (event) => {
   event.preventDefault();
-  const query = Object.entries({ keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim() });
+  const { backup } = $("restore-form").dataset,
+    chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
+    question = `Back up ${chosen.as || chosen.keyspace || "all keyspaces of the backup"}, and replace the keys with those of ${backup}?`;
   $("restore-form").hidden = true;
-  order("POST", `/${$("restore-form").dataset.backup}/restore`, Object.fromEntries(query.filter(([, value]) => value)));
+  order("POST", `/${backup}/restore`, Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)), chosen.replace && question);
 });

@@ -50,9 +50,14 @@ json backup_job_json(uint64_t serial, const BackupOrder& order, std::string_view
 
 json backup_jobs_json(const BackupCatalog& catalog) {
   json list = json::array();
+  if (const auto& queued = catalog.queued) {
+    const std::string text =
+        fmt::format("a backup before {} waits for the job backup-{}", queued->before, catalog.last_serial);
+    list.push_back(backup_job_json(catalog.last_serial + 1, {.store = queued->store}, "queued", text, {}, 0));
+  }
   if (const auto& job = catalog.job) {
     const std::string text = job->text() + (job->trouble.empty() ? "" : "; it goes on after this: " + job->trouble);
-    list.push_back(backup_job_json(job->serial, job->order, "running", text, job->progress(), job->began_ms));
+    list.push_back(backup_job_json(job->serial, job->ordered(), "running", text, job->progress(), job->began_ms));
   }
   for (const BackupCatalog::Ended& one : std::views::reverse(catalog.ended))
     list.push_back(backup_job_json(one.serial, one.order, one.good ? "done" : "failed", one.text,
@@ -67,6 +72,7 @@ json schedule_json(const std::string& name, const BackupCatalog::Store& store, u
           {"every", time(store.schedule.every_ms)},
           {"keep_last", chosen(store.schedule.keep_last)},
           {"keep_for", time(store.schedule.keep_for_ms)},
+          {"before_flush", store.schedule.before_flush},
           {"last_good_ms", chosen(store.good_ms)},
           {"next_ms", chosen(store.next_ms())},
           {"overdue", store.overdue(now_ms)},
@@ -82,14 +88,16 @@ void list_schedules(const AdminSources& s, const CallPointer&, const AdminDone& 
     catalog.stores.erase(named.name);
   }
   for (const auto& [name, store] : catalog.stores) {
-    if (store.next_ms() != 0) list.push_back(schedule_json(name, store, s.node->wall_ms()));
+    if (store.next_ms() != 0 || store.schedule.before_flush)
+      list.push_back(schedule_json(name, store, s.node->wall_ms()));
   }
   done(json_reply(list));
 }
 
 void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   constexpr uint64_t kMsMin = 1000, kMsMax = uint64_t{100} * 365 * 86'400'000;
-  BackupSchedule schedule{.keep_last = call->body.value("keep_last", uint64_t{0})};
+  BackupSchedule schedule{.keep_last = call->body.value("keep_last", uint64_t{0}),
+                          .before_flush = call->body.value("before_flush", false)};
   for (const auto& [field, ms] :
        {std::pair("every", &schedule.every_ms), std::pair("keep_for", &schedule.keep_for_ms)}) {
     if (!call->body.contains(field)) continue;
@@ -103,7 +111,8 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
   }
   // That of a store which the configuration has lost can still be ended.
   const std::string& store = *call->text("store");
-  const bool ends = schedule.every_ms == 0 && BackupCatalog::of(s.node->directory()).stores.contains(store);
+  const bool ends =
+      schedule.every_ms == 0 && !schedule.before_flush && BackupCatalog::of(s.node->directory()).stores.contains(store);
   if (auto unknown = unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
   s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
     if (!set) return done(backup_problem(set.error()));
@@ -139,7 +148,8 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
                           text_or_none(call, "keyspace"),
                           text_or_none(call, "as"),
                           text_or_none(call, "deep") == "true",
-                          text_or_none(call, "users") == "true"};
+                          text_or_none(call, "users") == "true",
+                          text_or_none(call, "replace") == "true"};
   if (const auto mistake = mistake_in(order)) return done(mistake->reply());
   if (auto unknown = unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
@@ -158,7 +168,10 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
 
 json backups_json(std::span<const backup::Summary> backups) {
   json list = json::array();
+  const auto newest = std::ranges::find(backups, "", &backup::Summary::manifest_damage);
+  const RetainedBackup judge = newest != backups.end() ? newest->retained() : RetainedBackup();
   for (const backup::Summary& one : backups) {
+    const std::optional<BackupHold> hold = hold_on(one.retained(), judge);
     list.push_back({{"id", one.id},
                     {"at_ms", one.wall_ms},
                     {"bytes", one.bytes},
@@ -167,6 +180,9 @@ json backups_json(std::span<const backup::Summary> backups) {
                     {"convergent", one.convergent},
                     {"keys", one.keys ? json(*one.keys) : json(nullptr)},
                     {"unreadable_keys", one.lacking.unreadable_names},
+                    {"census", one.keys && !one.notes.skipped_census},
+                    {"before", hold ? json(hold->before) : json(nullptr)},
+                    {"kept_until_ms", hold ? json(hold->until_ms) : json(nullptr)},
                     {"damage", one.damage()}});
   }
   return list;
@@ -223,7 +239,8 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
            store,
            {.name = "keyspace", .help = "only this one", .example = "default"},
            {.name = "as", .help = "the name that it gets", .example = "yesterday"},
-           flag("users", "true: the users too")});
+           flag("users", "true: the users too"),
+           flag("replace", "true: keyspaces that exist are backed up, and then emptied")});
   table.push_back({.method = "GET",
                    .path = "/v1/backup-jobs",
                    .id = "listBackupJobs",

@@ -3,14 +3,19 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
+#include "server/backup/job/backup_service.h"
+#include "server/cluster/clients/flush_guard.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
+#include "server/observe/logging.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -340,9 +345,75 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }
 
+// The deletion of a keyspace, behind the backup that `--before-flush` asks for. A backup may take longer than a request
+// may. Then the answer names its job, and this node goes on alone.
+class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
+ public:
+  GuardedDeletion(const AdminSources& sources, KeyspaceRecord record, AdminDone done)
+      : s_(sources), record_(std::move(record)), done_(std::move(done)) {}
+
+  void start() {
+    constexpr Duration kAnswerAfter = 5 * kSecond;
+    const auto self = shared_from_this();
+    s_.range_executor->run_after(kAnswerAfter, [self] { self->answer_early(); });
+    s_.backups->flush_guard().await_backup({.what = "the deletion of " + record_.name,
+                                            .needs_backup = [self] { return self->needs_backup(); },
+                                            .is_wanted = [self] { return !self->is_given_up_; },
+                                            .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
+                                           [self](std::string_view reply) { self->go_on(reply); });
+  }
+
+ private:
+  // What would be refused anyway gets no backup.
+  bool needs_backup() {
+    id_ = s_.node->directory().keyspace_named(record_.name);
+    const auto change = s_.node->preview({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});
+    if (id_ && change) return s_.backups->flush_guard().guards(*id_);
+    is_given_up_ = true;
+    answer(id_ ? conflict(change.error().message, "name") : no_keyspace("name").reply());
+    return false;
+  }
+
+  void answer_early() {
+    if (is_sent_ || !done_) return;
+    is_given_up_ = serial_ == 0;
+    if (is_given_up_) return answer(refusal_of("-nothing was removed: the system range does not answer", "/v1/status"));
+    const std::string job = fmt::format("backup-{}", serial_);
+    answer(json_reply({{"dry_run", false},
+                       {"job", job},
+                       {"effect", fmt::format("keyspace {} is deleted after the job {}", record_.name, job)}},
+                      202));
+  }
+
+  void go_on(std::string_view reply) {
+    if (is_given_up_) return;
+    if (reply.starts_with('-'))
+      return answer(refusal_of(reply.starts_with("-ERR ") ? reply.substr(4) : reply, "/v1/backup-jobs"));
+    if (id_ && id_ != s_.node->directory().keyspace_named(record_.name)) return answer(no_keyspace("name").reply());
+    is_sent_ = true;
+    const auto done = [self = shared_from_this()](AdminReply result) { self->answer(std::move(result)); };
+    std::make_shared<KeyspaceCall>(s_, Request::Kind::kDeleteKeyspace, record_, false, done)->start();
+  }
+
+  void answer(AdminReply reply) {
+    if (done_) return std::exchange(done_, nullptr)(std::move(reply));
+    log_line(reply.status == 200 ? LogLevel::kInfo : LogLevel::kWarn,
+             fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
+  }
+
+  const AdminSources& s_;
+  const KeyspaceRecord record_;
+  AdminDone done_;                // Null once the request is answered.
+  std::optional<KeyspaceId> id_;  // The keyspace that had the name before the backup.
+  uint64_t serial_ = 0;           // The job of the backup, once it is known.
+  bool is_given_up_ = false, is_sent_ = false;
+};
+
 void delete_keyspace(const AdminSources& s, const std::string& name, bool dry_run, const AdminDone& done) {
   if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
   const KeyspaceRecord record{.strategy = {}, .name = name};
+  if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_hold_back())
+    return std::make_shared<GuardedDeletion>(s, record, done)->start();
   std::make_shared<KeyspaceCall>(s, Request::Kind::kDeleteKeyspace, record, dry_run, done)->start();
 }
 
@@ -429,6 +500,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
        .answers = {{200, kJson,
                     R"({"oneOf": [{"$ref": "#/components/schemas/Deleted"}, {"$ref": "#/components/schemas/Grant"}]})",
                     "It is gone, and the nodes remove its files; or what would happen"},
+                   {202, kJson, "WaitingDeletion", "With before_flush: it goes when this backup is complete"},
                    unknown,
                    refused},
        .run = [&s](const CallPointer& call, const AdminDone& done) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/clients/command_router.h"
 #include "server/cluster/cut/consistent_cut_coordinator.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/router/system_row_store.h"
@@ -17,6 +18,13 @@ constexpr Duration kJobLook = 50 * kMillisecond, kScheduleLook = 500 * kMillisec
 constexpr Duration kBackupTaskLease = 500 * kMillisecond;  // beyond that of SystemRowStore
 constexpr Duration kLostAfter = 3 * kSecond;               // longer than both together
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
+
+Error needs_higher_level(std::string_view who_needs, uint32_t level) {
+  return {ErrorCode::kUnsupported,
+          fmt::format(
+              "{} level {}, which a cluster gets when all its nodes have run this version for cluster.upgrade_delay",
+              who_needs, level)};
+}
 
 CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
   const BackupJob& job = backup_task.job;
@@ -43,6 +51,8 @@ CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId s
 
 BackupCatalog NodeParts::catalog() const { return BackupCatalog::of(admin.directory()); }
 
+FlushGuard& BackupService::flush_guard() const { return node_.router.flush_guard(); }
+
 BackupService::BackupService(NodeParts node) : node_(std::move(node)) {
   node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
     others();
@@ -65,11 +75,7 @@ BackgroundPool& BackupService::threads() {
 }
 
 void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
-  if (node_.admin.level() < kTransferLevel) {
-    return done(Error{ErrorCode::kUnsupported, fmt::format("backups need level {}, which a cluster gets when all its "
-                                                           "nodes have run this version for cluster.upgrade_delay",
-                                                           kTransferLevel)});
-  }
+  if (node_.admin.level() < kTransferLevel) return done(needs_higher_level("backups need", kTransferLevel));
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -86,6 +92,7 @@ void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std
 void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
+  if (order.replace && node_.admin.level() < kUndoLevel) return done(needs_higher_level("--replace needs", kUndoLevel));
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
   const auto edit = [this, order, serial](BackupCatalog& catalog) {
@@ -97,9 +104,10 @@ void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>
 
 void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
                                  std::function<void(Result<void>)> done) {
+  if (schedule.before_flush && node_.admin.level() < kUndoLevel)
+    return done(needs_higher_level("--before-flush needs", kUndoLevel));
   const auto edit = [this, store, schedule](BackupCatalog& catalog) {
-    catalog.set_schedule(store, schedule, node_.clock.wall_ms());
-    return Result<void>();
+    return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
   };
   change(edit, std::move(done));
 }
@@ -158,8 +166,7 @@ void BackupService::follow() {
 
 void BackupService::look() {
   node_.loop.cancel(std::exchange(timer_, 0));
-  while (!savers_.empty() && savers_.begin()->first <= catalog_.last_serial &&
-         !(catalog_.job && catalog_.job->serial == savers_.begin()->first)) {
+  while (!savers_.empty() && catalog_.has_ended(savers_.begin()->first)) {
     const auto saver = savers_.extract(savers_.begin());
     const BackupCatalog::Ended* ended = catalog_.find_ended(saver.key());
     std::string reply;
@@ -190,8 +197,11 @@ void BackupService::lead() {
     if (catalog_.due(node_.clock.wall_ms()) == nullptr) return;
     writing_ = true;
     const auto edit = [this](BackupCatalog& catalog) {
-      const std::string* store = catalog.due(node_.clock.wall_ms());
-      return store != nullptr ? catalog.begin({.store = *store}, node_.clock.wall_ms()) : Result<void>();
+      const uint64_t now_ms = node_.clock.wall_ms();
+      const std::string* store = catalog.due(now_ms);
+      if (store == nullptr) return Result<void>();
+      const bool skips_census = node_.admin.level() >= kUndoLevel && catalog.may_skip_census(*store, now_ms);
+      return catalog.begin({.store = *store, .skips_census = skips_census}, now_ms);
     };
     return change(edit, [this](const Result<void>&) { writing_ = false; });
   }

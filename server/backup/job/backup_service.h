@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 class BackgroundPool;
-}
+class FlushGuard;
+}  // namespace cairn::server
 
 namespace cairn::server::backup {
 
@@ -32,6 +33,7 @@ class BackupService final : public SaveCommands {
   void set_schedule(const std::string& store, const BackupSchedule& schedule, std::function<void(Result<void>)> done);
   // Lists the backups of a store. `done` may run on any thread.
   void list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done);
+  FlushGuard& flush_guard() const;
 
   // SaveCommands
   bool has_store() const override { return !node_.settings.stores.empty(); }

@@ -7,14 +7,13 @@
 namespace cairn::server::backup {
 namespace {
 constexpr size_t kOwnBatchBytes = size_t{512} << 10;
-// So long the ranges may refuse every request. A try counts with at most kTryCounted, for the node may have stood
-// still.
-constexpr Duration kOwnPatience = 600 * kSecond, kTryCounted = 10 * kSecond;
+constexpr Duration kTryCounted =
+    10 * kSecond;  // A try uses at most so much patience, for the node may have stood still.
 constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
 }  // namespace
 
-RestoreClient::RestoreClient(BackupTask& backup_task)
-    : backup_task_(backup_task), job_(std::make_shared<BackupJob>(backup_task.job)) {
+RestoreClient::RestoreClient(BackupTask& backup_task, Duration patience)
+    : backup_task_(backup_task), patience_(patience), job_(std::make_shared<BackupJob>(backup_task.job)) {
   backup_task.session = std::make_shared<LocalSession>(backup_task.node.router);
 }
 
@@ -80,7 +79,7 @@ Result<void> RestoreClient::finish() {
         if (request.done) CAIRN_TRY_VOID(request.done(reply, request.repeated));
       }
     }
-    if (waited > kOwnPatience) return transfer::leaves_of(trouble).error();
+    if (waited > patience_) return transfer::leaves_of(trouble).error();
     CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
     waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
     start(std::move(again));

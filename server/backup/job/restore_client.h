@@ -14,7 +14,8 @@ namespace cairn::server::backup {
 // Thread safety: on the thread of the BackupTask.
 class RestoreClient final : public transfer::Target {
  public:
-  explicit RestoreClient(BackupTask& backup_task);  // A task may have only one RestoreClient.
+  // A task may have only one RestoreClient. For `patience` the ranges may refuse every request.
+  explicit RestoreClient(BackupTask& backup_task, Duration patience = 600 * kSecond);
 
   void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.
   Result<void> send(uint64_t database, transfer::Request request) override;
@@ -29,6 +30,7 @@ class RestoreClient final : public transfer::Target {
   Result<void> finish();
 
   const BackupTask& backup_task_;
+  const Duration patience_;
   // A copy of the job for callbacks on the loop, which may outlive the BackupTask.
   const std::shared_ptr<const BackupJob> job_;
   Consistency writes_ = Consistency::kDefault;

@@ -1,4 +1,5 @@
-// The steps of a restore: check, make keyspaces, write keys, prove them, and then libraries, users and indexes.
+// The steps of a restore: check, make or empty keyspaces, write keys, prove them, and then libraries, users and
+// indexes.
 #include <fmt/format.h>
 
 #include "base/text.h"
@@ -54,6 +55,7 @@ class Restoration {
       case BackupJob::Stage::kOpen: return check();
       case BackupJob::Stage::kMeasure: return check_room();
       case BackupJob::Stage::kAdmit: return make_keyspaces();
+      case BackupJob::Stage::kEmpty: return empty_keyspaces();
       case BackupJob::Stage::kCopy: return write_keys();
       case BackupJob::Stage::kProve: return prove();
       case BackupJob::Stage::kFinish: break;
@@ -123,16 +125,22 @@ class Restoration {
     return *id;
   }
 
+  // The databases of a saved `default` may be other keyspaces in this cluster. Those are never replaced.
+  bool replaces(KeyspaceId live, uint64_t database) const {
+    return order_.replace && (database == live_.keyspace(live).number || (is_default(live) && live_.whole()));
+  }
+
   Result<void> check_empty(KeyspaceId saved, KeyspaceId live) {
     if (consensus::is_convergent(live) && !consensus::is_convergent(saved))
       return objection("the keyspace {} of the cluster is convergent, and that of the backup is not", name_of(saved));
     CAIRN_TRY(const auto databases, databases_of(saved));
     for (const auto& [from, database] : databases) {
+      if (replaces(live, database)) continue;
       CAIRN_TRY(const std::string size, client_.call(database, {"DBSIZE"}));
       CAIRN_TRY_VOID(transfer::leaves_of(size));
       if (size == ":0\r\n") continue;
-      return objection("the keyspace {} (database {}) has keys. Empty it, or restore with --keyspace and --as",
-                       name_of(saved), database);
+      return objection("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
+                       name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
     }
     return {};
   }
@@ -180,7 +188,7 @@ class Restoration {
                        name_of(saved), live_.keyspace(live).number, number);
     }
     CAIRN_TRY_VOID(check_rules(saved, live));
-    CAIRN_TRY_VOID(check_indexes(saved, live));
+    if (!order_.replace) CAIRN_TRY_VOID(check_indexes(saved, live));
     return check_empty(saved, live);
   }
 
@@ -328,8 +336,32 @@ class Restoration {
       for (const auto& [saved, live] : databases) fenced.push_back(live);
     }
     if (backup_task_.level < kSafetyLevel) fenced.clear();
-    return CatalogEdit([fenced](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->admit_restore(fenced);
+    CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
+    return CatalogEdit(
+        [fenced, first = first.name, now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
+          if (!catalog.job) return;
+          catalog.job->admit_restore(fenced);
+          const std::string* flush_store = catalog.flush_store();
+          if (catalog.job->must_save_first())
+            catalog.job->pause_for_backup(flush_store != nullptr ? *flush_store : first, now_ms);
+        });
+  }
+
+  // FLUSHDB drops the indexes too. It brings the epoch of the fence to each range, as the writes do.
+  Result<CatalogEdit> empty_keyspaces() {
+    for (const auto& [saved, name] : names_) {
+      CAIRN_TRY(const KeyspaceId live, live_id(saved));
+      CAIRN_TRY(const auto databases, databases_of(saved));
+      client_.set_consistency(consensus::is_convergent(live) ? Consistency::kDefault : Consistency::kQuorum);
+      for (const auto& [from, database] : databases) {
+        if (!replaces(live, database)) continue;
+        CAIRN_TRY(const std::string reply, client_.call(database, {"FLUSHDB"}));
+        if (reply.starts_with('-'))
+          return objection("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
+      }
+    }
+    return CatalogEdit([](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->end_emptying();
     });
   }
 

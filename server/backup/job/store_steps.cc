@@ -4,6 +4,7 @@
 #include "server/backup/backup_uploader.h"
 #include "server/backup/catalog.h"
 #include "server/backup/job/backup_task.h"
+#include "server/backup/job/retention_steps.h"
 #include "server/backup/reading.h"
 #include "server/cluster/cut/consistent_cut_coordinator.h"
 #include "server/cluster/node_admin.h"
@@ -27,7 +28,7 @@ CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, 
   };
 }
 
-Result<CatalogEdit> take_cut(const BackupTask& backup_task, const Store& store) {
+Result<CatalogEdit> take_cut(BackupTask& backup_task, const Store& store) {
   Result<Cut> cut = backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
   if (!cut) {
     return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
@@ -35,7 +36,8 @@ Result<CatalogEdit> take_cut(const BackupTask& backup_task, const Store& store) 
     });
   }
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
-  CAIRN_TRY_VOID((Manifest{backup_task.job.order.backup, *cut, {}}.write(store, cut_name(backup_task.job))));
+  const Manifest begun{backup_task.job.order.backup, *cut, {}, first_notes(backup_task, store, *cut)};
+  CAIRN_TRY_VOID(begun.write(store, cut_name(backup_task.job)));
   std::vector<BackupJob::Part> parts;
   for (const CutPart& part : cut->parts)
     parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
@@ -70,8 +72,9 @@ Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& up
 }
 
 // Without `sends` it only counts the bytes that the store lacks.
-Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const Store& store, const Cut& cut,
+Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const Store& store, const Manifest& begun,
                                                  BackupUploader& uploader, bool sends) {
+  const Cut& cut = begun.cut;
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
   const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
@@ -99,7 +102,7 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
     CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_image(backup_task, cut.id, part));
     // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
     std::optional<SavedCensus> counted;
-    if (sends && part.range.id != kSystemRange) {
+    if (sends && !begun.notes.skipped_census && part.range.id != kSystemRange) {
       CAIRN_TRY(counted, count_keys(backup_task, uploader, part.range, *image, cut.wall_ms));
     }
     CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, condemned, lacking));
@@ -122,7 +125,7 @@ Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) 
   if (!own) return unshared(own.error());
   const bool sends = backup_task.job.stage == Stage::kCopy;
   uploader.forget_deleted_files();
-  CAIRN_TRY(own->ranges, go_through_share(backup_task, *store, own->cut, uploader, sends));
+  CAIRN_TRY(own->ranges, go_through_share(backup_task, *store, *own, uploader, sends));
   if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(backup_task.job, backup_task.share)));
   return end_of_share(backup_task);
 }
@@ -135,7 +138,8 @@ Result<CatalogEdit> check_room(const BackupTask& backup_task, const Store& store
                                                 needed, store.name(), room)};
 }
 
-Result<Manifest> write_manifest(const BackupJob& job, const Store& store) {
+Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& store) {
+  const BackupJob& job = backup_task.job;
   Result<Manifest> written = Manifest::find(store, job.order.backup);  // by an earlier leader
   if (written || written.error().code != ErrorCode::kNotFound) return written;
   CAIRN_TRY(Manifest manifest, Manifest::read(store, cut_name(job)));
@@ -145,58 +149,43 @@ Result<Manifest> write_manifest(const BackupJob& job, const Store& store) {
     std::ranges::move(sent.ranges, std::back_inserter(manifest.ranges));
   }
   CAIRN_TRY_VOID(manifest.check_present(store));
+  CAIRN_TRY_VOID(note_losses(backup_task, store, manifest));
   CAIRN_TRY_VOID(manifest.write(store, "backups/" + manifest.id));
   return manifest;
 }
 
-Result<void> remove_backup(const Store& store, const std::string& id) {
-  CAIRN_TRY_VOID(store.go_on()());
-  return store.objects().remove("backups/" + id);
-}
-
-// Returns how many have gone. The newest backup without known damage always stays.
-Result<uint64_t> apply_retention(const BackupTask& backup_task, const Store& store, const Manifest& newest) {
-  CAIRN_TRY(const BackupSchedule schedule,
-            backup_task.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
-              done(BackupCatalog::of(node.admin.directory()).stores[name].schedule);
-            }));
-  CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
-  CAIRN_TRY_VOID(write_catalog(store, all));
-  uint64_t kept = 1, gone = 0;
-  bool has_whole_one = newest.census().unreadable == 0;
-  for (const Summary& one : all) {
-    if (one.id == newest.id || !one.manifest_damage.empty()) continue;
-    const bool is_newest_whole_one = one.damage().empty() && !std::exchange(has_whole_one, true);
-    const bool stays =
-        is_newest_whole_one || schedule.keeps(kept, newest.cut.wall_ms - std::min(newest.cut.wall_ms, one.wall_ms));
-    if (!stays) CAIRN_TRY_VOID(remove_backup(store, one.id));
-    ++(stays ? kept : gone);
-  }
-  CAIRN_TRY_VOID(sweep(store));
-  return gone;
-}
-
 Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& store) {
-  CAIRN_TRY(const Manifest manifest, write_manifest(backup_task.job, store));
-  const Result<uint64_t> gone = apply_retention(backup_task, store, manifest);
+  CAIRN_TRY(const Manifest manifest, write_manifest(backup_task, store));
+  const Result<Cleared> gone = apply_retention(backup_task, store, manifest.id);
   const Census census = manifest.census();
   const std::string verdict =
       census.unreadable == 0 ? "is complete" : fmt::format("lacks {}. It has all other keys", census.unreadable_text());
   const std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
                                        manifest.bytes(), backup_task.job.progress().first,
-                                       !gone        ? "; but old ones were not cleared: " + gone.error().message
-                                       : *gone != 0 ? fmt::format("; {} older ones are deleted", *gone)
-                                                    : "");
-  const Result<std::string> outcome =
-      census.unreadable == 0 ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text};
-  return with_newest(end_of_job(backup_task, outcome), store, manifest.cut.wall_ms, census);
+                                       !gone                ? "; but old ones were not cleared: " + gone.error().message
+                                       : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
+                                                            : "");
+  // A restore may replace keys that cannot be read: nobody could get their values anyway.
+  const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
+  const CatalogEdit end =
+      end_of_job(backup_task, is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text});
+  const uint64_t counted_ms = manifest.notes.skipped_census ? 0 : manifest.cut.wall_ms;
+  const auto note_upkeep = [end, name = store.name(), counted_ms,
+                            cleared = gone.value_or(Cleared{1, false})](BackupCatalog& catalog) {
+    BackupCatalog::Store& known = catalog.stores[name];
+    if (counted_ms != 0) known.counted_ms = counted_ms;
+    known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
+    end(catalog);
+  };
+  return with_newest(note_upkeep, store, manifest.cut.wall_ms, census);
 }
 
 }  // namespace
 
 Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader) {
   if (backup_task.job.is_shared()) return do_share(backup_task, uploader);
-  if (backup_task.job.attempt > BackupJob::kAttemptsMax) return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
+  if (backup_task.job.attempt - backup_task.job.replacement.earlier_attempts > BackupJob::kAttemptsMax)
+    return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
   CAIRN_TRY(const Store store, backup_task.open_store(true));
   if (backup_task.job.stage == Stage::kOpen) return take_cut(backup_task, store);
   return backup_task.job.stage == Stage::kAdmit ? check_room(backup_task, store) : finish_backup(backup_task, store);

@@ -7,6 +7,7 @@
 
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/reading.h"
+#include "server/cli/backup/moment.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/runtime/event_loop.h"
@@ -20,6 +21,12 @@ std::string moment_cell(const json& ms) {
   return ms.is_null() || ms == 0 ? "-" : seconds_cell(ms.get<uint64_t>() / 1000);
 }
 
+std::string hold_cell(const json& backup) {
+  if (backup.value("before", json()).is_null()) return "-";
+  return terminal_text(fmt::format("before {}, until {}", backup.at("before").get<std::string>(),
+                                   moment_cell(backup.at("kept_until_ms"))));
+}
+
 JsonView backups_view() {
   return table_view({{"BACKUP", "/id"},
                      {"MOMENT", "/at_ms", moment_cell},
@@ -28,6 +35,7 @@ JsonView backups_view() {
                      {"RANGES", "/ranges"},
                      {"KEYSPACES", "/keyspaces"},
                      {"NOT OF ONE MOMENT", "/convergent"},
+                     {"KEPT", "", hold_cell},
                      {"DAMAGE", "/damage"}},
                     "no backups");
 }
@@ -37,6 +45,7 @@ JsonView stores_view() {
                      {"EVERY", "/every"},
                      {"KEEP LAST", "/keep_last"},
                      {"KEEP FOR", "/keep_for"},
+                     {"BEFORE FLUSH", "/before_flush"},
                      {"LAST GOOD", "/last_good_ms", moment_cell},
                      {"NEXT", "/next_ms", moment_cell},
                      {"OVERDUE", "/overdue"}},
@@ -70,7 +79,7 @@ Result<void> check_without_from(const CliInput& input) {
 }
 
 Result<void> run_backup_job(const OperatorCall& call, const std::string& method, const std::string& path) {
-  const std::string target = call.with_query(path, {"--store", "--keyspace", "--as", "--deep", "--users"});
+  const std::string target = call.with_query(path, {"--store", "--keyspace", "--as", "--deep", "--users", "--replace"});
   CAIRN_TRY(const json begun, call.client.call(method, target));
   const auto id = begun.at("job").get<std::string>();
   if (!call.input.has("--no-wait")) return wait_for_backup_job(call, call.client, id);
@@ -128,13 +137,51 @@ Result<void> delete_saved(const OperatorCall& call) {
   return run_backup_job(call, "DELETE", backup_path(call));
 }
 
+// Returns the backup that the command line names, as the list has it.
+Result<json> chosen_backup(const OperatorCall& call) {
+  const std::string id = call.input.text("backup", "latest");
+  const std::optional<uint64_t> until_ms = call.input.has("--at") ? parse_moment(call.input.text("--at")) : UINT64_MAX;
+  if (!until_ms)
+    return Error{ErrorCode::kInvalidArgument,
+                 "--at takes a time with its zone, such as 2026-12-30T14:05Z or 2026-12-30T15:05:30+01:00"};
+  if (call.input.has("--at") && call.input.has("backup"))
+    return Error{ErrorCode::kInvalidArgument, "give a backup or --at, not both"};
+  CAIRN_TRY(const json all, call.client.get(call.with_query("/v1/backups", {"--store"})));
+  for (const json& one : all) {
+    const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is damaged.
+    if (id != "latest" ? one.at("id") == id : !call.input.has("--at") || (at_ms != 0 && at_ms <= *until_ms)) return one;
+  }
+  if (all.empty() || !call.input.has("--at"))
+    return Error{ErrorCode::kNotFound, "the store has no backup " + (all.empty() ? "yet" : id)};
+  return Error{ErrorCode::kNotFound,
+               "the store has no backup up to that time. The oldest is of " + moment_cell(all.back().at("at_ms"))};
+}
+
+Result<void> restore_saved(const OperatorCall& call) {
+  if (!call.input.has("--at") && !call.input.has("--replace"))
+    return run_backup_job(call, "POST", backup_path(call) + "/restore");
+  CAIRN_TRY(const json backup, chosen_backup(call));
+  const auto id = backup.at("id").get<std::string>();
+  const std::string which =
+      fmt::format("backup {} of {}, with {} keys", id, moment_cell(backup.at("at_ms")), value_cell(backup.at("keys")));
+  if (call.input.has("--replace")) {
+    const std::string names =
+        call.input.text("--as", call.input.text("--keyspace", value_cell(backup.at("keyspaces"))));
+    CAIRN_TRY_VOID(
+        call.confirm(fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, which)));
+  }
+  call.tell("restoring " + which);
+  return run_backup_job(call, "POST", "/v1/backups/" + url_text(id) + "/restore");
+}
+
 Result<void> schedule_backups(const OperatorCall& call) {
   json body = json::object();
   if (call.input.has("--every")) body["every"] = call.input.text("--every");
   if (call.input.has("--keep-for")) body["keep_for"] = call.input.text("--keep-for");
   if (call.input.has("--keep-last")) body["keep_last"] = call.number("--keep-last");
+  if (call.input.has("--before-flush")) body["before_flush"] = true;
   if (body.empty() != call.input.has("--off"))
-    return Error{ErrorCode::kInvalidArgument, "give --every, --keep-last or --keep-for; or else --off"};
+    return Error{ErrorCode::kInvalidArgument, "give --every, --keep-last, --keep-for or --before-flush; or else --off"};
   CAIRN_TRY(const json stores, call.client.get("/v1/backup-schedules"));
   if (stores.empty()) return Error{ErrorCode::kNotFound, "backup.stores names no store"};
   const std::string store = call.input.text("--store", stores.front().at("store").get<std::string>());
@@ -187,21 +234,24 @@ void add_backup_commands(CliTable& table) {
        operator_command("backup delete", "delete a backup, and the chunks that no other one has",
                         {{"backup", "BACKUP", "its id", true}, store, kYesOption, kNoWaitOption, kTimeoutOption},
                         delete_saved),
-       operator_command(
-           "backup restore", "write a backup into an empty cluster, or one keyspace of it into any",
-           {any,
-            store,
-            {"--keyspace", "NAME", "only this keyspace"},
-            {"--as", "NAME", "with --keyspace: the name that it gets"},
-            {"--users", "", "the users too, in place of those with the same names"},
-            kNoWaitOption,
-            kTimeoutOption},
-           [](const OperatorCall& call) { return run_backup_job(call, "POST", backup_path(call) + "/restore"); }),
+       operator_command("backup restore", "write a backup, or one keyspace of it, into the cluster",
+                        {any,
+                         store,
+                         {"--at", "TIME", "the newest backup up to this time, such as 2026-12-30T14:05Z"},
+                         {"--keyspace", "NAME", "only this keyspace"},
+                         {"--as", "NAME", "with --keyspace: the name that it gets"},
+                         {"--replace", "", "back up the keyspaces that exist, and empty them first"},
+                         kYesOption,
+                         {"--users", "", "the users too, in place of those with the same names"},
+                         kNoWaitOption,
+                         kTimeoutOption},
+                        restore_saved),
        operator_command("backup schedule", "say how often a store gets a backup, and which ones it keeps",
                         {store,
                          {"--every", "TIME", "from one backup to the next, such as 6h"},
                          {"--keep-last", "N", "so many of the newest stay"},
                          {"--keep-for", "TIME", "younger ones stay, such as 30d"},
+                         {"--before-flush", "", "FLUSHALL, FLUSHDB and the deletion of a keyspace wait for a backup"},
                          {"--off", "", "only on request, and all stay"}},
                         schedule_backups),
        operator_command("backup status", "show the stores with their schedules, and the last jobs", {},

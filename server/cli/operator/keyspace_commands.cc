@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
+#include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/commands/rows/size_limit.h"
 
@@ -199,6 +200,23 @@ Result<void> list_figures(const OperatorCall& call) {
                                     {"UNAVAILABLE", "/unavailable"}}));
 }
 
+// The node deletes the keyspace after the backup that it may have to wait for, unless it stops meanwhile.
+Result<void> delete_a_keyspace(const OperatorCall& call) {
+  constexpr uint64_t kLimitSeconds = 30;
+  CAIRN_TRY(const json answer, call.order("DELETE", keyspace_path(call), true));
+  if (!answer.contains("job")) return {};
+  CAIRN_TRY_VOID(wait_for_backup_job(call, call.client, answer.at("job").get<std::string>()));
+  const auto look = [&]() -> Result<std::optional<WorkLeft>> {
+    const Result<json> keyspace = call.client.get(keyspace_path(call));
+    if (keyspace) return std::optional(WorkLeft{0, 1, "keyspaces"});
+    if (keyspace.error().code == ErrorCode::kNotFound) return std::optional<WorkLeft>();
+    return keyspace.error();
+  };
+  if (wait_for_work(call, "the deletion", look, kLimitSeconds)) return {};
+  return Error{ErrorCode::kUnavailable,
+               "the backup is complete, but the keyspace is not seen to go; repeat the command"};
+}
+
 }  // namespace
 
 void add_keyspace_commands(CliTable& table) {
@@ -217,42 +235,38 @@ void add_keyspace_commands(CliTable& table) {
     if (std::ranges::count(set.arguments, option.argument.name, &CliArgument::name) == 0)
       set.fixed.push_back(option.argument.name);
   }
-  table.insert(
-      table.end(),
-      {{.name = "keyspace", .summary = "look at keyspaces, and create, change and delete them"},
-       operator_command("keyspace list", "list the keyspaces and how they are kept", {},
-                        [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
-       operator_command("keyspace show", "show all about one keyspace", {name},
-                        [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
-       operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
-       set,
-       operator_command("keyspace delete", "delete a keyspace with all its keys", {name, kDryRunOption, kYesOption},
-                        [](const OperatorCall& call) -> Result<void> {
-                          CAIRN_TRY_VOID(call.order("DELETE", keyspace_path(call), true));
-                          return {};
-                        }),
-       operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
-                        {name,
-                         {"--start", "KEY", "the lowest one"},
-                         {"--end", "KEY", "only those below it"},
-                         {"--limit", "N", "so many at most (100)"},
-                         {"--reverse", "", "the highest one first"},
-                         {"--values", "", "with the values of strings"}},
-                        list_ordered_keys),
-       operator_command("keyspace series", "list time series by their labels",
-                        {name,
-                         {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
-                         {"--limit", "N", "so many at most (100)"}},
-                        list_time_series),
-       operator_command("keyspace samples", "sum one time series up in a few lines",
-                        {name,
-                         {"series", "KEY", "of the series", true},
-                         {"--from", "N", "the earliest time, in ms since 1970"},
-                         {"--to", "N", "the latest time"},
-                         {"--lines", "N", "so many at most (20)"}},
-                        sum_up_time_series),
-       operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
-                        list_figures)});
+  table.insert(table.end(),
+               {{.name = "keyspace", .summary = "look at keyspaces, and create, change and delete them"},
+                operator_command("keyspace list", "list the keyspaces and how they are kept", {},
+                                 [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
+                operator_command("keyspace show", "show all about one keyspace", {name},
+                                 [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
+                operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
+                set,
+                operator_command("keyspace delete", "delete a keyspace with all its keys",
+                                 {name, kDryRunOption, kYesOption}, delete_a_keyspace),
+                operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
+                                 {name,
+                                  {"--start", "KEY", "the lowest one"},
+                                  {"--end", "KEY", "only those below it"},
+                                  {"--limit", "N", "so many at most (100)"},
+                                  {"--reverse", "", "the highest one first"},
+                                  {"--values", "", "with the values of strings"}},
+                                 list_ordered_keys),
+                operator_command("keyspace series", "list time series by their labels",
+                                 {name,
+                                  {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
+                                  {"--limit", "N", "so many at most (100)"}},
+                                 list_time_series),
+                operator_command("keyspace samples", "sum one time series up in a few lines",
+                                 {name,
+                                  {"series", "KEY", "of the series", true},
+                                  {"--from", "N", "the earliest time, in ms since 1970"},
+                                  {"--to", "N", "the latest time"},
+                                  {"--lines", "N", "so many at most (20)"}},
+                                 sum_up_time_series),
+                operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
+                                 list_figures)});
 }
 
 }  // namespace cairn::server

@@ -145,7 +145,7 @@ Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& no
     if (found == jobs.end())
       return Error{ErrorCode::kNotFound, fmt::format("`cairnd backup status` shows no job '{}'", id)};
     job = *found;
-    return job.at("state") == "running" ? std::optional(work_of(job)) : std::nullopt;
+    return job.at("state") == "running" || job.at("state") == "queued" ? std::optional(work_of(job)) : std::nullopt;
   }));
   const auto text = job.at("text").get<std::string>();
   if (job.at("state") != "done") return Error{ErrorCode::kUnavailable, text};

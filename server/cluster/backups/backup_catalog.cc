@@ -1,6 +1,5 @@
 #include "server/cluster/backups/backup_catalog.h"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -58,10 +57,21 @@ void fields(Io& io, BackupCatalog::Ended& e) {
   io(e.serial, e.order, e.ended_ms, e.good, e.text, e.bytes);
 }
 template <class Io>
+void fields(Io& io, BackupCatalog::Queued& q) {
+  io(q.store, q.before);
+}
+template <class Io>
+void fields(Io& io, BackupJob::Replacement& r) {
+  io(r.paused, r.earlier_attempts, r.saved_as);
+}
+template <class Io>
 void fields(Io& io, BackupCatalog& b) {
   io(b.last_serial, b.stores, b.job, b.ended);
   io.added_later(b.notes);
   if (b.job) io.added_later(b.job->restored);
+  for (auto& [name, store] : b.stores) io.added_later(store.schedule.before_flush, store.counted_ms, store.unswept);
+  if (b.job)
+    io.added_later(b.job->order.replace, b.job->order.skips_census, b.job->order.before, b.job->replacement, b.queued);
 }
 
 bool BackupSchedule::keeps(uint64_t newer_ones, uint64_t age_ms) const {
@@ -78,32 +88,68 @@ bool BackupCatalog::Store::overdue(uint64_t now_ms) const {
   return schedule.every_ms != 0 && now_ms > std::max(good_ms, scheduled_ms) + 2 * schedule.every_ms;
 }
 
+// A sweep reads every manifest. If it waits until a fixed part of them is deleted, each backup pays for a fixed number.
+// A job that has failed may have left any amount of chunks.
+bool BackupCatalog::Store::needs_sweep(uint64_t deleted, uint64_t kept) const {
+  constexpr uint64_t kManifestsPerBackup = 12;
+  return kept <= kManifestsPerBackup || (unswept + deleted) * kManifestsPerBackup >= kept || !failure.empty();
+}
+
 Result<void> BackupCatalog::begin(BackupOrder order, uint64_t now_ms) {
   if (job) return Error{ErrorCode::kInUse, fmt::format("the job {} runs: {}", job->id(), job->text())};
   ++last_serial;
-  if (order.kind == BackupOrder::Kind::kCreate)
-    order.backup = fmt::format("{:%Y%m%d-%H%M%S}-{}", fmt::gmtime(static_cast<time_t>(now_ms / 1000)), last_serial);
+  if (order.kind == BackupOrder::Kind::kCreate) order.backup = new_backup_id(now_ms, last_serial);
   job = BackupJob{.serial = last_serial, .order = std::move(order), .began_ms = now_ms};
   return {};
 }
 
-void BackupCatalog::end(const Result<std::string>& outcome, uint64_t now_ms) {
+void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
   if (!job) return;
-  ended.push_back({job->serial, job->order, now_ms, outcome.has_value(), outcome ? *outcome : outcome.error().message,
-                   job->progress().first});
+  std::string& text = outcome ? *outcome : outcome.error().message;
   if (job->order.kind == BackupOrder::Kind::kCreate) {
     Store& store = stores[job->order.store];
     store.tried_ms = now_ms;
-    store.failure = outcome ? "" : outcome.error().message;
+    store.failure = outcome ? "" : text;
   }
+  const BackupJob::Replacement& replacement = job->replacement;
+  if (replacement.paused && outcome) return job->resume_after_backup();
+  if (replacement.paused) text = "nothing was replaced, because the backup of the present keys has failed: " + text;
+  if (!replacement.saved_as.empty()) text += fmt::format(". Backup {} has what was there before", replacement.saved_as);
+  ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->progress().first});
   if (ended.size() > kEndedKept) ended.erase(ended.begin());
   job.reset();
+  if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
+    (void)begin({.store = next->store, .before = next->before}, now_ms);
 }
 
-void BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {
+Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {
+  if (const std::string* other = flush_store(); schedule.before_flush && other != nullptr && *other != store)
+    return Error{ErrorCode::kInUse,
+                 fmt::format("flushes wait for the store {} already, and for one store at most", *other)};
   Store& known = stores[store];
   if (known.schedule.every_ms == 0) known.scheduled_ms = now_ms;
   known.schedule = schedule;
+  return {};
+}
+
+const std::string* BackupCatalog::flush_store() const {
+  const auto found = std::ranges::find_if(stores, [](const auto& one) { return one.second.schedule.before_flush; });
+  return found != stores.end() ? &found->first : nullptr;
+}
+
+uint64_t BackupCatalog::order_before_flush(const std::string& what, uint64_t now_ms) {
+  const std::string* store = flush_store();
+  if (store == nullptr) return 0;
+  if (begin({.store = *store, .before = what}, now_ms)) return last_serial;
+  if (!queued) queued = {*store, what};
+  return last_serial + 1;
+}
+
+// Only a census can end the warning of unreadable keys.
+bool BackupCatalog::may_skip_census(const std::string& store, uint64_t now_ms) const {
+  if (!stores.contains(store) || (notes.contains(store) && !notes.at(store).lacks.empty())) return false;
+  const uint64_t counted_ms = stores.at(store).counted_ms;
+  return counted_ms != 0 && counted_ms <= now_ms && now_ms - counted_ms < kCensusEveryMs;
 }
 
 const std::string* BackupCatalog::due(uint64_t now_ms) const {

@@ -1,5 +1,6 @@
 #include "server/cluster/backups/backup_job.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 #include <map>
 #include <set>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "server/commands/import.h"
 
@@ -17,10 +19,15 @@ std::string_view to_string(BackupOrder::Kind kind) {
   return kNames.at(static_cast<size_t>(kind));
 }
 
+std::string new_backup_id(uint64_t now_ms, uint64_t serial) {
+  return fmt::format("{:%Y%m%d-%H%M%S}-{}", fmt::gmtime(static_cast<time_t>(now_ms / 1000)), serial);
+}
+
 std::string BackupJob::text() const {
   constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
-  return fmt::format("{} {} the store {}", order.backup.empty() ? "the newest backup" : "backup " + order.backup,
-                     kVerbs.at(static_cast<size_t>(order.kind)), order.store);
+  return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the newest backup" : "backup " + order.backup,
+                     kVerbs.at(static_cast<size_t>(order.kind)), order.store,
+                     order.before.empty() ? "" : ", before " + order.before);
 }
 
 std::pair<uint64_t, uint64_t> BackupJob::progress() const {
@@ -43,6 +50,29 @@ void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
   // A restore that has begun without a fence stays so: its earlier workers would not respect one.
   if (!std::exchange(restored.admitted, true)) restored.fenced = std::move(fenced_databases);
   stage = Stage::kCopy;
+}
+
+void BackupJob::pause_for_backup(const std::string& store, uint64_t now_ms) {
+  CAIRN_ASSERT(must_save_first() && !restored.fenced.empty());
+  replacement.earlier_attempts = attempt;
+  replacement.paused =
+      std::exchange(order, {.store = store, .backup = new_backup_id(now_ms, serial), .before = "a restore"});
+  begin_again({});
+}
+
+void BackupJob::resume_after_backup() {
+  CAIRN_ASSERT(replacement.paused.has_value());
+  replacement.saved_as = order.backup;
+  order = *std::exchange(replacement.paused, std::nullopt);
+  order.replace = true;  // The row does not store this flag of a paused order.
+  begin_again({});
+  stage = Stage::kEmpty;
+}
+
+void BackupJob::end_emptying() {
+  CAIRN_ASSERT(!replacement.saved_as.empty());
+  ++restored.epoch;  // No flush that is still on its way may follow the first write.
+  begin_again({});
 }
 
 void BackupJob::note_restored(RangeId range, const Census& census) {
@@ -69,7 +99,8 @@ void BackupJob::begin_again(std::string why) {
            .began_ms = began_ms,
            .attempt = attempt + 1,
            .trouble = std::move(why),
-           .restored = restored};
+           .restored = restored,
+           .replacement = replacement};
 }
 
 void BackupJob::tell(size_t share, uint64_t has_moved, uint64_t of_bytes) {
@@ -89,7 +120,8 @@ void BackupJob::advance() {
   if (stage == Stage::kMeasure) {
     for (Share& one : shares) one.done = false;
   }
-  stage = stage == Stage::kMeasure ? Stage::kAdmit : restored.fenced.empty() ? Stage::kFinish : Stage::kProve;
+  const bool proves = order.kind == BackupOrder::Kind::kRestore && !restored.fenced.empty();
+  stage = stage == Stage::kMeasure ? Stage::kAdmit : proves ? Stage::kProve : Stage::kFinish;
   if (stage == Stage::kProve) ++restored.epoch;  // No write that is still on its way may follow the proof.
 }
 

@@ -4,9 +4,16 @@
 //
 // Invariant: `attempt` and `restored.epoch` never fall, and a new attempt keeps all of `restored`.
 // Invariant: a restored range counts once in `restored.census`, however often it is copied.
+// Invariant: a restore empties its keyspaces only after a backup that was taken behind its fence is complete.
+//
+// A restore that replaces goes through the stages three times, and keeps its fence from the first kAdmit on:
+// 1. kOpen, kMeasure and kAdmit check the restore, and raise the fence.
+// 2. With another `order`, kOpen to kFinish make a backup.
+// 3. kEmpty follows, and then all stages of the restore.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,8 +32,13 @@ struct BackupOrder {
   std::string backup = {};
   std::string keyspace = {}, as = {};  // A restore may take only `keyspace`, and may give it the new name `as`.
   bool deep = false, users = false;
+  // The other fields are from kUndoLevel on.
+  bool replace = false;       // A restore saves and empties the keyspaces that exist.
+  bool skips_census = false;  // A backup need not read its keys.
+  std::string before = {};    // What waits for a backup, such as "FLUSHALL". Empty: nothing does.
 };
 std::string_view to_string(BackupOrder::Kind kind);
+std::string new_backup_id(uint64_t now_ms, uint64_t serial);
 
 struct BackupJob {
   // Every stage can be repeated after a failure. The numbers are stored.
@@ -39,6 +51,7 @@ struct BackupJob {
     // Verifies a restore by a count and a digest of the cluster's keys. This stage comes between kCopy and kFinish, and
     // only if the restored databases were closed to other writers.
     kProve,
+    kEmpty,  // The leader empties the keyspaces that a restore replaces.
   };
   // One range that the job has to copy.
   struct Part {
@@ -64,6 +77,12 @@ struct BackupJob {
     std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
     Census census = {};  // The count and the digest of the keys restored so far, for each database of the cluster.
   };
+  // How far a restore that replaces has come with the backup of what it replaces.
+  struct Replacement {
+    std::optional<BackupOrder> paused = {};  // The order of the restore, while `order` is that of the backup.
+    uint64_t earlier_attempts = 0;           // So many attempts came before the first one of the backup.
+    std::string saved_as = {};               // The id of the backup, once it is complete.
+  };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
   uint64_t serial = 0;
@@ -77,8 +96,10 @@ struct BackupJob {
   uint64_t bytes = 0, moved = 0;  // The progress of the stage that the leader does alone.
   std::string trouble = {};       // The reason why a node last failed to copy its ranges.
   Restored restored = {};
+  Replacement replacement = {};
 
   std::string id() const { return "backup-" + std::to_string(serial); }
+  const BackupOrder& ordered() const { return replacement.paused ? *replacement.paused : order; }
   std::string text() const;
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
   std::pair<uint64_t, uint64_t> progress() const;  // Returns the bytes that are moved so far, and the total.
@@ -87,6 +108,10 @@ struct BackupJob {
   bool has_restored(RangeId range) const;
 
   void admit_restore(std::vector<uint64_t> fenced_databases);
+  bool must_save_first() const { return order.replace && replacement.saved_as.empty(); }
+  void pause_for_backup(const std::string& store, uint64_t now_ms);  // Requires: must_save_first(), behind the fence.
+  void resume_after_backup();
+  void end_emptying();
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
   void end_proof();
   void open(uint64_t of_cut, std::vector<Part> all);

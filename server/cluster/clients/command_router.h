@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/cluster/blocking/blocked_in_range.h"
+#include "server/cluster/clients/flush_guard.h"
 #include "server/cluster/clients/row_prefetcher.h"
 #include "server/cluster/clients/time_series_command_runner.h"
 #include "server/cluster/indexes/search_command_runner.h"
@@ -38,6 +39,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   // gets its reply in a later turn.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
   TimeSeriesCommandRunner& series() { return series_; }
+  FlushGuard& flush_guard() { return flush_guard_; }
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
@@ -58,6 +60,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   uint32_t level() const override;
   bool runs_across_ranges() const override;
   bool has_sole_range(KeyspaceId keyspace) const override;
+  bool flush_needs_backup(KeyspaceId keyspace) const override { return flush_guard_.guards(keyspace); }
   RedirectMode redirect_mode() const override;
   bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
@@ -96,7 +99,10 @@ class CommandRouter final : ShardPart, public CommandSink {
   // command_router_everywhere.cc
   void run_everywhere(const CommandCall& call, Instant deadline);
   void run_walk(const CommandCall& call, ReplyDone done);
-  void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed);
+  std::vector<KeyspaceId> keyspaces_of(const CommandCall& call) const;
+  void flush_after_backup(const CommandCall& call);
+  void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                     uint64_t import = 0);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool asks_for_share(const CommandCall& call) const;
@@ -112,6 +118,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
   SearchCommandRunner indexes_{*this, ranges_, range_router_, shared_rows_};
   TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
+  FlushGuard flush_guard_{*this, hub_};
   RowPrefetcher hints_;
   LargeCommands large_commands_;
 };

@@ -9,13 +9,16 @@
 #include "server/cluster/clients/keyspace_walk.h"
 #include "server/cluster/clients/ordered_walk.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/leased_import.h"
 #include "server/cluster/router/range_broadcast.h"
 #include "server/cluster/router/system_row_store.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/import.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "server/session/session.h"
 #include "sharding/slot.h"
 
@@ -94,22 +97,54 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   if (call.spec->place == CommandPlace::kWalk)
     return run_walk(call,
                     [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
+  const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
+  const bool flushes = (call.spec->flags & kFlushes) != 0;
+  const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
+  if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
+  ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
+}
+
+std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) const {
   std::vector<KeyspaceId> keyspaces{call.place.keyspace};
   if (call.spec->form == CommandForm::kAllKeyspaces) {
     for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
   }
-  ask_keyspaces({call.spec, {}, call.place, call.proto, call.target}, std::move(keyspaces), deadline, false);
+  return keyspaces;
+}
+
+void CommandRouter::flush_after_backup(const CommandCall& call) {
+  const auto needs_backup = [this, call] {
+    return std::ranges::any_of(keyspaces_of(call), [this](KeyspaceId id) { return flush_guard_.guards(id); });
+  };
+  const auto is_wanted = [this, id = call.target.id] {
+    return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
+  };
+  flush_guard_.await_backup(
+      {std::string(call.spec->name), needs_backup, is_wanted}, [this, call](std::string_view reply) {
+        if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
+        // An import or a restore may have begun meanwhile.
+        const std::vector<KeyspaceId> keyspaces = keyspaces_of(call);
+        if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
+          return range_router_.deliver(call.target, error_reply(kFollowsImport));
+        ask_keyspaces(call, keyspaces, kNever, false);
+      });
 }
 
 // DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
-// gone already.
-void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed) {
+// gone already. `import` is the number of the import or restore whose flush this is, or 0.
+void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                                  uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
+  // The system range knows no fence, so this node checks it before it has indexes dropped.
+  const auto has_right = [=, this] { return import == 0 || leased_import(keyspace, hub_) == import; };
   // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
   if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
+    if (!has_right())
+      return loop_.run_later(
+          [this, target = call.target] { range_router_.deliver(target, error_reply(kOtherImport)); });
     return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
-      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true);
+      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true, import);
       range_router_.deliver(call.target, error_of_parts(error, flushed));
     });
   }
@@ -124,6 +159,7 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
     if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
+    if (import != 0) return {&kFlushGenerationCommand, {std::to_string(span.generation), std::to_string(import)}};
     if (span.generation > 1)
       return {counts ? &kCountGenerationCommand : &kFlushGenerationCommand, {std::to_string(span.generation)}};
     if (!counts) return {call.spec};
@@ -131,10 +167,10 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace))
+    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && has_right())
       indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
-      return ask_keyspaces(call, keyspaces, kNever, some);
+      return ask_keyspaces(call, keyspaces, kNever, some, import);
     if (!error.empty())
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
     int64_t sum = 0;

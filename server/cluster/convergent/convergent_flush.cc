@@ -3,6 +3,7 @@
 #include <array>
 
 #include "server/cluster/convergent/values/versioned_row.h"
+#include "server/commands/transaction.h"
 
 namespace cairn::server {
 
@@ -42,17 +43,28 @@ void ConvergentFlush::delete_page(const KeyRows& rows, std::string next) {
     if (!ok || next.empty()) return self->end(ok);
     self->loop_.run_after(0, [self, next] { self->delete_from(next); });
   });
-  const CommandSpec& spec = *find_command("DEL");
   for (const auto& [key, row] : rows) {
     if (dead_since_ms(row) == kDeletedAtMs) continue;
     all->begin();
-    coordinator_.start({&spec, std::array<std::string_view, 2>{spec.name, key}, {}, 2, command_.target()}, range_,
-                       [all, self = shared_from_this()](std::string_view reply) {
-                         if (reply == ":1\r\n") self->deadline_ = self->loop_.now() + self->patience_;
-                         all->end(!reply.starts_with('-'));
-                       });
+    delete_key(key, [all, self = shared_from_this()](std::string_view reply) {
+      if (reply == ":1\r\n") self->deadline_ = self->loop_.now() + self->patience_;
+      all->end(!reply.starts_with('-'));
+    });
   }
   all->end(true);
+}
+
+// The deletions of a restore travel as its other writes do, so the coordinator checks their fence.
+void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
+  const CommandSpec& spec = *find_command("DEL");
+  const std::array<std::string_view, 2> deletion{spec.name, key};
+  if (import_ == 0) return coordinator_.start({&spec, deletion, {}, 2, command_.target()}, range_, std::move(done));
+  std::string words;
+  append_words(words, deletion);
+  const std::string step = ImportStep{key, import_}.encode();
+  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const std::array<std::string_view, 4> fenced{carrier.name, {}, step, words};
+  coordinator_.start({&carrier, fenced, {}, 2, command_.target()}, range_, std::move(done));
 }
 
 // A move lets some steps fail. To begin again does no harm.

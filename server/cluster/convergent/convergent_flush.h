@@ -7,6 +7,7 @@
 
 #include "server/cluster/convergent/anti_entropy.h"
 #include "server/cluster/convergent/quorum_coordinator.h"
+#include "server/commands/import.h"
 
 namespace cairn::server {
 
@@ -24,6 +25,7 @@ class ConvergentFlush : ShardPart, public std::enable_shared_from_this<Convergen
         anti_entropy_(anti_entropy),
         range_(range),
         command_(call),
+        import_(import_of_range_flush(call.argv)),
         deadline_(deadline),
         patience_(deadline - loop_.now()) {}
   void start();
@@ -31,6 +33,7 @@ class ConvergentFlush : ShardPart, public std::enable_shared_from_this<Convergen
  private:
   void delete_from(std::string after);
   void delete_page(const KeyRows& rows, std::string next);
+  void delete_key(std::string_view key, ReplyDone done);
   void end(bool ok);
 
   ConvergentHost& host_;
@@ -40,7 +43,8 @@ class ConvergentFlush : ShardPart, public std::enable_shared_from_this<Convergen
   AntiEntropy& anti_entropy_;
   const RangeId range_;
   const OwnedCommand command_;
-  Instant deadline_;  // Each deleted key moves the deadline, so only time without progress counts.
+  const uint64_t import_;  // The restore whose flush this is, or 0.
+  Instant deadline_;       // Each deleted key moves the deadline, so only time without progress counts.
   const Duration patience_;
 };
 

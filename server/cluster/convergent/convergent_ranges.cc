@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 #include "base/plant.h"
 #include "server/call/convergent_row_steps.h"
+#include "server/call/internal_commands.h"
 #include "server/cluster/convergent/anti_entropy.h"
 #include "server/cluster/convergent/convergent_flush.h"
 #include "server/cluster/convergent/handover.h"
@@ -198,7 +199,7 @@ void ConvergentRanges::refused(RangeId id, NodeId other) {
 bool ConvergentRanges::execute(const CommandCall& call, RangeId range) {
   Parts& p = *parts_;
   if (is_for_one_replica(*call.spec)) return false;
-  if (call.spec->place == CommandPlace::kEverywhere) {
+  if (call.spec->place == CommandPlace::kEverywhere || call.spec == &kFlushGenerationCommand) {
     std::make_shared<ConvergentFlush>(p, p.host, p.exchange, p.ranges, p.coordinator, p.anti_entropy, range, call,
                                       p.deadline())
         ->start();

@@ -30,6 +30,8 @@ inline constexpr uint32_t kManyNodesLevel = 19;  // Idle nodes of a large cluste
 inline constexpr uint32_t kPlainIndexesLevel = 19;
 // JSON documents, Bloom filters, and indexes with the options that docs/operating/upgrading.md lists.
 inline constexpr uint32_t kDocumentsLevel = 20;
-inline constexpr uint32_t kBuildLevel = kDocumentsLevel;
+// Flushes may wait for a backup, restores may replace keyspaces, and manifests say what the retention must keep.
+inline constexpr uint32_t kUndoLevel = 21;
+inline constexpr uint32_t kBuildLevel = kUndoLevel;
 
 }  // namespace cairn::server

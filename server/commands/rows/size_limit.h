@@ -44,6 +44,11 @@ struct SizeLimit {
   friend bool operator==(const SizeLimit&, const SizeLimit&) = default;
 };
 
+// Whether a keyspace with this limit may lose any of its keys at any time.
+constexpr bool is_cache(const SizeLimit& limit) {
+  return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction && !is_volatile(limit.policy);
+}
+
 // What one CONFIG SET names. The rest of the limit stays as it is.
 struct SizeLimitChange {
   std::optional<uint64_t> max_bytes = std::nullopt;

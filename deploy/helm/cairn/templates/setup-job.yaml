@@ -39,6 +39,7 @@ spec:
               {{- else if $schedule.every }}
               cairnd backup schedule --every {{ $schedule.every }}
               {{- with $schedule.keepLast }} --keep-last {{ int . }}{{ end }}
+              {{- if $schedule.beforeFlush }} --before-flush{{ end }}
               {{- with $schedule.keepFor }} --keep-for {{ . }}{{ end }} "$@"
               {{- end }}
           resources:

@@ -6,7 +6,7 @@ import time
 from functools import partial
 from statistics import median
 
-from cluster import BINARY, Cluster, expect
+from cluster import BINARY, Cluster, expect, wait_for
 from command_line import cairnd
 from operations import get
 
@@ -101,3 +101,63 @@ def backup_times(run: Run) -> None:
             expect(ask(target.ports()[0], "DBSIZE") == run.options.keys, "keys are missing")
         return figures
     run.compare("backup", {side: partial(there_and_back, program) for side, program in run.programs.of(CAIRN, BEFORE).items()})
+
+
+def change_a_hundredth(run: Run, cluster: Cluster, rng: random.Random) -> None:
+    keys = run.options.keys
+    pipe(cluster.ports()[0], (("SET", f"key:{i}", rng.randbytes(run.options.bytes)) for i in rng.sample(range(keys), keys // 100)))
+    wait_quiet(pids_of(cluster), share=0.2)
+
+
+def scheduled_backup(cluster: Cluster) -> None:
+    """Returns when a schedule has made one backup."""
+    def put_schedule(*options: str) -> None:
+        cairnd("backup", "schedule", *options, address(cluster))
+    last = get(cluster, "/v1/backup-jobs")[0]["id"]
+    put_schedule("--every=1s")
+    wait_for(lambda: get(cluster, "/v1/backup-jobs")[0]["id"] != last, "a scheduled backup")
+    put_schedule("--off")
+    wait_for(lambda: get(cluster, "/v1/backup-jobs")[0]["state"] == "done", "its end", 600)
+
+
+def undo(run: Run) -> None:
+    """after 1 % of the keys have changed: a flush that waits for its backup beside SAVE, and a scheduled backup without a census"""
+    rng = random.Random(4)
+    with Servers() as servers:
+        cluster = cluster_with(servers, run.servers.folder())
+        cairnd("keyspace", "create", "flushed", "--number=20", "--ranges=1", address(cluster))
+        pipe_file(cluster.ports()[0], random_strings(run))
+        cairnd("storage", "compact", "--node=all", address(cluster))
+        cairnd("backup", "create", address(cluster))
+
+        def command(name: str) -> Figures:
+            """The backup is that of the whole cluster, whichever keyspace is flushed."""
+            cairnd("backup", "schedule", "--before-flush", address(cluster))
+            change_a_hundredth(run, cluster, rng)
+            with cluster.nodes[0].client_connection(600) as client:
+                checked(client, "SELECT", 20)
+                return {"seconds": seconds(checked, client, name)}
+
+        def scheduled() -> Figures:
+            change_a_hundredth(run, cluster, rng)
+            took = seconds(scheduled_backup, cluster)
+            expect(not get(cluster, "/v1/backups")[0]["census"], "the scheduled backup has taken a census")
+            return {"seconds": took}
+        run.compare("a flush", {"FLUSHDB": partial(command, "FLUSHDB"), "SAVE": partial(command, "SAVE")})
+        run.compare("the census", {"without": scheduled, "with": partial(command, "SAVE")})
+
+
+def backup_series(run: Run) -> None:
+    """the time of a backup to a store that has those of a day, beside one to a store that has a single one"""
+    rng = random.Random(5)
+    with Servers() as servers:
+        cluster = cluster_with(servers, run.servers.folder())
+        pipe_file(cluster.ports()[0], random_strings(run))
+        taken = []
+        with cluster.nodes[0].client_connection(600) as client:
+            for _ in range(292):
+                for _ in range(20):
+                    checked(client, "SET", f"key:{rng.randrange(run.options.keys)}", rng.randbytes(run.options.bytes))
+                taken.append(seconds(checked, client, "SAVE"))
+    run.cell("a day of backups", lambda: {"the 288th to 292nd": [{"seconds": one} for one in taken[287:]],
+                                          "the 2nd to 6th": [{"seconds": one} for one in taken[1:6]]})

@@ -1,0 +1,95 @@
+#include "server/backup/job/retention_steps.h"
+
+#include "base/text.h"
+#include "server/backup/catalog.h"
+#include "server/backup/job/restore_client.h"
+#include "server/cluster/node_admin.h"
+#include "server/commands/databases.h"
+
+namespace cairn::server::backup {
+namespace {
+
+Result<KeysByDatabase> ask_for_sizes(BackupTask& backup_task, const Cut& cut) {
+  constexpr Duration kPatience = 2 * kSecond;
+  KeysByDatabase sizes;
+  for (const CutPart& part : std::span(cut.parts).subspan(1)) {
+    for (uint64_t at = 0; at < (has_databases(part.range) ? kDatabases : 1); ++at) sizes[part.range.number + at] = 0;
+  }
+  RestoreClient client(backup_task, kPatience);
+  for (auto& [database, keys] : sizes) {
+    CAIRN_TRY(const std::string reply, client.call(database, {"DBSIZE"}));
+    CAIRN_TRY(const std::vector<std::string> words, transfer::leaves_of(reply));
+    if (words.size() != 1 || !parse_whole_text(words[0], keys))
+      return Error{ErrorCode::kUnsupported, "the answer to DBSIZE is no number"};
+  }
+  return sizes;
+}
+
+Result<uint64_t> keys_lost_since(const BackupTask& backup_task, const Manifest& previous, const KeysByDatabase& keys) {
+  CAIRN_TRY(const std::set<uint64_t> caches,
+            backup_task.on_loop<std::set<uint64_t>>([](const NodeParts& node, auto done) {
+              std::set<uint64_t> numbers;
+              for (const auto& [id, record] : node.admin.directory().keyspaces()) {
+                if (id != kCursorKeyspace && is_cache(record.limit)) numbers.insert(record.number);
+              }
+              done(numbers);
+            }));
+  return large_loss(previous.keys(), keys, caches);
+}
+
+}  // namespace
+
+// The sizes are asked for after the cut, so a backup that lacks the keys never seems to have them. If they show a loss,
+// only a census can tell whether it came before the cut or after it.
+RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cut& cut) {
+  const BackupOrder& order = backup_task.job.order;
+  RetentionNotes with_census{.before = order.before};
+  if (!order.skips_census) return with_census;
+  const Result<KeysByDatabase> sizes = ask_for_sizes(backup_task, cut);
+  const Result<std::optional<Manifest>> previous = previous_backup(store, order.backup);
+  if (!sizes || !previous || !*previous || keys_lost_since(backup_task, **previous, *sizes).value_or(1) != 0)
+    return with_census;
+  return {.before = order.before, .skipped_census = true, .keys = *sizes};
+}
+
+Result<void> note_losses(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
+  if (backup_task.level < kUndoLevel) return {};
+  CAIRN_TRY(const std::optional<Manifest> previous, previous_backup(store, manifest.id));
+  if (!previous) return {};
+  CAIRN_TRY(const uint64_t lost, keys_lost_since(backup_task, *previous, manifest.keys()));
+  manifest.notes.losses = losses_after({.id = previous->id, .wall_ms = previous->cut.wall_ms, .notes = previous->notes},
+                                       lost, manifest.cut.wall_ms);
+  return {};
+}
+
+Result<void> remove_backup(const Store& store, const std::string& id) {
+  CAIRN_TRY_VOID(store.go_on()());
+  return store.objects().remove("backups/" + id);
+}
+
+Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest) {
+  CAIRN_TRY(const BackupCatalog::Store known,
+            backup_task.on_loop<BackupCatalog::Store>(
+                [name = store.name()](const NodeParts& node, auto done) { done(node.catalog().stores[name]); }));
+  CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
+  CAIRN_TRY_VOID(write_catalog(store, all));
+  std::vector<RetainedBackup> readable;
+  for (const Summary& one : all) {
+    if (one.manifest_damage.empty())
+      readable.insert(one.id == newest ? readable.begin() : readable.end(), one.retained());
+  }
+  if (readable.empty() || readable.front().id != newest)
+    return Error{ErrorCode::kIoError, "the store does not list the new backup"};
+  // The backup that a paused restore is going to read must stay.
+  const bool deletes = !backup_task.job.replacement.paused;
+  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule());
+  for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup(store, id));
+  if (backup_task.level >= kUndoLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
+    CAIRN_TRY_VOID(remove_parts(store));
+    return Cleared{expired.size(), false};
+  }
+  CAIRN_TRY_VOID(sweep(store));
+  return Cleared{expired.size(), true};
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,72 @@
+// Decides which backups of a store stay (docs/operating/backups.md#what-a-schedule-keeps). Pure.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "server/cluster/backups/backup_catalog.h"
+
+namespace cairn::server {
+
+inline constexpr uint64_t kHoldMs = uint64_t{7} * 86'400'000;
+inline constexpr size_t kLossesHeldMax = 5;
+
+using KeysByDatabase = std::map<uint64_t, uint64_t>;
+
+// The last backup before a large loss of keys.
+struct HeldLoss {
+  std::string backup;
+  uint64_t keys = 0;  // So many were lost.
+  uint64_t until_ms = 0;
+  friend bool operator==(const HeldLoss&, const HeldLoss&) = default;
+};
+
+// What a manifest says for the retention, from kUndoLevel on.
+struct RetentionNotes {
+  std::string before = {};  // As in BackupOrder.
+  bool skipped_census = false;
+  KeysByDatabase keys = {};  // Without a census: what DBSIZE has answered just after the cut.
+  // Each backup takes these over from the one before it, so those of the newest backup hold for the whole store.
+  std::vector<HeldLoss> losses = {};
+};
+
+// One backup, as the retention sees it.
+struct RetainedBackup {
+  std::string id;
+  uint64_t wall_ms = 0;
+  bool is_whole = true;  // No damage is known, and no census was skipped.
+  RetentionNotes notes = {};
+};
+
+// Returns how many keys have gone from the databases that have lost more than half of theirs. `caches` do not count.
+uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches);
+
+// Returns the losses of a backup at `now_ms` that follows `previous` and has found `lost_keys` missing. The largest
+// losses stay, so that a small database that often runs empty cannot push out a disaster.
+std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms);
+
+// Why a backup stays whatever the schedule says, and how long.
+struct BackupHold {
+  std::string before;
+  uint64_t until_ms = 0;
+};
+std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest);
+
+// Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do the newest whole
+// one and those with a hold.
+std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule);
+
+template <class Io>
+void fields(Io& io, HeldLoss& loss) {
+  io(loss.backup, loss.keys, loss.until_ms);
+}
+template <class Io>
+void fields(Io& io, RetentionNotes& notes) {
+  io(notes.before, notes.skipped_census, notes.keys, notes.losses);
+}
+
+}  // namespace cairn::server

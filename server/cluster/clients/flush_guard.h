@@ -1,0 +1,50 @@
+// Holds a flush or the deletion of a keyspace back until a backup has its keys (docs/internals/decisions/backups.md).
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/state/shard_part.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+
+// Invariant: if a store has `before_flush` when a flush arrives, the flush passes only after the good end of a backup
+// that has begun after it arrived. The cut of that backup is not enough: a job that loses its cut takes another.
+// Thread safety: on the range loop.
+class FlushGuard : ShardPart {
+ public:
+  static constexpr size_t kWaitingMax = 1024;  // Further flushes at this node are refused.
+  // A flush gives up when its node has had no word from the system range for so long.
+  static constexpr Duration kSilenceMax = 15 * kSecond;
+
+  struct Flush {
+    std::string what;  // Names the flush in errors and in the list of backups.
+    // Whether the flush removes keys that are worth a backup. It is asked when the node's directory is current.
+    std::function<bool()> needs_backup;
+    std::function<bool()> is_wanted;                                   // False: the client has left.
+    std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Gets the job of the backup.
+  };
+
+  FlushGuard(const ShardPart& part, SessionHub& hub) : ShardPart(part), hub_(hub) {}
+
+  // False: a flush may run at once. A node with a store may have missed a new schedule, so it has to ask.
+  bool may_hold_back() const;
+  // Whether a flush of this keyspace waits for a backup, as far as this node knows. That of a cache does not.
+  bool guards(KeyspaceId keyspace) const;
+  // `done` gets +OK when the flush may run, and otherwise an error. It never runs inside this call.
+  void await_backup(Flush flush, ReplyDone done);
+
+ private:
+  const BackupCatalog& catalog() const;
+  void order_backup(const Flush& flush, const ReplyDone& done);
+  void await_end(uint64_t serial, const Flush& flush, const ReplyDone& done);
+
+  SessionHub& hub_;
+  size_t waiting_ = 0;
+  mutable BackupCatalog catalog_;
+  mutable uint64_t catalog_hash_ = 0;  // The hash of the row from which `catalog_` was decoded.
+};
+
+}  // namespace cairn::server
