@@ -48,7 +48,7 @@ FEATURES = {
     "export-wait": Section(transfer.export_wait, rounds=3),
     "backup": Section(backups.backup, keys=1 << 20, bytes=1024),
     "undo": Section(backups.undo, rounds=3, keys=1 << 20, bytes=1024),
-    "backup-series": Section(backups.backup_series, keys=50_000, bytes=1024),
+    "backup-series": Section(backups.backup_series, rounds=7, keys=20_000, bytes=1024),
     "backup-times": Section(backups.backup_times, rounds=3, keys=500_000, bytes=1024, before=None),
     "rank": Section(collections.rank, rounds=7, keys=1_000_000),
     "trim": Section(collections.trim, rounds=3, keys=1_000_000),

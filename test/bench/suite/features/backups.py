@@ -148,16 +148,17 @@ def undo(run: Run) -> None:
 
 
 def backup_series(run: Run) -> None:
-    """the time of a backup to a store that has those of a day, beside one to a store that has a single one"""
+    """the time of a backup to a store that has those of a day, beside one to a store that has hardly any"""
     rng = random.Random(5)
     with Servers() as servers:
-        cluster = cluster_with(servers, run.servers.folder())
+        cluster = servers.cluster(3, {"backup.stores": f"day={run.servers.folder()} new={run.servers.folder()}"}, BINARY)
         pipe_file(cluster.ports()[0], random_strings(run))
-        taken = []
-        with cluster.nodes[0].client_connection(600) as client:
-            for _ in range(292):
+
+        def back_up(store: str) -> Figures:
+            with cluster.nodes[0].client_connection(600) as client:
                 for _ in range(20):
                     checked(client, "SET", f"key:{rng.randrange(run.options.keys)}", rng.randbytes(run.options.bytes))
-                taken.append(seconds(checked, client, "SAVE"))
-    run.cell("a day of backups", lambda: {"the 288th to 292nd": [{"seconds": one} for one in taken[287:]],
-                                          "the 2nd to 6th": [{"seconds": one} for one in taken[1:6]]})
+            return {"seconds": seconds(cairnd, "backup", "create", f"--store={store}", address(cluster))}
+        for store in [*["day"] * 287, "new"]:
+            back_up(store)
+        run.compare("a day of backups", {"from the 288th on": partial(back_up, "day"), "from the 2nd on": partial(back_up, "new")})
