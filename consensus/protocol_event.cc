@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "consensus/ballot_number.h"
+
 namespace cairn::consensus {
 namespace {
 
@@ -25,14 +27,15 @@ std::string zxid_text(const ProtocolEvent& event) {
   return "zxid " + epoch + ":" + std::to_string(event.second);
 }
 
-std::string_view term_word(Protocol protocol) {
-  return protocol == Protocol::kMultiPaxos ? "ballot " : protocol == Protocol::kZab ? "epoch " : "term ";
+std::string term_text(Protocol protocol, Term term) {
+  if (protocol == Protocol::kMultiPaxos) return "ballot " + ballot_text(term);
+  return (protocol == Protocol::kZab ? "epoch " : "term ") + std::to_string(term.value);
 }
 
 // Of a name in braces. "first key" is the number with that noun.
 std::string value_text(std::string_view name, const ProtocolEvent& event, Protocol protocol, uint64_t count) {
   if (name == "node") return "node " + std::to_string(event.node.value);
-  if (name == "term") return std::string(term_word(protocol)) + std::to_string(event.term.value);
+  if (name == "term") return term_text(protocol, event.term);
   if (name == "index")
     return (protocol == Protocol::kMultiPaxos ? "slot " : "entry ") + std::to_string(event.index.value);
   if (name == "why") return *event.why == '\0' ? "" : std::string(": ") + event.why;

@@ -5,13 +5,10 @@
 #include <utility>
 
 #include "base/codec.h"
+#include "consensus/ballot_number.h"
 #include "consensus/configuration.h"
 
 namespace cairn::consensus {
-namespace {
-constexpr unsigned kRoundShift = 17;
-constexpr uint64_t kProposerMask = 0xFFFF;
-}  // namespace
 
 Term ballot_after(Term term, NodeId proposer) {
   return {((term.value >> kRoundShift) + 1) << kRoundShift | (proposer.value & kProposerMask) << 1};

@@ -83,7 +83,7 @@ TEST_CASE("events: both phases of Paxos, and a filled gap") {
   g.cut = {1};
   g.shown.clear();
   g.elect(3);
-  const std::string ballot = "ballot " + std::to_string(g.core(3).term().value);
+  const std::string ballot = "ballot 2.3";  // The second round, proposed by node 3.
   const Group::Texts proposer = told_by(g, 3, Protocol::kMultiPaxos), acceptor = told_by(g, 2, Protocol::kMultiPaxos);
   CHECK(has_told(proposer, "phase 1a: prepares " + ballot + ", from slot 2 on"));
   CHECK(has_told(acceptor, "phase 1b: promises node 3 " + ballot + ", and reports 1 slot"));
