@@ -266,7 +266,8 @@ def misspelt_options(workspace):
     many = query + ["WITHLABELS", "EXCLUDEEMPTY", "FILTER a=b"]
     tables = {"TS.CREATE {k}new": making, "TS.ALTER {k}s": settings, "TS.ADD {k}new 1 1": making + ["ON_DUPLICATE LAST"],
               "TS.INCRBY {k}new 1": making + ["TIMESTAMP 1"], "TS.DECRBY {k}new 1": making + ["TIMESTAMP 1"], "TS.GET {k}s": ["LATEST"],
-              "TS.INFO {k}s": ["DEBUG"], "TS.CREATERULE {k}s {k}d": ["AGGREGATION sum 10 0", "SINCE 0"], "TS.RANGE {k}s - +": query,
+              "TS.INFO {k}s": ["DEBUG", "BLOCKS"],
+              "TS.CREATERULE {k}s {k}d": ["AGGREGATION sum 10 0", "SINCE 0"], "TS.RANGE {k}s - +": query,
               "TS.REVRANGE {k}s - +": query, "TS.MRANGE - +": many, "TS.MREVRANGE - +": many, "TS.MGET": ["LATEST", "WITHLABELS", "FILTER a=b"]}
     with Cluster(workspace.path, 1).start().nodes[0].client_connection() as client:
         def send(*parts):
@@ -297,6 +298,21 @@ def misspelt_options(workspace):
             client("RESTORE", "{k}new", 0, client("DUMP", "{k}new"), "REPLACE")
 
 
+def stored_blocks(workspace):
+    with Cluster(workspace.path, 1).start().nodes[0].client_connection() as client:
+        def info():
+            reply = client("TS.INFO", "s", "BLOCKS", "DEBUG")
+            facts = dict(zip(reply[::2], reply[1::2]))
+            return facts[b"sealedBlocks"], [dict(zip(chunk[::2], chunk[1::2]))[b"size"] for chunk in facts[b"Chunks"][-2::-1]]
+        client("TS.CREATE", "s", "ENCODING", "GORILLA")
+        expect(info() == ([], []), "a series without blocks")
+        client("TS.MADD", *(word for i in range(20 * 240 + 1) for word in ("s", 30000 * i, i * i)))
+        blocks, sizes = info()
+        expect(len(sizes) == 20 and list(map(len, blocks)) == sizes[:16] and {block[:3] for block in blocks} == {b"\x01\xf0\x01"}, "the newest blocks")
+        client("TS.ALTER", "s", "RETENTION", 30000 * 300)
+        expect(info()[0] == blocks[:1], "a block with hidden samples shows")
+
+
 def libraries(workspace):
     port = str(Cluster(workspace.sub("cluster")).start().ports()[1])
     environment = dict(os.environ, CAIRN_NODE_MODULES=node_modules())
@@ -311,6 +327,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("series_model", lambda workspace: model(workspace, runner.rounds(2, 40)))
     runner.check("series_misspelt_options", misspelt_options)
+    runner.check("series_stored_blocks", stored_blocks)
     runner.check("series_libraries", libraries)
     runner.finish()
 

@@ -32,6 +32,7 @@ constexpr auto kSeriesOptions = std::to_array<SeriesOption>({
     {{"AGGREGATION", 2}, kOfRanges | bit_of(Syntax::kRule)},
     {{"SINCE", 1}, bit_of(Syntax::kRule)},
     {{"DEBUG"}, bit_of(Syntax::kInfo)},
+    {{"BLOCKS"}, bit_of(Syntax::kInfo)},
     {{"LATEST"}, kOfRanges | kOfSearches | bit_of(Syntax::kGet)},
     {{"FILTER_BY_TS"}, kOfRanges},
     {{"FILTER_BY_VALUE", 2}, kOfRanges},

@@ -88,7 +88,7 @@ inline constexpr auto kSeriesCommands = std::to_array<CommandSpec>({
      .summary = "Adds a sample that is so much above the newest one", .since = "1.0.0"},
     {.name = "TS.INFO", .arity = -2, .flags = kReadOnly | kFollowsRules, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kRange,
-     .evaluate = &with_call<series::run_info>, .key_flags = "RO access", .arguments = "key:key [DEBUG]",
+     .evaluate = &with_call<series::run_info>, .key_flags = "RO access", .arguments = "key:key [DEBUG] [BLOCKS]",
      .summary = "The options, labels, rules and sizes of a series", .since = "1.0.0"},
     {.name = "TS.MADD", .arity = -4, .flags = kWrite | kDenyOom | kFollowsRules | kTakesSamples, .first_key = 1,
      .last_key = -1, .step = 3, .categories = kAclWrite | kAclTimeSeries | kAclSlow, .place = CommandPlace::kScatter,

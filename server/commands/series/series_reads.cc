@@ -9,12 +9,19 @@
 namespace cairn::server::series {
 namespace {
 
-// TS.GET and TS.INFO have one option each. Returns whether it is given, or nothing after answering an error.
-std::optional<bool> has_only_option(Call& call, Syntax syntax) {
+struct ReadFlags {
+  bool latest = false;  // LATEST of TS.GET.
+  bool debug = false;   // DEBUG of TS.INFO.
+  bool blocks = false;  // BLOCKS of TS.INFO.
+};
+
+// Reads the options of TS.GET or TS.INFO. Returns nothing after answering an error.
+std::optional<ReadFlags> read_flags(Call& call, Syntax syntax) {
   OptionReader options(call.argv.subspan(2), options_of(syntax));
-  bool given = false;
-  while (options.next()) given = true;
-  if (options.error().empty()) return given;
+  ReadFlags flags;
+  while (options.next())
+    (options.is("LATEST") ? flags.latest : options.is("DEBUG") ? flags.debug : flags.blocks) = true;
+  if (options.error().empty()) return flags;
   call.reply.error(error_of(options));
   return std::nullopt;
 }
@@ -80,13 +87,14 @@ class InfoReply {
  public:
   explicit InfoReply(Series& series) : series_(series), call_(series.call()), reply_(call_.reply) {}
 
-  void write(bool debug) {
+  void write(ReadFlags flags) {
+    const bool debug = flags.debug;
     const std::optional<std::string> source = living_source(series_);
     const std::vector<Rule> rules = living_rules(series_);
     const std::vector<Chunk> chunks = chunks_of(series_);
     if (!call_.ok() || !call_.spend(debug ? WorkBudget::kRow * chunks.size() : 0)) return;
     const Options& options = series_.head().options;
-    reply_.map(debug ? 16 : 14);
+    reply_.map(14 + (debug ? 2 : 0) + (flags.blocks ? 1 : 0));
     write_totals(chunks);
     number("retentionTime", options.retention_ms);
     number("chunkCount", chunks.size());
@@ -98,6 +106,7 @@ class InfoReply {
     write_rules(rules);
     number("ignoreMaxTimeDiff", options.ignore_ms);
     fraction("ignoreMaxValDiff", options.ignore_value);
+    if (flags.blocks) write_blocks();
     if (!debug) return;
     field("keySelfName").bulk(series_.key());
     write_chunks(chunks);
@@ -155,6 +164,19 @@ class InfoReply {
     }
   }
 
+  // Writes the newest sealed blocks as they are stored. A block with samples that a retention hides is left out.
+  void write_blocks() {
+    constexpr size_t kBlocksShown = 16;
+    const uint64_t from_ms = series_.visible_from_ms();
+    std::vector<std::string> blocks;
+    series_.blocks().walk(from_ms, kTimeMax, End::kHigh, kBlocksShown, [&](const BlockRows::Block& block) {
+      if (block.header.first_ms >= from_ms) blocks.emplace_back(block.bytes);
+      return blocks.size() < kBlocksShown;
+    });
+    field("sealedBlocks").array(blocks.size());
+    for (const std::string& block : blocks) reply_.bulk(block);
+  }
+
   void write_chunks(const std::vector<Chunk>& chunks) {
     field("Chunks").array(chunks.size());
     for (const Chunk& chunk : chunks) {
@@ -175,11 +197,11 @@ class InfoReply {
 }  // namespace
 
 void run_get(Call& call) {
-  const std::optional<bool> latest = has_only_option(call, Syntax::kGet);
-  if (!latest) return;
+  const std::optional<ReadFlags> flags = read_flags(call, Syntax::kGet);
+  if (!flags) return;
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
-  std::optional<Sample> sample = *latest ? open_bucket_of(series) : std::nullopt;
+  std::optional<Sample> sample = flags->latest ? open_bucket_of(series) : std::nullopt;
   if (!sample) sample = series.newest();
   sample ? write_sample(call.reply, *sample) : call.reply.array(0);
 }
@@ -188,10 +210,10 @@ void run_range(Call& call) { answer_range(call, false); }
 void run_revrange(Call& call) { answer_range(call, true); }
 
 void run_info(Call& call) {
-  const std::optional<bool> debug = has_only_option(call, Syntax::kInfo);
-  if (!debug) return;
+  const std::optional<ReadFlags> flags = read_flags(call, Syntax::kInfo);
+  if (!flags) return;
   Series series(call, call.argv[1]);
-  if (series.usable()) InfoReply(series).write(*debug);
+  if (series.usable()) InfoReply(series).write(*flags);
 }
 
 }  // namespace cairn::server::series
