@@ -44,6 +44,19 @@ constexpr Duration kSlowlogOff = 24 * 3600 * kSecond;
 void set_slowlog_time(C& c, Duration time) { c.sessions.slowlog_slower_than = time == kSlowlogOff ? kNever : time; }
 Duration slowlog_time(const C& c) { return std::min<Duration>(c.sessions.slowlog_slower_than, kSlowlogOff); }
 
+// Only the sizes that decide what is merged are scaled. The tables of stcs, ics and twcs keep their sizes.
+void set_compaction_scale(C& c, uint64_t scale) {
+  const storage::CompactionOptions usual;
+  storage::CompactionOptions& scaled = c.node.store.compaction;
+  scaled.lcs.table_bytes_max = usual.lcs.table_bytes_max / scale;
+  scaled.lcs.base_bytes = usual.lcs.base_bytes / scale;
+  scaled.stcs.min_run_bytes = usual.stcs.min_run_bytes / scale;
+  scaled.ics.min_run_bytes = usual.ics.min_run_bytes / scale;
+}
+uint64_t compaction_scale(const C& c) {
+  return storage::LeveledOptions().table_bytes_max / c.node.store.compaction.lcs.table_bytes_max;
+}
+
 constexpr KeySpec kKeys[] = {
     {"acl.max_staleness", KeyKind::kDuration, "[0, 1000h]",
      "time for which a node goes on with its last users while the system range does not answer it; 0: no limit",
@@ -182,8 +195,8 @@ constexpr KeySpec kKeys[] = {
     {"cluster.split_bytes", KeyKind::kBytes, "[1MiB, 1TiB]",
      "size above which a range splits, with the policy dynamic; eight times that while commands cross slots",
      NUMBER(node.split_bytes), 1u << 20, 1ull << 40, kReload},
-    {"cluster.split_load", KeyKind::kCount, "[100, 100000000]",
-     "commands a second above which a range splits, with the policy dynamic", NUMBER(node.split_load), 100, 100'000'000,
+    {"cluster.split_load", KeyKind::kCount, "[10, 100000000]",
+     "commands a second above which a range splits, with the policy dynamic", NUMBER(node.split_load), 10, 100'000'000,
      kReload},
     {"cluster.split_load_time", KeyKind::kDuration, "[1s, 24h]", "how long a range must be above cluster.split_load",
      NUMBER(node.split_load_time), kSecond, 24 * 3600 * kSecond, kReload},
@@ -264,6 +277,9 @@ constexpr KeySpec kKeys[] = {
     {"storage.block_cache_bytes", KeyKind::kBytes, "[0, 1TiB]",
      "memory for blocks read from SSTables; 0: what memory.budget leaves", NUMBER(node.fixed_cache_bytes), 0,
      1ull << 40},
+    {"storage.compaction_scale", KeyKind::kCount, "[1, 4096]",
+     "for demonstrations: the strategies merge as they would with so many times the data; lcs gets smaller tables",
+     nullptr, set_compaction_scale, nullptr, compaction_scale, 1, 4096},
     {"storage.compaction_strategy", KeyKind::kChoice, "stcs | lcs | twcs | ics",
      "how sorted runs are merged: size-tiered, leveled, by time windows, incremental",
      CHOICE(node.store.strategy, *storage::parse_strategy_kind, storage::to_string), 0, 0, kReload},
