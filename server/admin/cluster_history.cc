@@ -110,9 +110,11 @@ void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<No
     Member& member = members_[node];
     if (facts) member.take(*facts);
     if (!facts || member.silent_looks > silent_looks_borne) member.work.reset();
+    // A node that has just joined is not missing while its first report is on its way.
+    const bool is_newcomer = ++member.looks <= silent_looks_borne + 1 && !member.counters && latest() != nullptr;
     if (member.work) {
       work.emplace(node, *member.work);
-    } else {
+    } else if (!is_newcomer) {
       missing.insert(node);
     }
   }

@@ -66,6 +66,7 @@ class ClusterHistory {
     std::optional<LoadFacts> counters;  // The newest that the member has reported.
     std::optional<Work> work;           // What it did between its last two reports.
     size_t silent_looks = 0;            // The looks since `counters` has changed.
+    size_t looks = 0;                   // The looks since the node became known as a member.
     void take(const NodeFacts& facts);
   };
   struct OpenPoint {

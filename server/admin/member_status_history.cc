@@ -21,6 +21,12 @@ std::vector<uint64_t> duration_buckets(const CommandTimes& times, bool of_writes
   return buckets;
 }
 
+// The process of a node that leaves may end before this node has learned that it is no member any more.
+bool has_left(const PeerView& peer) {
+  const Membership membership = peer.record.membership;
+  return membership == Membership::kGone || (membership == Membership::kLeaving && !peer.reachable);
+}
+
 }  // namespace
 
 // The kernel is asked on the admin thread, the node on its own. The next look is due after this one, however long the
@@ -82,7 +88,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
     const NodeId id = peer.record.id;
     if (id == node.identity().node) {
       members[id] = own_;
-    } else if (peer.record.membership != Membership::kLost) {
+    } else if (peer.record.membership != Membership::kLost && !has_left(peer)) {
       members[id] = peer.reachable ? std::optional(node.report_of(id).facts.value_or(NodeFacts())) : std::nullopt;
     }
     if (peer.reachable) {

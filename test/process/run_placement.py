@@ -147,6 +147,10 @@ def joins_and_leaves(workspace):
     expect(second.process.wait(30) == 0, "the exit code of a node that has left")
     job = get(cluster, "/v1/jobs/decommission-%d" % leaving)
     expect(job["state"] == "done" and job["progress"]["done"] == 12, "the job: %s" % job)
+    ended_ms = 1000 * time.time()
+    wait_for(lambda: (get(cluster, "/v1/cluster/history")["latest"] or {}).get("at_ms", 0) > ended_ms, "a point of the history after that")
+    missing = [point["missing"] for point in get(cluster, "/v1/cluster/history?span=5m")["points"]]
+    expect(not any(missing), "a node that has joined or left in order counts as missing: %s" % missing)
     second.start()
     wait_for(lambda: not second.running() and "removed from the cluster" in second.tail(20), "a removed node ends again")
     cluster.nodes.remove(second)

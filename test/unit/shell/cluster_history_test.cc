@@ -73,6 +73,14 @@ TEST_CASE("the history names a node that is unreachable or silent, and leaves it
   CHECK(hour[1].missing == std::vector{NodeId{2}});
 }
 
+TEST_CASE("the history gives a node that has just joined the time for its first report") {
+  TwoReporters cluster;
+  cluster.look(10);
+  cluster.members[{3}] = NodeFacts();
+  CHECK(cluster.look(3)->missing.empty());
+  CHECK(cluster.look(1)->missing == std::vector{NodeId{3}});
+}
+
 TEST_CASE("the history waits longer for a node of a cluster whose idle nodes report rarely") {
   TwoReporters cluster;
   cluster.look(10);
