@@ -51,6 +51,14 @@ void describe(const RouteTable& table, Descriptions& texts) {
       json{{"cairn_version", kVersion}, {"openapi", "/v1/openapi.json"}, {"operations", operations}}.dump(1) + "\n";
 }
 
+// The header tells the processes behind one address apart, as a page behind a load balancer needs to.
+AdminDone naming_process(Instant started, AdminDone done) {
+  return [started, done = std::move(done)](AdminReply reply) {
+    reply.headers.emplace_back("Cairn-Process", std::to_string(started));
+    done(std::move(reply));
+  };
+}
+
 }  // namespace
 
 AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(sources), guard_(std::move(guard)) {
@@ -93,7 +101,7 @@ void AdminApi::handle(AdminRequest request, AdminDone done) const {
   logins_.admit(kept, route, [this, kept, route, done = std::move(done)](const std::expected<Caller, Problem>& caller) {
     if (!caller) return done(caller.error().reply());
     kept->caller = *caller;
-    AdminDone noted = audited(*kept, route, done);
+    AdminDone noted = audited(*kept, route, naming_process(sources_.started, done));
     router_->handle(std::move(*kept), std::move(noted));
   });
 }

@@ -4,10 +4,15 @@ its node, its policy is not violated, it reads in the dark and on a phone, and i
 
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
+import contextlib
+import http.client
+import http.server
+import itertools
 import json
 import os
 import signal
 import subprocess
+import threading
 import urllib.parse
 
 from browser import Browser
@@ -91,6 +96,7 @@ def go_to(browser, page):
 
 def check_overview(browser, workspace):
     headline(browser, "All is well")
+    shows(browser, "#verdict-more", "Any one node may fail")
     # The load goes to node 2 alone, and began before the browser did.
     browser.until("document.querySelector('#cluster-commands .curve')?.getAttribute('d').includes('L')", "a chart")
     first = browser.until("/[1-9]/.test(document.querySelector('#cluster-commands b').innerText) && document.querySelector('#cluster-commands b').innerText",
@@ -156,9 +162,11 @@ def check_locks_and_indexes(browser, workspace, cluster):
     with cluster.nodes[0].client_connection() as client:
         client("HSET", "person:1", "city", "Oslo", "name", "<i>Ada</i>")
         expect(client("FT.CREATE", "<b>people</b>", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG") == b"OK", "FT.CREATE")
+        client("FT.ALIASADD", "<i>live</i>", "<b>people</b>")
     go_to(browser, "keys")
     browser.click("[data-view=keys] [href='#indexes']")
     shows(browser, "#indexes tbody", "<b>people</b>")
+    shows(browser, "#indexes tbody", "<i>live</i>")
     browser.submit("#query-words", "@city:{oslo}")
     shows(browser, "#query-hits tbody", "name=<i>Ada</i>")
     browser.until("document.querySelectorAll('#query-ranges .read').length === 1", "the range that has read it")
@@ -217,6 +225,44 @@ def shows_the_cluster(workspace):
         browser.close()
 
 
+def check_patterns_documents_and_groups(browser, workspace, node):
+    long = {"rows": [{"text": 'a, "b": [{\\' * 40, "none": []} for _ in range(60)]}
+    with node.client_connection() as client:
+        client.pipeline([("JSON.SET", "shop:long", "$", json.dumps(long)), ("SET", "shop:text", '{"big":12345678901234567890,"empty":{}}'),
+                         ("SET", "shop:*", 1), ("XADD", "shop:stream", "8-1", "fruit", "date"), ("XGROUP", "CREATE", "shop:stream", MARKUP, 0),
+                         ("XREADGROUP", "GROUP", MARKUP, "ada", "COUNT", 1, "STREAMS", "shop:stream", ">")])
+
+    def find(typed, *keys):
+        browser.submit("#keys-prefix", typed)
+        wait_for(lambda: sorted(browser.value("[...document.querySelectorAll('#keys .key')].map((e) => e.innerText)")) == sorted(keys), typed)
+
+    def text_of(key, wanted):
+        find(key, key)
+        browser.click("#keys .key a")
+        shows(browser, "#value", wanted)
+        return browser.text("#value")
+
+    find("shop:*:24[89]", "shop:item:248", "shop:item:249")
+    find("*set", "shop:set", "shop:zset")
+    find("shop:\\x2a", "shop:*")
+    expect(text_of("shop:text", "big") == '{\n  "big": 12345678901234567890,\n  "empty": {}\n}', "a string of JSON: " + browser.text("#value"))
+    text = text_of("shop:long", "rows")
+    while not browser.value("document.querySelector('#value-next').disabled"):
+        status = browser.text("#value-status")
+        browser.click("#value-next")
+        wait_for(lambda: browser.text("#value-status") != status, "the next page")
+        text += browser.value("document.querySelector('#value').textContent")
+    expect(text == json.dumps(long, indent=2), "the pages of a document")
+    text_of("shop:json", '{\n  "fruit": "lime"\n}')
+    look_at(browser, workspace, "document", "#value pre")
+    browser.click("#value-raw")
+    shows(browser, "#value", '{"fruit":"lime"}')
+    text_of("shop:stream", "fruit date")
+    cells = browser.value("[...document.querySelectorAll('#value-groups td')].map((cell) => cell.textContent)")
+    expect(cells == [MARKUP, "1", "1", "1", "7-1"], "the group: %s" % cells)
+    look_at(browser, workspace, "groups", "#value-groups td")
+
+
 def browses_keys(workspace):
     node = single(workspace, {"admin.token": TOKEN, "cluster.ranges": 2})
     set_user(node, "ada", role="viewer", password="secret", rules="~shop:* +@read")
@@ -258,8 +304,9 @@ def browses_keys(workspace):
         browser.value("location.hash = 'keys/default/bank/bank:1'")
         shows(browser, "#value", "must allow")
         for name, wanted in (("set", "pear"), ("zset", "1.5"), ("stream", "fruit fig"), ("series", "2023-11-14 22:13:20"),
-                             ("json", '{"fruit":"lime"}'), ("bloom", "Capacity")):
+                             ("bloom", "Capacity")):
             open_key("shop:" + name, "#value", wanted)
+        check_patterns_documents_and_groups(browser, workspace, node)
         open_key("shop:" + MARKUP, "#value", "\\xe2\\x80\\xae" + MARKUP)
         expect(browser.value("document.querySelector('main img')") is None, "keys and values stay text")
         open_key("shop:\\xff/%", "#value", "00 fe 00 fe")
@@ -401,6 +448,50 @@ def links_only_where_a_browser_can_go(workspace):
         browser.close()
 
 
+@contextlib.contextmanager
+def balancer(ports):
+    """Yields the port of a load balancer that sends each request to the next of `ports`. The list may change meanwhile."""
+    turns = itertools.count()
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", ports[next(turns) % len(ports)], timeout=20)) as node:
+                node.request("GET", self.path, headers={"Connection": "close"})
+                reply = node.getresponse()
+                self.send_response_only(reply.status)
+                for name, value in reply.getheaders():
+                    self.send_header(name, value)
+                with contextlib.suppress(ConnectionError):  # The browser may have closed.
+                    self.end_headers()
+                    self.wfile.write(reply.read())
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield server.server_port
+        finally:
+            server.shutdown()
+
+
+def notices_a_balancer(workspace):
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
+    ports = [cluster.nodes[0].admin]
+    with cluster.nodes[1].client_connection() as client:
+        client.pipeline([("GET", "k")] * 5000)
+    with balancer(ports) as port, contextlib.closing(Browser(workspace.path)) as browser:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/#keyspaces" % port)
+        shows(browser, "#keyspace-figures td.num", "0/s")
+        # A failover to another node is no mixing, and the difference of their counters is no load.
+        ports[0] = cluster.nodes[1].admin
+        rate = wait_for(lambda: (text := browser.text("#keyspace-figures td.num")) != "0/s" and text, "the figures of the other node")
+        expect(rate == "–" and browser.value("document.querySelector('#mixed').hidden"), "an idle cluster has %s" % rate)
+        ports.append(cluster.nodes[0].admin)
+        shows(browser, "#mixed:not([hidden])", "127.0.0.1:%d" % cluster.nodes[2].admin)
+        expect(not browser.value("document.querySelector('#keyspace-figures').checkVisibility()"), "the figures of one node still show")
+        look_at(browser, workspace, "balancer", "#mixed p", "#mixed a")
+
+
 def asks_for_the_token(workspace):
     node = single(workspace, {"admin.token": TOKEN})
     browser = Browser(workspace.path)
@@ -492,6 +583,7 @@ def draws_series(workspace):
             client("TS.CREATE", key, "LABELS", "room", "hall", "note", markup)
             if values:
                 client("TS.MADD", *(word for i, value in enumerate(values) for word in (key, 1700000000000 + 1000 * i, str(value))))
+        client("SET", "no-series", 1)
     browser = Browser(workspace.path)
 
     def find(words, selector, wanted):
@@ -507,6 +599,9 @@ def draws_series(workspace):
         browser.size(1280, 900)
         browser.open("http://127.0.0.1:%d/#series" % node.admin)
         browser.until("!document.getElementById('board').hidden", "the board")
+        shows(browser, "#plot-key", markup)
+        expect(browser.text("#series-list").split() == [markup, "long", "none", "odd", "one"], "the list before any question")
+        look_at(browser, workspace, "some-series", "#series-list b")
         find("one", "#plot-facts", "1 sample ")
         expect(path("dots").count("M") == 1, "one sample is a dot")
         find("none", "#plot-facts", "No samples")
@@ -590,7 +685,8 @@ def is_used_as_by_a_user(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (shows_the_cluster, browses_keys, says_that_its_node_is_gone, keeps_tls_and_login_while_gone,
-                  links_only_where_a_browser_can_go, asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
+                  links_only_where_a_browser_can_go, notices_a_balancer, asks_for_the_token, follows_the_role, draws_series, keeps_backups,
+                  is_used_as_by_a_user):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

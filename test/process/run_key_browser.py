@@ -2,6 +2,7 @@
 """The routes of the key browser: their pages bring every key and every element once, in every kind of keyspace, with any bytes,
 with huge values, and only as far as the user's rules go. run_console.py uses the page.
 """
+import fnmatch
 import json
 import random
 from urllib.parse import quote, unquote_to_bytes
@@ -60,13 +61,20 @@ def lists_every_key_once(workspace):
     keys = ODD_KEYS + [b"user:{%d}:%d" % (n % 3, n) for n in range(150)] + [b"other:%d" % n for n in range(900)]
     for name, choices in (("default", None), ("sorted", {"sharding": "range"}), ("tags", {"sharding": "compound", "ranges": 2}),
                           ("loose", {"consensus": "quorum", "ranges": 2}), ("one", {"sharding": "whole"})):
-        browser.write(browser.keyspace(name, **choices) if choices else 0, [("SET", key, "v") for key in keys if key or name != "loose"])
+        number = browser.keyspace(name, **choices) if choices else 0
+        browser.write(number, [("SET", key, "v") for key in keys if key or name != "loose"])
         for prefix, limit in ((b"", 400), (b"user:", 50), (b"user:{1}", 7), (b"other:89", 1), (b"nothing", 50), (b"kk", 50),
                               *((key[:1], 2) for key in ODD_KEYS[1:-1])):
             found, first = browser.keys(name, prefix, limit)
             wanted = sorted(key for key in keys if key.startswith(prefix) and (key or name != "loose"))
             expect((found if first["ordered"] else sorted(found)) == wanted, "%s with %r: %d keys, not %d" % (name, prefix, len(found), len(wanted)))
             expect(first["ordered"] == (name == "sorted" or (name == "tags" and b"}" in prefix)), "the order of %s with %r" % (name, prefix))
+        for pattern in ("other:*9", "*:{1}:?", "user:*", "other:[12]", "-*a", "other:5"):
+            found = [bytes_of(key, "key") for page in browser.pages("list", keyspace=name, pattern=quote(pattern)) for key in page["keys"]]
+            expect(sorted(found) == sorted(key for key in keys if fnmatch.fnmatchcase(key, pattern.encode())), "%s with %s: %s" % (name, pattern, found))
+        browser.write(number, [("SADD", "other:set", "a")])
+        found = [key["key"] for page in browser.pages("list", keyspace=name, prefix="other:", type="set") for key in page["keys"]]
+        expect(found == ["other:set"] and browser.ask("list", prefix="a", pattern="a*").status == 400, "the sets of %s: %s" % (name, found))
         expect(browser.ask("list", keyspace=name, prefix="other:89", limit=1).json()["keys"][0]["key"] == "other:89", "a whole key comes first")
     browser.write(0, [("PEXPIRE", "other:1", 500000)])
     key = browser.ask("list", prefix="other:1").json()["keys"][0]

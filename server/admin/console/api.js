@@ -7,9 +7,27 @@ class Silent extends Error {}
 // With `user`, the token is his password.
 export const access = { token: null, user: "" };
 
+const MIXED_FOR_MS = 60000;
+// `process` has given the newest answer, and `seen` has all that have answered. A restart or a failover changes the process
+// once. If an earlier one answers again, a load balancer spreads the requests, and `mixedAt` is that moment.
+const answers = { process: null, seen: new Set(), mixedAt: -Infinity };
+export const isMixed = () => performance.now() < answers.mixedAt + MIXED_FOR_MS;
+export const processOf = (reply) => reply.headers.get("Cairn-Process");
+
+function noteProcess(process) {
+  if (process === null || process === answers.process) return;
+  if (answers.seen.has(process)) answers.mixedAt = performance.now();
+  answers.seen.add((answers.process = process));
+}
+
 function authorization() {
   if (!access.user) return "Bearer " + access.token;
   return "Basic " + btoa(String.fromCharCode(...new TextEncoder().encode(access.user + ":" + access.token)));
+}
+
+// fetch() and the reading of a reply throw a TypeError when the answer does not come. So does a mistake of the page.
+function throwAsSilence(error) {
+  throw error instanceof TypeError ? new Silent() : error;
 }
 
 // An error that is thrown has `problem`, if the node has told one.
@@ -22,7 +40,8 @@ export async function ask(path, method = "GET", body = undefined) {
     body: JSON.stringify(body),
     cache: "no-store",
     credentials: "omit",
-  });
+  }).catch(throwAsSilence);
+  noteProcess(processOf(reply));
   if (!reply.ok) {
     const problem = await reply.json().catch(() => ({}));
     if (reply.status === 401) throw new Unauthorized(problem.detail);
@@ -31,7 +50,7 @@ export async function ask(path, method = "GET", body = undefined) {
   return reply;
 }
 
-export const askJson = async (path, method, body) => (await ask(path, method, body)).json();
+export const askJson = async (path, method, body) => (await ask(path, method, body)).json().catch(throwAsSilence);
 
 const PATIENCE_MS = 5000;
 
@@ -46,8 +65,7 @@ export async function watched(work, late) {
   }
 }
 
-// fetch() throws a TypeError when it gets no answer.
-export const isSilence = (error) => error instanceof Silent || error instanceof TypeError;
+export const isSilence = (error) => error instanceof Silent;
 
 export function reason(error) {
   if (error instanceof Unauthorized) return "the login is no longer accepted";

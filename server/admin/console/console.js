@@ -3,7 +3,7 @@
 import { access, ask, askJson, explained, reason, Unauthorized, watched } from "/console/api.js";
 import { backupsFailed, showBackups } from "/console/backups.js";
 import { showCommands } from "/console/commands.js";
-import { aimAtView, showGone, showHealth } from "/console/health.js";
+import { aimAtView, showGone, showHealth, showMixing } from "/console/health.js";
 import { clusterCharts, nodeCharts } from "/console/history.js";
 import { indexesFailed, showIndexes } from "/console/indexes.js";
 import { showDecisions, showJobs } from "/console/jobs.js";
@@ -15,13 +15,13 @@ import { $, showConnection, state } from "/console/page.js";
 import { leaderships, loadRanges, rangeButtons, showRanges } from "/console/ranges.js";
 import { showResources, showSlow } from "/console/resources.js";
 import { showRing } from "/console/ring.js";
+import { offerSeries } from "/console/series.js";
 import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
 import { forgetTimeline, showTimeline } from "/console/timeline.js";
 import { showTransactions, transactionsFailed } from "/console/transactions.js";
 import { forgetTree, showTree } from "/console/tree.js";
 import { showUsers, usersFailed } from "/console/users.js";
-import "/console/series.js";
 
 const LOOK_MS = 100; // for what is due
 // These views belong to the page of another name. Any other view is a page by itself.
@@ -67,6 +67,7 @@ async function askCluster() {
   view.outage = cluster.status === "failing";
   view.moving ||= jobs.length > 0;
   showHealth(cluster);
+  showMixing();
   showGlance(cluster, jobs);
   showJobs(jobs);
   showNodes(nodes, leaderships());
@@ -156,9 +157,10 @@ const tasks = [
   { views: ["range"], run: askInside, period: () => 500, failed: insideFailed },
   { views: ["ring"], run: showRing, failed: tell("n-ring") },
   { views: ["transactions"], run: showTransactions, failed: transactionsFailed },
-  { views: ["keyspaces"], run: async () => showKeyspaceFigures(await askJson("/v1/node/keyspaces")) },
+  { views: ["keyspaces"], run: showKeyspaceFigures },
   { views: ["keys"], run: showKeys },
   { views: ["indexes"], run: showIndexes, failed: indexesFailed },
+  { views: ["series"], run: offerSeries },
   { views: ["jobs"], run: showBackups, failed: backupsFailed },
   { views: ["jobs"], run: showDecisions, failed: tell("n-decisions") },
   { views: ["users"], run: showUsers, failed: usersFailed },

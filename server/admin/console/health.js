@@ -1,7 +1,8 @@
 // The verdict at the top of every page: how the cluster is, what is wrong, and what to do.
-import { access, explained, isSilence } from "./api.js";
+import { access, explained, isMixed, isSilence } from "./api.js";
+import { consoleUrl } from "./addresses.js";
 import { consoleLink } from "./nodes.js";
-import { $, holding, make, nodeName, state } from "./page.js";
+import { $, holding, linkTo, make, nodeName, state } from "./page.js";
 import { count, sentence, timeOfDay } from "./text.js";
 
 const lastVerdict = { node: 0, at: 0 };
@@ -31,10 +32,12 @@ export function showHealth(cluster) {
     cluster.status === "failing"
       ? ""
       : cluster.can_lose_one_more_node
-        ? "One more node may fail and everything still serves."
+        ? `${nodes.reachable < nodes.total ? "One more" : "Any one"} node may fail and everything still serves.`
         : nodes.total < 3
           ? "There is no spare node: a failure would stop some ranges."
-          : "No further node may fail.";
+          : nodes.reachable < nodes.total
+            ? "No further node may fail."
+            : "The failure of a node could stop some ranges.";
   $("verdict-more").textContent =
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
     `${count(copies.ranges, "range")}${replicasText(cluster)}. ${spare}`;
@@ -48,6 +51,18 @@ export function showHealth(cluster) {
   $("whoami").textContent = `node ${cluster.node} of cluster ${cluster.id.slice(0, 8)}`;
   $("version").textContent = "Cairn " + cluster.version;
   document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · node " + cluster.node;
+}
+
+// Behind a load balancer, the parts that concern one node would show another node with every answer.
+export function showMixing() {
+  if ($("mixed").hidden !== isMixed()) return;
+  $("mixed").hidden = !isMixed();
+  document.body.classList.toggle("mixed", isMixed());
+  const ownConsole = (node) => {
+    const url = consoleUrl(node);
+    return holding("li", "", nodeName(node.id), url ? linkTo(url, url.host) : node.admin_addr);
+  };
+  $("own-consoles").replaceChildren(...state.nodes.map(ownConsole));
 }
 
 function otherNode(node) {

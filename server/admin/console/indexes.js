@@ -25,6 +25,7 @@ function indexRow(index) {
     "tr",
     "",
     make("td", "", index.name),
+    make("td", "", index.aliases.join(", ") || "–"),
     make("td", "", index.keyspace),
     make("td", "", SCOPES[index.scope]),
     make("td", "", index.prefixes.join(" ") || "all keys"),

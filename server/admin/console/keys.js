@@ -1,4 +1,5 @@
 // The list of the key browser. Its address is #keys/KEYSPACE/PREFIX/KEY, with each part percent-encoded.
+// A PREFIX with a star is a pattern. A star that was typed as \x2a stays encoded, and stands for itself.
 import { askJson, explained } from "./api.js";
 import { bytesElement, encodedOf, encodeTyped, typedOf } from "./bytes.js";
 import { $, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
@@ -22,6 +23,10 @@ const list = {
 
 const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
   `#keys/${encodeURIComponent(keyspace)}/${prefix}`;
+
+const ENCODED_STAR = /%2a/gi;
+const isPattern = (prefix) => prefix.includes("*");
+const wantedKeys = (prefix) => (isPattern(prefix) ? { pattern: prefix.replace(ENCODED_STAR, "%5C*") } : { prefix });
 
 function keyRow(found) {
   const key = encodedOf(found, "key"),
@@ -68,7 +73,7 @@ function showPage(page, searching) {
           list.cursors.length > 1
             ? "There is no further key."
             : list.prefix
-              ? "No key begins with that."
+              ? `No key ${isPattern(list.prefix) ? "matches" : "begins with"} that.`
               : "This keyspace has no keys.",
         ]
       : []),
@@ -96,7 +101,7 @@ async function loadPage() {
     for (let searching = true; searching;) {
       const request = {
         keyspace: list.keyspace,
-        prefix: list.prefix,
+        ...wantedKeys(list.prefix),
         cursor: page.next,
         limit: PAGE_KEYS - page.keys.length,
       };
@@ -121,7 +126,7 @@ function search(keyspace, prefix) {
   Object.assign(list, { keyspace, prefix, cursors: [""] });
   $("keys").hidden = true;
   $("keys-note").textContent = "";
-  $("keys-prefix").value = typedOf(prefix);
+  $("keys-prefix").value = prefix.split(ENCODED_STAR).map(typedOf).join("\\x2a");
   $("value-close").href = listAddress();
   loadPage();
 }

@@ -1,5 +1,5 @@
 // The keyspaces: their choices, and what this node does for each.
-import { ask } from "./api.js";
+import { ask, processOf } from "./api.js";
 import { confirmFirst } from "./asker.js";
 import { editKeyspace } from "./keyspace_form.js";
 import { $, action, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
@@ -71,8 +71,12 @@ export function showKeyspaces(keyspaces) {
   );
 }
 
-export function showKeyspaceFigures(figures) {
-  const now = performance.now();
+export async function showKeyspaceFigures() {
+  const reply = await ask("/v1/node/keyspaces"),
+    process = processOf(reply),
+    figures = await reply.json(),
+    now = performance.now();
+  if (before?.process !== process) before = null; // The counters of two processes give no rate.
   if (before && now - before.at < 1000) return; // A rate over so short a time would be chance.
   fillTable(
     "keyspace-figures",
@@ -94,7 +98,7 @@ export function showKeyspaceFigures(figures) {
       return holding("tr", "", make("td", "id bounds", f.keyspace), ...cells.map((text) => make("td", "num", text)));
     }),
   );
-  before = { at: now, figures };
+  before = { at: now, figures, process };
 }
 
 $("new-keyspace").addEventListener("click", () => editKeyspace(null));

@@ -38,6 +38,16 @@ export function drawn(tag, attributes, text = "") {
   return element;
 }
 
+// A place on a circle around the origin is a share of a whole turn, clockwise from the top.
+export function onCircle(at, radius) {
+  const angle = 2 * Math.PI * at;
+  return [(radius * Math.sin(angle)).toFixed(2), (-radius * Math.cos(angle)).toFixed(2)];
+}
+
+export function arc(from, to, radius) {
+  return `M${onCircle(from, radius)}A${radius} ${radius} 0 ${(to - from + 1) % 1 > 0.5 ? 1 : 0} 1 ${onCircle(to, radius)}`;
+}
+
 export function holding(tag, className, ...children) {
   const element = make(tag, className);
   element.append(...children);

@@ -1,6 +1,6 @@
 // The ring of consistent hashing: virtual nodes outside, the ranges of a keyspace inside.
 import { askJson } from "./api.js";
-import { $, colour, drawn, holding, make, nodeName, offerKeyspaces, state } from "./page.js";
+import { $, arc, colour, drawn, holding, make, nodeName, offerKeyspaces, onCircle, state } from "./page.js";
 import { plain } from "./text.js";
 
 const RADIUS = 180,
@@ -8,21 +8,12 @@ const RADIUS = 180,
   NAMED_MAX = 32;
 const shown = { ring: null, range: null, node: null, drawn: "" };
 
-function place(at, radius) {
-  const angle = 2 * Math.PI * at;
-  return [(radius * Math.sin(angle)).toFixed(2), (-radius * Math.cos(angle)).toFixed(2)];
-}
-
-function arc(from, to, radius) {
-  return `M${place(from, radius)}A${radius} ${radius} 0 ${(to - from + 1) % 1 > 0.5 ? 1 : 0} 1 ${place(to, radius)}`;
-}
-
 // A virtual node owns the arc that ends at it.
 function drawNodes({ nodes, points }) {
   return nodes.flatMap(({ node }) => {
     const own = points.map((point, i) => [points.at(i - 1).at, point]).filter(([, point]) => point.node === node);
     const look = colour(node) + (shown.node !== null && shown.node !== node ? " dim" : "");
-    const ticks = own.map(([, { at }]) => `M${place(at, RADIUS + 13)}L${place(at, RADIUS + 20)}`);
+    const ticks = own.map(([, { at }]) => `M${onCircle(at, RADIUS + 13)}L${onCircle(at, RADIUS + 20)}`);
     return [
       drawn("path", { class: "arcs " + look, d: own.map(([from, { at }]) => arc(from, at, RADIUS)).join("") }),
       drawn("path", { class: "ticks " + look, d: ticks.join("") }),
@@ -40,13 +31,13 @@ function drawRanges({ ranges }) {
       let row = 0;
       while (named && row < 3 && range.at - (lastAt[row] ?? -1) < 0.028 + 0.006 * row) ++row;
       lastAt[row] = range.at;
-      const [x, y] = place(range.at, RANGES_AT - 24 * row),
+      const [x, y] = onCircle(range.at, RANGES_AT - 24 * row),
         dim = shown.node !== null && range.owners[0] !== shown.node;
       const mark = drawn("g", {
         class: `range ${colour(range.owners[0])}${range.id === shown.range ? " chosen" : ""}${dim ? " dim" : ""}`,
       });
       mark.append(
-        drawn("path", { d: `M${x} ${y}L${place(range.at, RADIUS - 10)}` }),
+        drawn("path", { d: `M${x} ${y}L${onCircle(range.at, RADIUS - 10)}` }),
         drawn("circle", { cx: x, cy: y, r: named ? 11 : 3 }),
         drawn("title", {}, "Range " + range.id),
       );

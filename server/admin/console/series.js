@@ -4,7 +4,9 @@ import { $, drawn, make } from "./page.js";
 import { count, plain, textOf } from "./text.js";
 
 const PLOT = { high: 240, top: 10, foot: 22, pixelsOfColumn: 2, dotsMax: 60 };
-const series = { asked: 0, key: null, plot: null }; // `key` is percent-encoded; only the newest question counts
+const OFFER = { series: 20, requests: 5 }; // A page without a question lists so many series, if it finds them soon.
+// `key` is percent-encoded. Only the newest question counts. `offered`: the page has made its first list.
+const series = { asked: 0, key: null, plot: null, offered: false };
 const seriesPath = () => `/v1/keyspaces/${encodeURIComponent($("series-keyspace").value)}/series`;
 const labelsText = ({ labels }) =>
   labels.map((label) => textOf(label, "name") + "=" + textOf(label, "value")).join(" ");
@@ -133,21 +135,51 @@ function seriesItem(found) {
   const item = make("li"),
     button = item.appendChild(make("button"));
   button.value = found.key_escaped ?? encodeURIComponent(found.key);
-  button.append(make("b", "", textOf(found, "key")), make("span", "", labelsText(found)));
+  button.append(make("b", "", textOf(found, "key")), make("span", "", found.labels ? labelsText(found) : ""));
   button.addEventListener("click", () => showPlot(button.value));
   return item;
 }
 
+// The keys are searched as in the key browser, so this also finds series without labels.
+async function listSome() {
+  const asked = series.asked,
+    request = { keyspace: $("series-keyspace").value, type: "series", limit: OFFER.series, cursor: "" },
+    found = [];
+  try {
+    for (let left = OFFER.requests; left > 0 && request.cursor !== null && found.length < OFFER.series; --left) {
+      const page = await askJson("/v1/keys/list", "POST", request);
+      if (asked !== series.asked) return;
+      found.push(...page.keys);
+      request.cursor = page.next;
+    }
+  } catch (error) {
+    if (asked === series.asked) $("n-series").textContent = reason(error);
+    return;
+  }
+  found.sort((one, other) => textOf(one, "key").localeCompare(textOf(other, "key")));
+  $("n-series").textContent =
+    count(found.length, "series", "series") + (request.cursor === null ? "" : " so far; a key or labels find others");
+  $("series-list").replaceChildren(...found.map(seriesItem));
+  $("series-list").querySelector("button")?.click();
+}
+
+// Keys are read once for each visit of the page, so an open page makes no load.
+export async function offerSeries() {
+  if (series.offered) return;
+  series.offered = true;
+  if ($("series-words").value === "") await findSeries();
+}
+
 // Words with = are filters, unless they stand in double quotes. All others are a key.
 async function findSeries(event) {
-  event.preventDefault();
+  event?.preventDefault();
   const words = $("series-words").value,
     quoted = /^"(.*)"$/.exec(words);
   Object.assign(series, { asked: series.asked + 1, key: null, plot: null });
   $("plot").hidden = true;
   $("series-list").replaceChildren();
   $("n-series").textContent = "";
-  if (words === "") return;
+  if (words === "") return listSome();
   if (quoted || !words.includes("=")) {
     await showPlot(encodeURIComponent(quoted ? quoted[1] : words));
     return;
@@ -166,4 +198,5 @@ $("series-keyspace").addEventListener("change", findSeries);
 $("series-span").addEventListener("change", () => {
   if (series.key !== null) showPlot(series.key);
 });
+window.addEventListener("hashchange", () => (series.offered = false));
 window.addEventListener("resize", drawPlot);

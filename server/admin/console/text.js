@@ -87,3 +87,15 @@ export function timeOfDay(ms, fractionalSecondDigits = undefined) {
     fractionalSecondDigits,
   });
 }
+
+const TERM_WORDS = { raft: "term", multipaxos: "ballot", zab: "epoch" };
+const BALLOTS_OF_ROUND = 2 ** 17; // A ballot of Multi-Paxos is its round times this, plus twice its proposer's id.
+
+// The result is undefined for a protocol without a leader.
+export const termWord = (protocol) => TERM_WORDS[protocol];
+export const roundOf = (protocol, term) =>
+  protocol === "multipaxos" && term >= BALLOTS_OF_ROUND ? Math.floor(term / BALLOTS_OF_ROUND) : term;
+
+// The ballot "3.2" is round 3 of node 2, as in the sentences of the nodes.
+export const termText = (protocol, term) =>
+  roundOf(protocol, term) === term ? String(term) : `${roundOf(protocol, term)}.${(term % BALLOTS_OF_ROUND) >> 1}`;

@@ -1,11 +1,10 @@
 // The protocol of one range: how far each replica is, and what the replicas have done, in one order.
 import { askJson } from "./api.js";
 import { $, colour, holding, make, nodeName, state } from "./page.js";
-import { age, plain, sentence, timeOfDay } from "./text.js";
+import { age, plain, sentence, termText, termWord, timeOfDay } from "./text.js";
 
 const PAUSE_MS = 1000; // a longer one between two events gets a line of its own
 const PHASE = /^((?:phase \w+|discovery|synchronization|broadcast|read repair|anti-entropy): )?(.*)/s;
-const TERM_WORDS = { raft: "term", multipaxos: "ballot", zab: "epoch" };
 // Within one millisecond and one term, a cause stands before its effect.
 const STAGES = [
   ["transfer"],
@@ -67,7 +66,7 @@ function positionBar(replica, low, high) {
 }
 
 function replicaCard(replica, answer) {
-  const word = TERM_WORDS[answer.consensus],
+  const word = termWord(answer.consensus),
     peers = word ? answer.replicas : [replica];
   // The bars show the end of the log, where the replicas differ.
   const high = Math.max(...peers.map((r) => r.last)),
@@ -77,7 +76,7 @@ function replicaCard(replica, answer) {
     "div",
     "name",
     nodeName(replica.node),
-    make("em", "", word ? `${word} ${replica.term}` : "a log of its own"),
+    make("em", "", word ? `${word} ${termText(answer.consensus, replica.term)}` : "a log of its own"),
     make("span", "tag " + replica.role, replica.role),
   );
   const places = [

@@ -1,11 +1,13 @@
 // The value of one key in the key browser, page by page.
 import { askJson, explained } from "./api.js";
 import { byteCount, bytesElement, encodedOf, hexDump } from "./bytes.js";
-import { $, holding, linkTo, make } from "./page.js";
+import { isJsonContainer, JSON_START, layOutJson } from "./json_layout.js";
+import { $, fillTable, holding, linkTo, make } from "./page.js";
 import { age, count, plain, sizeText } from "./text.js";
 
 // `cursors` has the cursor of each page up to the one that shows. Only the request with the newest `turn` counts.
-const open = { keyspace: "", key: "", cursors: [""], page: null, hex: null, turn: 0 };
+// `jsonAt` tells for some offsets where the text of a document stands there.
+const open = { keyspace: "", key: "", cursors: [""], page: null, hex: null, raw: false, jsonAt: new Map(), turn: 0 };
 
 function excerpt(string) {
   if (string === null) return make("span", "count", "(behind an element that is too long)");
@@ -80,13 +82,41 @@ function itemsTable(items, columns) {
   return holding("table", "", holding("thead", "", head), holding("tbody", "", ...items.map(row)));
 }
 
+// Returns a page of a document in lines, or a string that is JSON as a whole. Anything else gives null, and so does a
+// page that was reached by a jump, because it may begin inside a string.
+function jsonText({ offset, value }) {
+  const { key, next } = open.page,
+    from = open.jsonAt.get(offset);
+  if (!from || value.text === undefined) return null;
+  if (key.type !== "json" && (next !== null || !isJsonContainer(value.text))) return null;
+  const { text, end } = layOutJson(value.text, from);
+  if (next !== null) open.jsonAt.set(Number(next), end);
+  return text;
+}
+
+function showGroups(groups = []) {
+  const row = ({ name, consumers, pending, lag, last_delivered_id: last }) =>
+    holding(
+      "tr",
+      "",
+      holding("td", "", excerpt(name)),
+      ...[consumers, pending, lag].map((number) => make("td", "num", number === null ? "–" : plain.format(number))),
+      make("td", "num", last),
+    );
+  $("value-groups").hidden = groups.length === 0;
+  fillTable("value-groups", groups.map(row));
+}
+
 // Bytes that are not UTF-8 show in hex until the user chooses.
 function showString({ offset, value }) {
   const hex = open.hex ?? value.text === undefined,
-    encoded = encodedOf(value, "text");
+    encoded = encodedOf(value, "text"),
+    json = hex ? null : jsonText({ offset, value }),
+    readable = json === null || open.raw ? encoded : encodeURIComponent(json);
   $("value-hex").ariaPressed = String(hex);
+  Object.assign($("value-raw"), { hidden: json === null, ariaPressed: String(open.raw) });
   $("value").replaceChildren(
-    hex ? make("pre", "hex", hexDump(encoded, offset)) : holding("pre", "", bytesElement(encoded, true)),
+    hex ? make("pre", "hex", hexDump(encoded, offset)) : holding("pre", "", bytesElement(readable, true)),
   );
   const shown = value.cut ? byteCount(encoded) : value.bytes,
     rest = value.cut ? `; the last ${sizeText(value.bytes - shown)} are not shown` : "";
@@ -114,6 +144,7 @@ function showValue() {
   if (!type) return showInstead("There is no such key. It may have expired, or been deleted.");
   const whole = next === null && open.cursors.length === 1;
   showFacts(open.page, type);
+  showGroups(open.page.groups);
   $("value-hex").hidden = key.type !== "string";
   $("value-jump").hidden = whole || !type.from;
   $("value-from").placeholder = "Go to " + type.from;
@@ -127,7 +158,7 @@ function showValue() {
 
 function showInstead(text) {
   $("value-status").textContent = "";
-  $("value-hex").hidden = $("value-jump").hidden = true;
+  $("value-hex").hidden = $("value-raw").hidden = $("value-jump").hidden = $("value-groups").hidden = true;
   $("value-previous").disabled = open.cursors.length === 1;
   $("value").replaceChildren(make("p", "empty", text));
 }
@@ -157,7 +188,7 @@ function turnTo(cursor) {
 
 // `key` is percent-encoded.
 export function openValue(keyspace, key) {
-  Object.assign(open, { keyspace, key, cursors: [""], page: null, hex: null });
+  Object.assign(open, { keyspace, key, cursors: [""], page: null, hex: null, jsonAt: new Map([[0, JSON_START]]) });
   $("value-card").hidden = false;
   $("value-key").replaceChildren(bytesElement(key));
   $("value-facts").replaceChildren();
@@ -180,6 +211,10 @@ $("value-previous").addEventListener("click", () => {
 $("value-jump").addEventListener("submit", (event) => {
   event.preventDefault();
   turnTo($("value-from").value);
+});
+$("value-raw").addEventListener("click", () => {
+  open.raw = !open.raw;
+  showValue();
 });
 $("value-hex").addEventListener("click", () => {
   open.hex = $("value-hex").ariaPressed !== "true";

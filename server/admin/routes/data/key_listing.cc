@@ -1,4 +1,4 @@
-// One page of the keys that have a prefix, in a keyspace of any sharding.
+// One page of the keys that have a prefix or match a pattern, in a keyspace of any sharding.
 #include <algorithm>
 
 #include "base/key_place.h"
@@ -6,11 +6,18 @@
 #include "server/admin/routes/data/key_reader.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/rows/glob.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
+
+struct WantedKeys {
+  std::string prefix;   // With a pattern, this is its part before the first special character.
+  std::string pattern;  // Empty: all keys with the prefix are wanted.
+  std::string type;     // The type as the API names it. Empty: any type.
+};
 
 // Searches in rounds of one command each. Keys with an order are read by CAIRN.RANGE from the prefix on. All others are
 // read by SCAN, which has to pass every key of the keyspace. A request therefore stops after kSearchTime, with the keys
@@ -22,9 +29,11 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   static constexpr uint64_t kGrowth = 8;  // The keys of a round differ from those of the last by this factor at most.
   static constexpr size_t kPageKeyBytes = size_t{1} << 20;
 
-  KeySearch(std::shared_ptr<KeyReader> reader, std::string prefix, uint64_t limit)
+  KeySearch(std::shared_ptr<KeyReader> reader, WantedKeys wanted, uint64_t limit)
       : reader_(std::move(reader)),
-        prefix_(std::move(prefix)),
+        prefix_(std::move(wanted.prefix)),
+        pattern_(std::move(wanted.pattern)),
+        type_(type_in_commands(wanted.type)),
         limit_(limit),
         in_order_(is_ordered(reader_->keyspace()) ||
                   (is_compound(reader_->keyspace()) && !tag_of_bounds(prefix_, "").empty())),
@@ -40,7 +49,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
     // A user who has typed a whole key gets it on the first page, wherever SCAN would come to it.
     // CAIRN.RANGE takes the start "-" for the very first key, so that key is looked up by itself too.
     if (cursor.empty() && !prefix_.empty() && (!in_order_ || is_open_start(prefix_))) {
-      if (may_see(prefix_)) keys_.push_back(prefix_);
+      if (matches(prefix_) && may_see(prefix_)) keys_.push_back(prefix_);
       if (in_order_) *cursor_ += '\0';
     }
     ask();
@@ -50,9 +59,11 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   bool may_see(const std::string& key) const {
     return reader_->allows({"TYPE", key}) && reader_->allows({"PTTL", key});
   }
+  bool matches(std::string_view key) const { return pattern_.empty() || glob_matches(pattern_, key); }
   bool is_full() const { return keys_.size() >= limit_ || key_bytes_ >= kPageKeyBytes; }
 
   std::string pattern() const {
+    if (!pattern_.empty()) return pattern_;
     std::string text;
     for (const char c : prefix_) {
       if (std::string_view("*?[]\\").contains(c)) text += '\\';
@@ -63,9 +74,9 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 
   void ask() {
     const std::string count = std::to_string(round_keys_);
-    const KeyReader::Command command = in_order_
-                                           ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
+    KeyReader::Command command = in_order_ ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                                            : KeyReader::Command{"SCAN", *cursor_, "MATCH", pattern(), "COUNT", count};
+    if (!in_order_ && !type_.empty()) command.insert(command.end(), {"TYPE", type_});
     reader_->read({command},
                   [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
@@ -96,7 +107,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
     for (const PartialReply& item : reply.items) {
       if (!item.text.starts_with(prefix_)) return end_search();
       if (is_full()) return true;
-      add(std::string(item.text));
+      if (matches(item.text)) add(std::string(item.text));
       cursor_ = std::string(item.text) + '\0';
     }
     return reply.items.size() < round_keys_ ? end_search() : true;
@@ -133,7 +144,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
     reader_->describe(std::move(keys_), [self = shared_from_this()](const std::vector<KeyDescription>& keys) {
       json list = json::array();
       for (const KeyDescription& key : keys) {
-        if (key.type != "none") list.push_back(self->reader_->json_of(key));
+        if (self->type_.empty() ? key.type != "none" : key.type == self->type_)
+          list.push_back(self->reader_->json_of(key));
       }
       self->reader_->answer({{"keys", std::move(list)},
                              {"ordered", self->in_order_},
@@ -144,7 +156,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   }
 
   const std::shared_ptr<KeyReader> reader_;
-  const std::string prefix_;
+  const std::string prefix_, pattern_;
+  const std::string type_;  // As TYPE answers. Empty: any type.
   const uint64_t limit_;
   const bool in_order_;
   const Instant ends_at_;
@@ -160,9 +173,16 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 void answer_key_listing(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
   const auto prefix = decoded_member(*call, "prefix"), cursor = decoded_member(*call, "cursor");
   if (!prefix || !cursor) return done((prefix ? cursor : prefix).error().reply());
-  const auto reader = KeyReader::open(sources, call, done, *prefix);
+  const auto pattern = decoded_member(*call, "pattern");
+  if (!pattern) return done(pattern.error().reply());
+  if (!pattern->empty() && !prefix->empty())
+    return done(Problem{.status = 400, .detail = "give a prefix or a pattern, not both", .field = "pattern"}.reply());
+  WantedKeys wanted{.prefix = pattern->empty() ? *prefix : pattern->substr(0, pattern->find_first_of("*?[\\")),
+                    .pattern = *pattern,
+                    .type = call->body.value("type", "")};
+  const auto reader = KeyReader::open(sources, call, done, wanted.prefix);
   if (!reader) return done(reader.error().reply());
-  std::make_shared<KeySearch>(*reader, *prefix, call->body.value("limit", uint64_t{50}))->start(*cursor);
+  std::make_shared<KeySearch>(*reader, std::move(wanted), call->body.value("limit", uint64_t{50}))->start(*cursor);
 }
 
 }  // namespace cairn::server

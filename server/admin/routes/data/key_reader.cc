@@ -192,6 +192,13 @@ std::expected<std::string, Problem> decoded_member(const RouteCall& call, const 
                                  .field = name});
 }
 
+std::string_view type_in_commands(std::string_view shown) {
+  for (const std::string_view type : {kSeriesTypeName, kDocumentTypeName, kFilterTypeName}) {
+    if (shown_type(type) == shown) return type;
+  }
+  return shown;
+}
+
 Problem foreign_cursor() {
   return {.status = 400,
           .detail = "no page of this request has such a cursor",

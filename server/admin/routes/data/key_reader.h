@@ -75,6 +75,8 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 
 // Decodes a member of the request's body that is percent-encoded. A member that is absent is empty.
 std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name);
+// Returns what TYPE answers for a type as the API names it, such as "TSDB-TYPE" for "series".
+std::string_view type_in_commands(std::string_view shown);
 Problem foreign_cursor();  // A 400 for a cursor that no page has given out.
 
 // The handlers of POST /v1/keys/list (key_listing.cc) and POST /v1/keys/value (value_pages.cc).

@@ -19,6 +19,7 @@ json index_json(const IndexRecord::Index& index, bool with_keys) {
   }
   const bool failed = !index.failure.empty(), built = index.percent == IndexRecord::kBuilt;
   json object = {{"name", definition.name},
+                 {"aliases", index.aliases},
                  {"scope", kScopes.at(static_cast<size_t>(definition.scope))},
                  {"prefixes", definition.prefixes},
                  {"fields", std::move(fields)},

@@ -16,6 +16,7 @@ using nlohmann::json;
 constexpr size_t kStringPageBytes = 16U << 10;
 constexpr size_t kElementBytesShown = 4U << 10;
 constexpr size_t kEntryFieldsShown = 100;
+constexpr size_t kGroupsShown = 100;
 constexpr uint64_t kValuePageBytes = 1U << 20;  // A page asks for fewer elements if they are long on average.
 constexpr size_t kUtf8TailMax = 3;              // So many bytes may follow the first one of a character.
 
@@ -44,6 +45,7 @@ struct ValueQuestion {
 struct ValuePage {
   json items = json::array();
   std::optional<ValuePosition> next;
+  json groups = nullptr;  // Only a stream has them.
 };
 
 // The first `most` bytes, or a few less so that no character of UTF-8 is torn apart.
@@ -181,6 +183,25 @@ ValuePage page_of_filter(const ValueQuestion& /*q*/, const PartialReply& reply) 
   return page;
 }
 
+// Each item of the reply to XINFO GROUPS is a list of names and values.
+json groups_json(const PartialReply& reply) {
+  json groups = json::array();
+  for (const PartialReply& group : reply.items) {
+    if (group.cut || groups.size() == kGroupsShown) break;
+    const auto value_of = [&](std::string_view name) -> const PartialReply& {
+      size_t at = 0;
+      while (at < group.items.size() && group[at].text != name) at += 2;
+      return group[at + 1];
+    };
+    groups.push_back({{"name", element_json(value_of("name"))},
+                      {"consumers", value_of("consumers").number},
+                      {"pending", value_of("pending").number},
+                      {"last_delivered_id", value_of("last-delivered-id").text},
+                      {"lag", value_of("lag").type == ':' ? json(value_of("lag").number) : json(nullptr)}});
+  }
+  return groups;
+}
+
 struct ValuePager {
   std::string_view type;  // As TYPE answers.
   KeyReader::Command (*ask)(const ValueQuestion&);
@@ -198,9 +219,20 @@ constexpr std::array<ValuePager, 9> kValuePagers{{{"string", ask_string, page_of
                                                   {"MBbloom--", ask_filter, page_of_filter}}};
 
 void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValuePage page) {
-  reader.answer({{"key", reader.json_of(key)},
-                 {"items", std::move(page.items)},
-                 {"next", page.next ? json(page.next->text()) : json(nullptr)}});
+  json body = {{"key", reader.json_of(key)},
+               {"items", std::move(page.items)},
+               {"next", page.next ? json(page.next->text()) : json(nullptr)}};
+  if (!page.groups.is_null()) body["groups"] = std::move(page.groups);
+  reader.answer(std::move(body));
+}
+
+void answer_with_groups(const std::shared_ptr<KeyReader>& reader, const KeyDescription& key, ValuePage page) {
+  const KeyReader::Command command{"XINFO", "GROUPS", key.key};
+  if (key.type != "stream" || !reader->allows(command)) return answer_with_page(*reader, key, std::move(page));
+  reader->read({command}, [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
+    page.groups = groups_json(replies[0]);
+    answer_with_page(*reader, key, std::move(page));
+  });
 }
 
 // A reply that is too long is asked for again with fewer elements. A single element is shown as far as it was kept.
@@ -214,7 +246,7 @@ void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager&
       return read_value_page(reader, pager, std::move(question));
     }
     if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
-    answer_with_page(*reader, question.key, pager.page(question, reply));
+    answer_with_groups(reader, question.key, pager.page(question, reply));
   });
 }
 
