@@ -43,8 +43,9 @@ class Lab(Demo):
         return (ask(self.admin(asked - 1), "GET", "/v1/ranges?key=k").json().get("leader") or {}).get("node")
 
     def wait_well(self):
-        wait_for(lambda: [view["status"] for view in ask(self.page, "GET", "/v1/lab/views").json()] == ["ok"] * 3,
-                 "three nodes that say ok", pause=0.05)
+        nodes = len(ask(self.page, "GET", "/v1/lab").json()["nodes"])
+        wait_for(lambda: [view["status"] for view in ask(self.page, "GET", "/v1/lab/views").json()] == ["ok"] * nodes,
+                 "%d nodes that say ok" % nodes, pause=0.05)
 
     def pid(self, node):
         return ask(self.page, "GET", "/v1/lab").json()["nodes"][node - 1]["pid"]
@@ -60,6 +61,29 @@ def cut_leader_is_replaced(lab):
     expect("link %d-%d: cut" % tuple(sorted((old, other))) in lab("status"), "the status names the cut")
     lab("heal")
     wait_for(lambda: lab.run(old, "GET", "k") == b"after the cut", "the old leader has the new value")
+
+
+def one_direction_is_cut(lab):
+    lab.wait_well()
+    leader = lab.leader(1)
+    held = ask(lab.admin(), "GET", "/v1/ranges?key=k").json()["id"]
+
+    def position(node):
+        return ask(lab.admin(node - 1), "GET", "/v1/ranges/%d/events" % held).json()["replicas"][0]
+
+    def reaches(node, peer):
+        return any(one["id"] == peer and one["state"] == "reachable" for one in ask(lab.admin(node - 1), "GET", "/v1/nodes").json())
+
+    follower = leader % 3 + 1
+    said = lab("cut", follower, "--one-way")
+    expect(said == "cut 2 links in the direction from node %d to the others\n" % follower, said)
+    expect(lab("status").count("cut for what node %d sends" % follower) == 2, "the status names the direction")
+    wait_for(lambda: not reaches(leader, follower), "the silence of the follower")
+    expect(lab.run(leader, "SET", "k", "one way") == b"OK", "a write with the other follower")
+    written = position(leader)["last"]
+    wait_for(lambda: position(follower)["last"] >= written, "the follower still hears its leader")
+    lab("heal")
+    wait_for(lambda: reaches(leader, follower), "the follower is heard again")
 
 
 def delay_shows_in_latency(lab):
@@ -118,7 +142,8 @@ def nodes_pause_die_and_return(lab):
 
 def switches(workspace):
     lab = Lab(workspace.sub("demo"), "--sharding", "whole")
-    for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, nodes_pause_die_and_return):
+    for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, one_direction_is_cut,
+                 nodes_pause_die_and_return):
         step(lab)
     pids = [lab.pid(node) for node in (1, 2, 3)]
     lab("pause", 3)
@@ -163,7 +188,8 @@ def guards(workspace):
                             ({**known, "Origin": "http://other.example"}, 403), ({**known, "Sec-Fetch-Site": "same-site"}, 403)):
         expect(ask(lab.page, "POST", "/v1/lab/nodes/1/kill", None, headers).status == status, str(headers))
     for method, path, status in (("GET", "nodes/1/kill", 405), ("POST", "delay", 400), ("POST", "delay?ms=1001", 400),
-                                 ("POST", "cut?a=%ff", 400), ("POST", "cut?a=1&c=2", 400), ("POST", "nodes/0/kill", 404)):
+                                 ("POST", "cut?a=%ff", 400), ("POST", "cut?a=1&c=2", 400), ("POST", "heal?one_way=true", 400),
+                                 ("POST", "nodes/0/kill", 404)):
         expect(ask(lab.page, method, "/v1/lab/" + path, None, known).status == status, path)
     for node, call, headers, status in ((1, {"path": "/v1/version"}, {}, 401), (7, {"path": "/v1/version"}, known, 404), (1, {"path": "/metrics"}, known, 400),
                                         (1, {"path": "/v1/version HTTP/1.1"}, known, 400), (1, {"path": "/v1/version"}, known, 200)):
@@ -229,6 +255,13 @@ def page(workspace):
         shows(browser, "#n-faults", "2 disturbed links")
         for other in (2, 3):
             browser.click("[aria-label='Heal the link between nodes 1 and %d']" % other)
+        shows(browser, "#n-faults", "No link")
+        browser.click("#cut-one-way")
+        shows(browser, "#faults", "cut for what node 1 sends")
+        shows(browser, "#deeds", "cairnd lab cut 1 --one-way")
+        browser.until("document.querySelector('#line-1-3 text')?.textContent === 'cut 1 → 3'", "the direction in the drawing")
+        look_at(browser, workspace, "lab-one-way", "#faults .bad")
+        browser.click("#heal-all")
         shows(browser, "#n-faults", "No link")
         browser.click("[aria-label='Delay the links between all sites']")
         shows(browser, "#n-faults", "3 disturbed links")

@@ -61,6 +61,8 @@ std::string lab_status_view(const json& lab) {
   for (const json& link : lab.at("links")) {
     std::vector<std::string> faults;
     if (link.at("cut").get<bool>()) faults.emplace_back("cut");
+    if (const json from = link.value("cut_from", json()); !from.is_null())
+      faults.push_back(fmt::format("cut for what node {} sends", from.get<uint64_t>()));
     if (const auto ms = link.at("delay_ms").get<uint64_t>(); ms != 0)
       faults.push_back(fmt::format("{} ms each way", ms));
     if (faults.empty()) continue;
@@ -129,7 +131,8 @@ CliCommand lab_link_command(std::string_view name, std::string_view summary, std
     // An unset variable of a script must not turn one link into all.
     if (call.input.text("a", "all").empty() || call.input.text("b", "all").empty())
       return Error{ErrorCode::kInvalidArgument, "a side is empty: name a node or a site"};
-    return throw_lab_switch(call, call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"}));
+    const std::string path = call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"});
+    return throw_lab_switch(call, path + (call.input.has("--one-way") ? "&one_way=true" : ""));
   });
 }
 
@@ -147,8 +150,9 @@ void add_lab_switch_commands(CliTable& table) {
        lab_node_command("lab start", "start a dead node again"),
        lab_command("lab add", "start one more node, which joins the cluster", {},
                    [](const OperatorCall& call) { return throw_lab_switch(call, "/v1/lab/nodes"); }),
-       lab_link_command("lab cut", "cut the links between two nodes or sites",
-                        {{"a", "SIDE", "a node or a site", true}, other}),
+       lab_link_command(
+           "lab cut", "cut the links between two nodes or sites",
+           {{"a", "SIDE", "a node or a site", true}, other, {"--one-way", "", "stop only what the first side sends"}}),
        lab_link_command("lab delay", "delay links, in each direction",
                         {{"ms", "N", "milliseconds; 0 ends the delay", true},
                          {"a", "SIDE", "a node or a site; default: the links between sites"},

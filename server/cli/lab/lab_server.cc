@@ -94,6 +94,13 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
   const auto add = [&](Kind kind, std::string_view path, std::string_view id, std::string_view summary) {
     std::vector<Parameter> parameters = {{.name = "a", .help = "a node or a site", .example = "east"},
                                          {.name = "b", .help = "the other side; default: all", .example = "west"}};
+    if (kind == Kind::kCut) {
+      parameters.push_back({.name = "one_way",
+                            .kind = ParameterKind::kChoice,
+                            .help = "true: only what a sends to b is stopped",
+                            .example = "true",
+                            .choices = "true|false"});
+    }
     if (kind == Kind::kDelay) {
       parameters.push_back({.name = "ms",
                             .kind = ParameterKind::kNumber,
@@ -104,9 +111,10 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
     }
     table.push_back(lab_route(
         "POST", path, id, summary, parameters, [&rig, say, kind](const CallPointer& call, const AdminDone& done) {
-          const auto side = [&](const char* name) { return call->text(name) != nullptr ? *call->text(name) : ""; };
+          const auto text = [&](const char* name) { return call->text(name) != nullptr ? *call->text(name) : ""; };
           const auto delay_ms = static_cast<uint32_t>(call->number("ms").value_or(0));
-          done(switch_reply(rig.change_links({kind, side("a"), side("b"), delay_ms}), say));
+          const bool one_way = text("one_way") == "true";
+          done(switch_reply(rig.change_links({kind, text("a"), text("b"), delay_ms, one_way}), say));
         }));
   };
   add(Kind::kCut, "/v1/lab/cut", "cutLinks", "Cuts the links between two sides");

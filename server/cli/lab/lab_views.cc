@@ -44,7 +44,12 @@ json lab_switches(const LabCluster& rig) {
     for (const RigNode& other : rig.nodes()) {
       if (other.number <= node.number) continue;
       const LabLink link = rig.links().between(node.number, other.number);
-      links.push_back({{"a", node.number}, {"b", other.number}, {"cut", link.cut}, {"delay_ms", link.delay_ms}});
+      const LabLink back = rig.links().between(other.number, node.number);
+      links.push_back({{"a", node.number},
+                       {"b", other.number},
+                       {"cut", link.cut && back.cut},
+                       {"cut_from", link.cut == back.cut ? json() : json(link.cut ? node.number : other.number)},
+                       {"delay_ms", link.delay_ms}});
     }
   }
   return {{"nodes", nodes}, {"links", links}};

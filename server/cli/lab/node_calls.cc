@@ -18,11 +18,20 @@ constexpr std::string_view kNodeCallSchema = R"({
     "path": {"type": "string", "maxLength": 4096, "description": "with its query", "example": "/v1/version"},
     "body": {"type": "string", "description": "JSON text", "example": ""},
     "cut_off": {"type": "boolean", "description": "cuts all links of the node first, too late for it to notice", "example": false},
+    "deafen": {"type": "boolean", "description": "as cut_off, but only for what the others send to the node", "example": false},
     "seconds": {"type": "integer", "minimum": 1, "maximum": 12, "description": "how long to wait", "example": 12}}})";
 
 bool is_admin_path(std::string_view path) {
   return path.starts_with("/v1/") &&
          std::ranges::all_of(path, [](char letter) { return letter > ' ' && letter <= '~'; });
+}
+
+void deafen(LabCluster& rig, uint64_t number) {
+  LinkChange cut{.kind = LinkChange::Kind::kCut, .b = std::to_string(number), .one_way = true};
+  for (const RigNode& other : rig.nodes()) {
+    cut.a = std::to_string(other.number);
+    if (other.number != number) (void)rig.change_links(cut);
+  }
 }
 
 // `under_way` counts the calls that have no answer yet.
@@ -42,6 +51,7 @@ void call_node(LabCluster& rig, const std::shared_ptr<size_t>& under_way, const 
     return done(json_reply({{"status", 0}, {"body", nullptr}}));
   // The lease of a leader ends within a tenth of a second, which a second request of a browser could miss.
   if (call.body.value("cut_off", false)) (void)rig.change_links({LinkChange::Kind::kCut, std::to_string(number)});
+  if (call.body.value("deafen", false)) deafen(rig, number);
   ++*under_way;
   const HttpCall passed{.address = {},
                         .method = call.body.at("method"),

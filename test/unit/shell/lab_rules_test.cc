@@ -63,6 +63,17 @@ TEST_CASE("lab: a cut concerns the links between its two sides, and no others") 
   }
 }
 
+TEST_CASE("lab: a cut in one direction leaves the other, and healing ends it from either side") {
+  LinkFaultRules rules = lab_of({"east", "west", "north"});
+  CHECK(switched(rules, {LinkKind::kCut, "2", "", 0, true}) ==
+        "cut 2 links in the direction from node 2 to the others");
+  CHECK((rules.between(2, 1).cut && rules.between(2, 3).cut));
+  CHECK_FALSE((rules.between(1, 2).cut || rules.between(3, 2).cut));
+  REQUIRE(rules.apply({LinkKind::kCut, "3", "2", 0, true}));
+  REQUIRE(rules.apply({LinkKind::kHeal, "1", "2"}));
+  CHECK(disturbed_links(rules) == "2-3 cut");
+}
+
 TEST_CASE("lab: a delay without sides spares the links inside a site") {
   LinkFaultRules rules = lab_of({"east", "west", "east"});
   CHECK(switched(rules, {LinkKind::kDelay, "", "", 50}) == "delayed 2 links between sites by 50 ms each way");

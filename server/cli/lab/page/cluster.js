@@ -3,7 +3,7 @@ import { askJson } from "/console/api.js";
 import { textOf } from "/console/text.js";
 import { known } from "./switches.js";
 
-const POLL_MS = 100;
+const POLL_MS = 50;
 
 export const PROTOCOLS = {
   raft: "Raft",
@@ -21,7 +21,8 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 // A node has refused a request, or has not answered it.
 export class NodeError extends Error {}
 
-// `options` are `seconds` to wait, and `cut_off`, which cuts all links of the node just before the request reaches it.
+// `options` are `seconds` to wait, and two faults that begin just before the request reaches the node: `cut_off` cuts
+// all its links, and `deafen` only what the others send to it.
 export async function call(node, method, path, body = undefined, options = {}) {
   const answer = await askJson(`/v1/lab/nodes/${node}/call`, "POST", {
     method,
@@ -52,7 +53,7 @@ export async function callAny(method, path, body = undefined, options = {}) {
 }
 
 // Returns the first true value that `look` gives. The refusal of a node means "not yet".
-export async function until(what, look, seconds = 20) {
+export async function until(what, look, seconds = 30) {
   for (const end = Date.now() + 1000 * seconds; Date.now() < end; await sleep(POLL_MS)) {
     const found = await look().catch(unlessRefused);
     if (found) return found;
@@ -102,6 +103,11 @@ export async function trace(node, keyspace, words, options = {}) {
 }
 
 export const rangesOf = (keyspace) => callAny("GET", "/v1/ranges?limit=64&keyspace=" + keyspace);
+export const healthyRanges = (keyspace, isWanted = () => true) =>
+  until(`a leader for each range of ${keyspace}`, async () => {
+    const ranges = await rangesOf(keyspace);
+    return ranges.every((range) => range.state === "healthy") && isWanted(ranges) && ranges;
+  });
 export const rangeOfKey = (keyspace, key) =>
   callAny("GET", `/v1/ranges?wait_ms=100&keyspace=${keyspace}&key=${encodeURIComponent(key)}`, undefined, {
     seconds: 2,
@@ -115,12 +121,8 @@ export async function makeKeyspace(name, choices) {
       return (await call(node, "GET", "/v1/keyspaces/" + name)).number === number && run(node, name, "EXISTS", "k");
     });
   }
-  return until("a leader for each range", async () => {
-    const ranges = await rangesOf(name);
-    const isReady = (range) =>
-      range.state === "healthy" && (isConvergent(choices.consensus) || range.leader.node === range.advertised_owner);
-    return ranges.length > 0 && ranges.every(isReady) && ranges;
-  });
+  const isLedAsPlanned = (range) => isConvergent(choices.consensus) || range.leader.node === range.advertised_owner;
+  return healthyRanges(name, (ranges) => ranges.length > 0 && ranges.every(isLedAsPlanned));
 }
 
 // Asks each running node how its replicas of the ranges stand, so it works on both sides of a cut. With `peek`, which
@@ -144,6 +146,12 @@ export async function snapshot({ keyspace, protocol, ranges, peek }) {
   await Promise.all(runningNodes().map(ask));
   return { lab, replicas, values };
 }
+
+export const replicaOn = ({ replicas }, node) => replicas.find((replica) => replica.node === node);
+export const holdersOf = ({ replicas }) => replicas.map((replica) => replica.node);
+
+// Returns the value of `name` in a reply that is a list of names and values.
+export const fieldOf = ({ items }, name) => items[items.findIndex((item) => item.text === name) + 1];
 
 // Returns the replica that leads the newest term, or nothing.
 export function leaderIn({ replicas }) {

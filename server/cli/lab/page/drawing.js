@@ -1,7 +1,9 @@
 // Draws one frame of a recording: each node with its logs or its copy of the key, the links, and the messages on them.
 // One unit is one pixel, so that the letters keep their size on every screen.
 import { $, colour, drawn } from "/console/page.js";
+import { roundOf, termText, termWord } from "/console/text.js";
 import { isConvergent } from "./cluster.js";
+import { meaningOf } from "./entries.js";
 import { isDisturbed, toggleLink } from "./switches.js";
 
 const NARROW_BELOW = 560;
@@ -13,7 +15,7 @@ const HEAD = 34,
   CLIENT_ROOM = 44;
 const LANE = 13; // The two directions of a link lie so far from its line.
 const LETTER = 6.9; // The width of a letter in a label.
-const TERM_WORDS = { multipaxos: "ballot", zab: "epoch" };
+const CELL_LETTERS = 3; // A longer label of an entry is narrowed to the width of its cell.
 
 const packetElements = new Map(); // They stay from frame to frame, so that they can move.
 
@@ -61,10 +63,15 @@ function span({ at, box }, one, other) {
   return [between(from, to, inside), between(from, to, 1 - inside)];
 }
 
+function faultText({ a, b, cut, cut_from: from, delay_ms }) {
+  if (from) return `cut ${from} → ${from === a ? b : a}`;
+  return cut ? "cut" : delay_ms + " ms";
+}
+
 function drawLink(layout, link) {
   const [from, to] = span(layout, link.a, link.b);
   const group = drawn("g", {
-    class: "link " + (link.cut ? "cut" : link.delay_ms ? "slow" : ""),
+    class: "link " + (link.cut || link.cut_from ? "cut" : link.delay_ms ? "slow" : ""),
     id: `line-${link.a}-${link.b}`,
   });
   const ends = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
@@ -73,24 +80,28 @@ function drawLink(layout, link) {
     drawn("line", { class: "grip", ...ends }),
     drawn("line", { class: "wire", ...ends }),
   );
-  if (isDisturbed(link) && layout.at.size <= 5)
-    group.append(drawn("text", between(from, to, 0.5), link.cut ? "cut" : link.delay_ms + " ms"));
+  if (isDisturbed(link) && layout.at.size <= 5) group.append(drawn("text", between(from, to, 0.5), faultText(link)));
   group.addEventListener("click", () => toggleLink(link));
   return group;
 }
 
-function drawEntry(entry, index, x, commit) {
+function drawEntry(entry, x, commit, protocol) {
+  const { index, term, range } = entry,
+    label = termText(protocol, term);
   const state = entry.dropped ? "dropped" : index <= commit ? "committed" : entry.onDisk ? "stored" : "pending";
+  const meaning = `Entry ${index} of ${termWord(protocol)} ${label} holds ${meaningOf(range, index, term)}.`;
   const group = drawn("g", {
-    class: `entry ${state} n${(entry.term + 7) % 8}` + (entry.fresh ? " fresh" : ""),
+    class: `entry ${state} n${(roundOf(protocol, term) + 7) % 8}` + (entry.fresh ? " fresh" : ""),
     "data-index": index,
   });
+  const narrowed = label.length > CELL_LETTERS ? { textLength: CELL - 5, lengthAdjust: "spacingAndGlyphs" } : {};
   group.append(
-    drawn("title", {}, `Entry ${index} of term ${entry.term}`),
+    drawn("title", {}, meaning),
     drawn("rect", { x, y: 19, width: CELL - 3, height: 21, rx: 4 }),
-    drawn("text", { x: x + (CELL - 3) / 2, y: 30 }, entry.term),
+    drawn("text", { x: x + (CELL - 3) / 2, y: 30, ...narrowed }, label),
   );
   if (entry.dropped) group.append(drawn("path", { d: `M${x} 40l${CELL - 3} -21` }));
+  group.addEventListener("click", () => Object.assign($("entry-meaning"), { textContent: meaning, hidden: false }));
   return group;
 }
 
@@ -99,7 +110,7 @@ function drawLog(log, range, frame, width) {
     first = Math.max(1, range.newest - places + 1);
   const alone = frame.ranges.length === 1;
   const name = alone
-    ? `${TERM_WORDS[frame.protocol] ?? "term"} ${log.term}`
+    ? `${termWord(frame.protocol)} ${termText(frame.protocol, log.term)}`
     : `range ${range.id}${log.role === "leader" ? " · leads" : ""}`;
   const parts = [
     drawn("text", { class: "fact" + (log.role === "leader" && !alone ? " leads" : ""), x: 0, y: 8 }, name),
@@ -114,7 +125,7 @@ function drawLog(log, range, frame, width) {
       entry = log.entries.get(index);
     parts.push(
       entry
-        ? drawEntry(entry, index, x, log.commit)
+        ? drawEntry({ ...entry, index, range: range.id }, x, log.commit, frame.protocol)
         : drawn("rect", { class: "vacant", x, y: 19, width: CELL - 3, height: 21, rx: 4 }),
     );
     if (entry)
@@ -264,5 +275,8 @@ export function drawFrame(frame, jumps) {
     ...frame.lab.nodes.map((node) => drawNode(node, frame, layout)),
   );
   $("log-legend").hidden = !frame.protocol || isConvergent(frame.protocol) || frame.ranges.length === 0;
+  $("term-word").textContent =
+    frame.protocol === "multipaxos" ? "ballot, as round.node" : (termWord(frame.protocol) ?? "");
+  $("entry-meaning").hidden ||= jumps;
   movePackets(layout, frame.packets, jumps);
 }

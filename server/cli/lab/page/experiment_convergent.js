@@ -1,10 +1,8 @@
 // Two experiments with replicas that share no log: a stale read and its repair, and conflicting writes of two sites.
-import { call, NodeError, replyText, run, siteOf, snapshot, until } from "./cluster.js";
+import { call, holdersOf, NodeError, replyText, run, siteOf, snapshot, until } from "./cluster.js";
 import { table } from "./figures.js";
 import { recordCommand, recordEvents } from "./recording.js";
 import { known, switchLinks } from "./switches.js";
-
-const holdersOf = (subject) => subject.placed[0].replicas.map((replica) => replica.node);
 
 async function awaitSilence(one, other) {
   const misses = async (node, peer) =>
@@ -14,7 +12,8 @@ async function awaitSilence(one, other) {
 
 export const staleRead = {
   id: "stale-read",
-  topic: "Quorums",
+  keyspaces: ["stale-read"],
+  reading: "using/convergent.md#leaderless-quorums",
   title: "A stale read, and read repair",
   expect:
     "With N = 3, W = 1 and R = 1, a write quorum and a read quorum need not share a replica, because R + W ≤ N. So a read " +
@@ -22,7 +21,7 @@ export const staleRead = {
   async run(guide) {
     const choices = { consensus: "quorum", sharding: "whole", replication_factor: 3, read_quorum: 1, write_quorum: 1 };
     const subject = await guide.keyspace("stale-read", choices);
-    const [writer, between, behind] = holdersOf(subject);
+    const [writer, between, behind] = holdersOf(subject.placed[0]);
     await until("a write to all replicas", () => run(writer, subject.keyspace, "CAIRN.WITH", "ALL", "SET", "k", "old"));
     guide.doing(`Cutting the link between nodes ${writer} and ${behind}`);
     await guide.must(switchLinks("cut", { a: writer, b: behind }));
@@ -93,7 +92,8 @@ async function readWay(way, subject, node) {
 
 export const conflicts = {
   id: "conflicts",
-  topic: "Conflicts",
+  keyspaces: ["conflicts", "siblings"],
+  reading: "using/convergent.md#sites",
   title: "Two sites write one key",
   expect:
     "Two sites that are parted both take writes, and for a while they disagree. When they meet again, the type of the key " +
@@ -105,8 +105,8 @@ export const conflicts = {
     const merging = await guide.keyspace("conflicts", choices, ["GET", "colour"]);
     const keeping = await guide.keyspace("siblings", { ...choices, siblings: true }, ["GET", "colour"]);
     const subjectOf = (way) => (way.siblings ? keeping : { ...merging, peek: way.read.split(" ") });
-    const [one] = holdersOf(merging),
-      other = holdersOf(merging).find((node) => siteOf(node) !== siteOf(one));
+    const [one] = holdersOf(merging.placed[0]),
+      other = holdersOf(merging.placed[0]).find((node) => siteOf(node) !== siteOf(one));
     const nodes = [one, other],
       sites = nodes.map(siteOf);
     const seen = WAYS.map(() => ({ apart: ["", ""], merged: "" }));

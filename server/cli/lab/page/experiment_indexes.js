@@ -1,15 +1,11 @@
 // The experiment in which the same query and the same write meet a local and a global index.
 import { count } from "/console/text.js";
-import { replyText, run, runAll, runningNodes, until } from "./cluster.js";
+import { fieldOf, replyText, run, runAll, runningNodes, until } from "./cluster.js";
 import { touchedRanges } from "./figures.js";
-import { recordCommand } from "./recording.js";
+import { rangesWith, recordCommand } from "./recording.js";
 
 const RANGES = 8;
 const NAMES = "ada alan barbara edsger grace leslie nancy niklaus radia tony".split(" ");
-
-function rangesWith(recording, kind) {
-  return recording.ranges.filter((range) => recording.steps.some((step) => step.range === range && step.kind === kind));
-}
 
 async function tryScope(guide, scope) {
   const subject = await guide.keyspace(scope + "-index", { ranges: RANGES, rebalancing: "fixed" });
@@ -36,8 +32,7 @@ async function tryScope(guide, scope) {
     NAMES.map((name, i) => ["HSET", "user:" + i, "name", name]),
   );
   await until("the index", async () => {
-    const { items } = await run(door, subject.keyspace, "FT.INFO", index);
-    return items[items.findIndex((item) => item.text === "indexing") + 1].text === "0";
+    return fieldOf(await run(door, subject.keyspace, "FT.INFO", index), "indexing").text === "0";
   });
   const query = await recordCommand(subject, door, ["FT.SEARCH", index, "@name:{grace}", "NOCONTENT"]);
   guide.scene(`A query of the ${scope} index.`, query);
@@ -56,7 +51,8 @@ async function tryScope(guide, scope) {
 
 export const indexes = {
   id: "indexes",
-  topic: "Indexes",
+  keyspaces: ["local-index", "global-index"],
+  reading: "using/search.md",
   title: "A local and a global index",
   expect:
     "A local index lies beside its documents, so a write stays in one range, but a query must ask every range. A global " +

@@ -1,10 +1,8 @@
 // Two experiments in which a leader is cut off from its followers, and then takes a write.
-import { isFailure, leaderIn, replyText, snapshot, unlessRefused, until } from "./cluster.js";
+import { isFailure, leaderIn, replicaOn, replyText, snapshot, unlessRefused, until } from "./cluster.js";
 import { recordCommand, recordEvents } from "./recording.js";
 import { switchLinks } from "./switches.js";
 import { awaitElection } from "./workbench.js";
-
-const replicaOn = ({ replicas }, node) => replicas.find((replica) => replica.node === node);
 
 // The write reaches the leader before that can notice the cut.
 async function writeBehindCut(guide, subject, value) {
@@ -58,7 +56,8 @@ const readAt = (subject, node) =>
 
 export const minority = {
   id: "minority",
-  topic: "Consensus",
+  keyspaces: ["minority"],
+  reading: "internals/raft.md",
   title: "A leader in the minority",
   expect:
     "A leader that is cut off still appends a write to its log, but it can never commit it, so its client gets no OK. " +
@@ -97,7 +96,8 @@ export const minority = {
 
 export const lostTail = {
   id: "lost-tail",
-  topic: "Durability",
+  keyspaces: ["lost-tail"],
+  reading: "using/consistency.md#durability",
   title: "Async replication loses its tail",
   expect:
     "With the durability own-disk, a leader answers OK before any follower has the write. If it is cut off just then, " +

@@ -1,10 +1,20 @@
 // The figures in which experiments show their results.
 import { colour, holding, make } from "/console/page.js";
-import { count, plain, sizeText } from "/console/text.js";
+import { plain } from "/console/text.js";
 
-const SLOTS = 16384;
+export const SLOTS = 16384;
 
-const percent = (share) => (100 * share).toFixed(2) + "%";
+export const percent = (share) => (100 * share).toFixed(2) + "%";
+export const wholePercent = (share) => Math.round(100 * share) + "\u00a0%";
+
+// `facts` has a text for each name.
+export const factList = (facts) =>
+  holding("dl", "", ...Object.entries(facts).flatMap(([name, text]) => [make("dt", "", name), make("dd", "", text)]));
+
+// A panel is one of several cases that stand side by side.
+export function panel(id, name, note, ...parts) {
+  return Object.assign(holding("div", "panel", holding("h3", "", name, make("small", "", note)), ...parts), { id });
+}
 
 // A cell is a text, {code, note} or {strong}.
 export function table(heads, rows) {
@@ -31,12 +41,16 @@ export const notes = (lines) =>
     ...lines.map(([head, text]) => holding("li", "", make("b", "", head), make("span", "", text))),
   );
 
+export const DOTS_MEANING = "A column is a node. A full dot is a leader, and a ring is a follower.";
+
+// Returns the cell that shows which role a node has in a range.
+export function copyDot(range, node) {
+  const role = range.replicas.find((replica) => replica.node === node)?.role;
+  return holding("span", "", role ? make("i", `copy-dot ${role} ${colour(node)}`) : "");
+}
+
 // Each range has a row with its slots, and a dot for each node that has a copy of it.
 export function rangeMap(ranges, nodes) {
-  const dot = (range, node) => {
-    const role = range.replicas.find((replica) => replica.node === node)?.role;
-    return holding("span", "", role ? make("i", `copy-dot ${role} ${colour(node)}`) : "");
-  };
   const row = (range) => {
     const bar = make("i");
     Object.assign(bar.style, {
@@ -48,7 +62,7 @@ export function rangeMap(ranges, nodes) {
       holding("div", "slot-bar", bar),
       make("small", "", plain.format(range.commands_per_s) + "/s"),
     ];
-    return holding("li", "", ...cells, ...nodes.map((node) => dot(range, node)));
+    return holding("li", "", ...cells, ...nodes.map((node) => copyDot(range, node)));
   };
   const head = holding(
     "li",
@@ -64,40 +78,7 @@ export function rangeMap(ranges, nodes) {
     head,
     ...ranges.toSorted((one, other) => one.slots[0] - other.slots[0]).map(row),
   );
-  return holding(
-    "div",
-    "",
-    map,
-    make("p", "aside", "A column is a node. A full dot is a leader, and a ring is a follower."),
-  );
-}
-
-export function sortedRuns(trees) {
-  const largest = Math.max(...trees.flatMap((tree) => tree.runs.map((run) => run.bytes)));
-  const bar = (run) => {
-    const element = make("li");
-    element.style.width = percent(run.bytes / largest);
-    element.title = `${sizeText(run.bytes)} at level ${run.level}`;
-    return element;
-  };
-  const column = ({ name, meaning, runs, times }) => {
-    const facts = {
-      Reads: count(runs.length, "run"),
-      Writes: times.toFixed(1) + " ×",
-      Space: sizeText(runs.reduce((sum, run) => sum + run.bytes, 0)),
-    };
-    const figures = Object.entries(facts).flatMap(([word, value]) => [make("dt", "", word), make("dd", "", value)]);
-    const element = holding(
-      "div",
-      "tree",
-      holding("h3", "", name, make("small", "", meaning)),
-      holding("ul", "", ...runs.map(bar)),
-      holding("dl", "", ...figures),
-    );
-    element.id = "tree-" + name;
-    return element;
-  };
-  return holding("div", "trees", ...trees.map(column));
+  return holding("div", "", map, make("p", "aside", DOTS_MEANING));
 }
 
 // Each row is [name, all ranges, the ranges that were used].

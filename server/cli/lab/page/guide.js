@@ -1,6 +1,7 @@
 // Offers the experiments, runs one, and shows what to expect, each scene as it is recorded, and the finding.
 import { $, holding, make } from "/console/page.js";
 import { sentence } from "/console/text.js";
+import { withSettings } from "./arranging.js";
 import {
   call,
   callAny,
@@ -14,18 +15,30 @@ import {
 } from "./cluster.js";
 import { compaction } from "./experiment_compaction.js";
 import { conflicts, staleRead } from "./experiment_convergent.js";
+import { failover } from "./experiment_failover.js";
+import { gorilla } from "./experiment_gorilla.js";
 import { growth } from "./experiment_growth.js";
 import { indexes } from "./experiment_indexes.js";
 import { lostTail, minority } from "./experiment_leaders.js";
+import { multiRaft } from "./experiment_multiraft.js";
+import { ring } from "./experiment_ring.js";
+import { shardings } from "./experiment_shardings.js";
 import { goLive, replay, setStill } from "./player.js";
 import { stillOf } from "./recording.js";
 import { isDisturbed, known, reasonOf, switchLinks, switchNode } from "./switches.js";
 import { chooseKeyspace, exclusively } from "./workbench.js";
 
-// An experiment has an `id`, a `topic`, a `title`, the text `expect`, and run(guide). That returns {held, text}:
-// whether the expectation has come true, and what was seen. It computes both from the replies of the cluster.
+// An experiment has an `id`, a `title`, the text `expect`, the page of the manual for further `reading`, the names of its
+// `keyspaces` without "lab-", and run(guide). That returns {held, text}: whether the expectation has come true, and
+// what was seen. It computes both from the replies of the cluster.
 // With `late` the cluster has mended itself before the experiment's command came, and the experiment runs again.
-const EXPERIMENTS = [minority, lostTail, staleRead, conflicts, growth, compaction, indexes];
+// The planner moves no range and no leader during an experiment, unless that has `needsPlanner`.
+const SUBJECTS = {
+  Consensus: [minority, failover, multiRaft],
+  Replication: [lostTail, staleRead, conflicts],
+  Sharding: [shardings, growth, ring],
+  "Storage and indexes": [compaction, gorilla, indexes],
+};
 const ATTEMPTS = 3;
 
 // The list of steps fills the column that has room.
@@ -47,13 +60,11 @@ class Guide {
     $("doing").textContent = text;
   }
 
-  // Makes a keyspace anew. Returns the subject for its recordings, with the ranges as `placed`.
+  // Makes a keyspace. Returns the subject for its recordings, with the ranges as `placed`.
   async keyspace(suffix, choices, peek = ["GET", "k"]) {
     const keyspace = "lab-" + suffix,
       protocol = choices.consensus ?? "raft";
     this.doing(`Making the keyspace ${keyspace}`);
-    if ((await callAny("GET", "/v1/keyspaces")).some(({ name }) => name === keyspace))
-      await callAny("DELETE", "/v1/keyspaces/" + keyspace);
     const placed = await makeKeyspace(keyspace, choices);
     const subject = { keyspace, protocol, ranges: placed.map((range) => range.id), peek, placed };
     if (!this.#keyspace) await chooseKeyspace((this.#keyspace = keyspace));
@@ -103,7 +114,6 @@ class Guide {
 
 async function mendAll(guide) {
   guide.doing("Healing all links, and waking all nodes");
-  if (known.lab.nodes.length < 3) throw new NodeError("the experiments need three nodes: add some below");
   if (known.lab.links.some(isDisturbed)) await guide.must(switchLinks("heal"));
   for (const { id, state } of known.lab.nodes) {
     if (state !== "running") await guide.must(switchNode(state === "dead" ? "start" : "resume", id));
@@ -116,6 +126,18 @@ async function mendAll(guide) {
   }
 }
 
+// The ranges of earlier experiments would make every move and every election of this one slower.
+async function deleteEarlierKeyspaces() {
+  const own = Object.values(SUBJECTS).flatMap((all) =>
+    all.flatMap((one) => one.keyspaces.map((name) => "lab-" + name)),
+  );
+  await until("the deletion of earlier keyspaces", async () => {
+    const left = (await callAny("GET", "/v1/keyspaces")).filter(({ name }) => own.includes(name));
+    for (const { name } of left) await callAny("DELETE", "/v1/keyspaces/" + name);
+    return left.length === 0;
+  });
+}
+
 function showFinding(state, head, text) {
   $("finding").className = "finding " + state;
   $("finding").hidden = false;
@@ -124,12 +146,15 @@ function showFinding(state, head, text) {
 }
 
 async function runInTime(experiment) {
+  if (known.lab.nodes.length < 3) throw new NodeError("the experiments need three nodes: add some below");
   for (let attempt = 1; ; ++attempt) {
     $("scenes").replaceChildren();
     goLive();
     const guide = new Guide();
     await mendAll(guide);
-    const finding = await experiment.run(guide);
+    await deleteEarlierKeyspaces();
+    const run = () => experiment.run(guide).finally(() => mendAll(guide));
+    const finding = await (experiment.needsPlanner ? run() : withSettings({ "cluster.balance": false }, run));
     if (!finding.late || attempt === ATTEMPTS) return finding;
   }
 }
@@ -140,7 +165,9 @@ async function runExperiment(experiment) {
   $("guide-title").textContent = experiment.title;
   $("expect").textContent = experiment.expect;
   $("doing").hidden = false;
-  $("finding").hidden = true;
+  $("finding").hidden = $("reading").hidden = true;
+  $("reading-page").textContent = "docs/" + experiment.reading;
+  $("scenes").replaceChildren();
   showCards(true, false);
   try {
     const { held, text } = await runInTime(experiment);
@@ -148,18 +175,22 @@ async function runExperiment(experiment) {
   } catch (error) {
     showFinding("broken", "The experiment broke off", sentence(reasonOf(error)) + ".");
   }
-  if (known.lab.links.some(isDisturbed)) await switchLinks("heal");
   $("doing").hidden = true;
+  $("reading").hidden = false;
 }
 
 export function offerExperiments() {
-  const offers = EXPERIMENTS.map((experiment) => {
-    const button = holding("button", "", make("small", "", experiment.topic), make("span", "", experiment.title));
+  const offer = (experiment) => {
+    const button = make("button", "", experiment.title);
     button.id = "try-" + experiment.id;
     button.addEventListener("click", () => exclusively(() => runExperiment(experiment)));
     return holding("li", "", button);
-  });
-  $("experiments").replaceChildren(...offers);
+  };
+  $("experiments").replaceChildren(
+    ...Object.entries(SUBJECTS).map(([subject, experiments]) =>
+      holding("section", "", make("h3", "", subject), holding("ul", "", ...experiments.map(offer))),
+    ),
+  );
   $("guide-close").addEventListener("click", () => {
     showCards(false, false);
     for (const button of $("experiments").querySelectorAll("button")) button.ariaPressed = false;

@@ -41,12 +41,38 @@ const REASONS = {
   discovery: "The new leader looks for the longest history in a quorum.",
   leader: "Two majorities always share a node, so a term has at most one leader.",
   "stepped-down": "Without a majority it must not answer clients any more.",
+  promise: "With its promise an acceptor reports the values that it has accepted.",
+  accept: "The proposer must first propose again what the acceptors have reported.",
+  synchronization: "It serves nobody until a quorum has the same history.",
   "first-commit": "A new leader commits an empty entry, and with it all earlier ones.",
   truncated: "These entries were never committed. The new leader's entries take their places.",
 };
 
-// `taken` counts the steps that the picture shows. `ended` runs when a replay has played to its end.
-const shown = { recording: null, still: null, taken: 0, timer: null, ended: null, drawn: "" };
+// These reasons take the place of the usual ones for an entry of a transaction.
+const REASONS_BY_PURPOSE = {
+  "applied intent": "The entry is only an intent. Its keys stay locked, and no read sees it.",
+  "committed intent": "This range has now promised for good, but the transaction is not decided yet.",
+  "committed decision": "This is the moment at which the whole transaction commits.",
+};
+
+const FOLDS_ABOVE_STEPS = 40;
+// The kinds of steps that every message, every entry and every read repeats.
+const ROUTINE = `arrived reply-sent entry-sent on-disk ack-sent memory-ack-sent commit-sent lease-valid memtable
+  sealed-memtable row-cache scan`.split(/\s+/);
+
+// `stops` are the numbers of the steps that the list has, from 1. `taken` counts the stops that the picture has passed.
+// `ended` runs when a replay has played to its end.
+const shown = { recording: null, still: null, stops: [], taken: 0, timer: null, ended: null, drawn: "" };
+
+const isLong = (recording) => recording?.steps.length > FOLDS_ABOVE_STEPS;
+
+// A long recording stops only at the steps that tell something new, and at its last one.
+function stopsOf(recording) {
+  const steps = recording?.steps ?? [],
+    folds = isLong(recording) && !$("unfold").checked;
+  const isFolded = (step) => folds && step !== steps.at(-1) && (step.ofFollower || ROUTINE.includes(step.kind));
+  return steps.flatMap((step, i) => (isFolded(step) ? [] : [i + 1]));
+}
 
 export const isReplaying = () => shown.recording !== null;
 
@@ -79,13 +105,14 @@ function showStill(jumps) {
 }
 
 function show(jumps) {
-  const { recording, taken } = shown;
+  const { recording, stops, taken } = shown;
   for (const id of ["back", "play", "next", "seek", "to-live"]) $(id).disabled = !recording;
-  $("play").textContent = shown.timer ? "Pause" : recording && taken === recording.steps.length ? "Replay" : "Play";
+  $("play").textContent = shown.timer ? "Pause" : recording && taken === stops.length ? "Replay" : "Play";
   $("seek").valueAsNumber = taken;
   if (!recording) return showStill(jumps);
-  drawFrame(frameAt(recording, taken), jumps);
-  const step = recording.steps[taken - 1];
+  const number = stops[taken - 1] ?? 0,
+    step = recording.steps[number - 1];
+  drawFrame(frameAt(recording, number), jumps);
   if (!step)
     caption(
       recording.steps.length ? "This is how the replicas stand before." : "The command was refused at once.",
@@ -95,8 +122,8 @@ function show(jumps) {
   else
     caption(
       sentenceOf(step),
-      REASONS[step.kind] ?? "",
-      `step ${taken} of ${recording.steps.length} · ${timeOf(step)}` + (step.range ? ` · range ${step.range}` : ""),
+      REASONS_BY_PURPOSE[`${step.kind} ${step.purpose}`] ?? REASONS[step.kind] ?? "",
+      `step ${taken} of ${stops.length} · ${timeOf(step)}` + (step.range ? ` · range ${step.range}` : ""),
     );
   const list = $("steps");
   [...list.children].forEach((item, i) => {
@@ -115,7 +142,7 @@ function pause() {
 function seek(taken) {
   pause();
   const jumps = taken !== shown.taken + 1;
-  shown.taken = Math.max(0, Math.min(taken, shown.recording.steps.length));
+  shown.taken = Math.max(0, Math.min(taken, shown.stops.length));
   show(jumps);
 }
 
@@ -123,7 +150,7 @@ function playOn() {
   const pace = Number($("pace").value);
   $("drawing").style.setProperty("--pace", 0.8 * pace + "ms");
   shown.timer = setTimeout(() => {
-    if (shown.taken < shown.recording.steps.length) {
+    if (shown.taken < shown.stops.length) {
       shown.taken += 1;
       playOn();
       return show(false);
@@ -149,7 +176,11 @@ function stepItem(step, i) {
 }
 
 function showSteps(recording) {
-  $("steps").replaceChildren(...(recording?.steps ?? []).map(stepItem));
+  shown.stops = stopsOf(recording);
+  $("steps").replaceChildren(...shown.stops.map((number, i) => stepItem(recording.steps[number - 1], i)));
+  $("folded").hidden = !isLong(recording);
+  $("folded-text").textContent =
+    `Show all ${recording?.steps.length} steps, with those that every message and entry repeats`;
   $("steps-title").textContent = recording?.title ?? "";
   $("steps-empty").hidden = recording !== null;
   $("reply").hidden = !recording?.reply;
@@ -159,7 +190,7 @@ function showSteps(recording) {
   $("silent").textContent = silent.length
     ? `${count(silent.length, "node")} could not be asked for steps: ${silent.join(", ")}.`
     : "";
-  $("seek").max = recording?.steps.length ?? 0;
+  $("seek").max = shown.stops.length;
 }
 
 export function replay(recording, ended = null) {
@@ -184,12 +215,17 @@ export function setStill(still) {
 
 $("play").addEventListener("click", () => {
   if (shown.timer) return seek(shown.taken);
-  if (shown.taken === shown.recording.steps.length) shown.taken = 0;
+  if (shown.taken === shown.stops.length) shown.taken = 0;
   playOn();
   show(true);
 });
 $("back").addEventListener("click", () => seek(shown.taken - 1));
 $("next").addEventListener("click", () => seek(shown.taken + 1));
 $("seek").addEventListener("input", () => seek($("seek").valueAsNumber));
+$("unfold").addEventListener("change", () => {
+  const number = shown.stops[shown.taken - 1] ?? 0;
+  showSteps(shown.recording);
+  seek(shown.stops.filter((stop) => stop <= number).length);
+});
 $("to-live").addEventListener("click", goLive);
 addEventListener("resize", () => show(true));

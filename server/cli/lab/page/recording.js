@@ -1,6 +1,7 @@
 // A recording is what the cluster has really done: how its replicas stood before, and the steps that followed. The
 // steps are those of a traced command, or the events of a range. frameAt() turns it into one picture for each step.
 import { isConvergent, isFailure, replyText, snapshot, trace } from "./cluster.js";
+import { noteEntriesOf, noteEntry } from "./entries.js";
 
 const LOGS_MAX = 3; // So many logs fit into the box of a node.
 const LOST_FOR_STEPS = 3;
@@ -25,6 +26,7 @@ const PACKETS = {
   accept: "accept",
   discovery: "new epoch",
   "epoch-accepted": "ack epoch",
+  "better-history": "history",
   synchronization: "history",
   follower: "append",
   transfer: "take over",
@@ -46,7 +48,7 @@ const TO_ALL = ["pre-vote", "candidate", "prepare", "accept", "discovery", "sync
 const CAUSES_FIRST =
   `stepped-down leader-lost transfer told-to-campaign pre-vote pre-vote-refused pre-vote-granted candidate
   prepare discovery vote-refused vote-granted promise epoch-accepted vote-counted promise-counted epoch-counted accept
-  synchronization leader follower truncated first-commit broadcast`.split(/\s+/);
+  better-history synchronization leader follower truncated first-commit broadcast`.split(/\s+/);
 
 function packetLabel(step, protocol) {
   if (step.kind === "entry-sent")
@@ -57,7 +59,7 @@ function packetLabel(step, protocol) {
 
 function isBlocked(lab, from, to) {
   const link = lab.links.find(({ a, b }) => a === Math.min(from, to) && b === Math.max(from, to));
-  return link?.cut || lab.nodes.find((node) => node.id === to)?.state !== "running";
+  return link?.cut || link?.cut_from === from || lab.nodes.find((node) => node.id === to)?.state !== "running";
 }
 
 // `subject` is {keyspace, protocol, ranges, peek}. With `cutOff`, the links of `door` are cut as the command comes.
@@ -75,6 +77,7 @@ export async function recordCommand(subject, door, words, cutOff = false) {
     return [{ from: step.node, to: step.to, label, leaves: at, arrives: arrival < 0 ? at : arrival, lost }];
   });
   const command = words.join(" ");
+  noteEntriesOf(command, steps);
   return { ...subject, title: command, before, after, steps, packets, silent, door, command, reply };
 }
 
@@ -104,6 +107,7 @@ export function recordEvents(subject, title, before, after) {
   const holders = [...new Set([...before.replicas, ...after.replicas].map((replica) => replica.node))];
   const packets = steps.flatMap((step, at) => {
     step.us = 1000 * Math.max(0, step.time_ms - steps[0].time_ms);
+    if (step.kind === "first-commit") noteEntry(step.range, step.index, step.term, "the empty entry of a new leader");
     if (!PACKETS[step.kind]) return [];
     const ends = TO_ALL.includes(step.kind)
       ? holders.filter((node) => node !== step.node).map((node) => [step.node, node])
@@ -146,9 +150,13 @@ function changeLog(log, step) {
     Object.assign(log, { role: "follower", term });
 }
 
+// Returns the ranges in which a step of this kind was taken.
+export const rangesWith = ({ ranges, steps }, kind) =>
+  ranges.filter((range) => steps.some((step) => step.range === range && step.kind === kind));
+
 // The ranges whose logs are drawn. A read of many ranges has none.
 function shownRanges({ ranges, steps }) {
-  const written = ranges.filter((range) => steps.some((step) => step.range === range && step.kind === "appended"));
+  const written = rangesWith({ ranges, steps }, "appended");
   return (written.length ? written : ranges.length <= LOGS_MAX ? ranges : []).slice(0, LOGS_MAX);
 }
 

@@ -13,9 +13,13 @@ const SILENT = "the lab does not answer";
 export const known = { lab: null, views: null, throws: 0, locked: false, changed: () => {} };
 const cards = new Map(); // by node. They stay, so that no button goes away under the pointer.
 
-export const isDisturbed = (link) => link.cut || link.delay_ms > 0;
+export const isDisturbed = (link) => link.cut || link.cut_from !== null || link.delay_ms > 0;
 const portOf = (address) => address.split(":").at(-1);
-export const reasonOf = (error) => (isSilence(error) ? SILENT : error.message);
+
+export function reasonOf(error) {
+  if (isSilence(error)) return SILENT;
+  return error instanceof TypeError ? "this page has a bug: " + error.message : error.message;
+}
 
 // The nodes end with the lab, so what they have said no longer counts.
 function showGone(error) {
@@ -81,7 +85,7 @@ export function switchLinks(verb, choices = {}) {
   const given = Object.entries(choices).filter(([, value]) => value !== "");
   return throwSwitch(`${verb}?${new URLSearchParams(given).toString().replaceAll("+", "%20")}`, [
     verb,
-    ...given.map(([, value]) => value),
+    ...given.map(([name, value]) => (name === "one_way" ? "--one-way" : value)),
   ]);
 }
 
@@ -138,12 +142,13 @@ function showNodes() {
   }
 }
 
-function faultLine({ a, b, cut, delay_ms }) {
+function faultLine({ a, b, cut, cut_from: from, delay_ms }) {
   return holding(
     "li",
     "",
     `${a} – ${b}`,
     ...(cut ? [make("span", "tag bad", "cut")] : []),
+    ...(from ? [make("span", "tag bad", `cut for what node ${from} sends`)] : []),
     ...(delay_ms ? [make("span", "tag warn", delay_ms + " ms each way")] : []),
     action("Heal", `Heal the link between nodes ${a} and ${b}`, () => switchLinks("heal", { a, b })),
   );
@@ -210,6 +215,7 @@ function delayLinks(sides) {
 }
 
 $("cut").addEventListener("click", () => switchLinks("cut", chosenSides()));
+$("cut-one-way").addEventListener("click", () => switchLinks("cut", { ...chosenSides(), one_way: true }));
 $("heal").addEventListener("click", () => switchLinks("heal", chosenSides()));
 $("add-node").addEventListener("click", addNode);
 $("heal-all").addEventListener("click", () => switchLinks("heal"));

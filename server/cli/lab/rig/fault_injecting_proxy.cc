@@ -51,7 +51,7 @@ class Passage : public std::enable_shared_from_this<Passage> {
   }
 
   void link_changed() {
-    if (!link().cut) cut_since_ = kNever;
+    if (!is_cut_both_ways()) cut_since_ = kNever;
     pass(inward_);
     pass(outward_);
   }
@@ -71,7 +71,12 @@ class Passage : public std::enable_shared_from_this<Passage> {
     bool held_back = false;  // the queue is full, so nothing is read
   };
 
-  LabLink link() const { return dialled_by_ ? link_from_(*dialled_by_) : LabLink{}; }
+  LabLink link(const Direction& way) const {
+    if (!dialled_by_) return {};
+    const FaultInjectingProxy::Ways ways = link_from_(*dialled_by_);
+    return &way == &inward_ ? ways.to_node : ways.to_dialler;
+  }
+  bool is_cut_both_ways() const { return link(inward_).cut && link(outward_).cut; }
 
   void read(Direction& way) {
     way.held_back = way.queue.full();
@@ -93,17 +98,20 @@ class Passage : public std::enable_shared_from_this<Passage> {
   void ended(Direction& way) {
     // A dialler that gives up behind a cut leaves nothing here. If the node gives up first, the dialler must not
     // learn it: it would take that for a refusal of its secret.
-    if (&way == &inward_ && !greeted_ && (!dialled_by_ || link().cut)) return close();
+    if (&way == &inward_ && !greeted_ && (!dialled_by_ || link(inward_).cut)) return close();
+    // A connection that one end has given up behind a cut of one direction would otherwise stay for ever.
+    if (greeted_ && link(way).cut && !is_cut_both_ways()) return close();
     way.queue.end(clock_.now());
     pass(way);
   }
 
   void pass(Direction& way) {
     if (closed_ || (&way == &inward_ && !dialled_by_)) return;
-    const LabLink rule = link();
+    const LabLink rule = link(way);
     const Instant now = clock_.now();
     if (rule.cut) {
       if (!greeted_) return;  // the dialler has a limit for its handshake
+      if (!is_cut_both_ways()) return;
       cut_since_ = std::min(cut_since_, now);
       return now >= cut_since_ + kCutEndsConnection ? close() : wake(way, cut_since_ + kCutEndsConnection);
     }

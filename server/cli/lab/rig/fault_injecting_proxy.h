@@ -19,10 +19,14 @@ namespace cairn::server {
 // Thread safety: on the thread that runs `context`.
 //
 // A cut link is silent. After a second its connections end, as a node ends those whose packets get no answer.
+// A link that is cut in one direction holds back the bytes of that direction, and leaves its connections open.
 // Limits: 48 connections, and a DelayQueue for each direction of each.
 class FaultInjectingProxy {
  public:
-  using LinkFrom = std::function<LabLink(uint64_t dialler)>;
+  struct Ways {
+    LabLink to_node, to_dialler;
+  };
+  using LinkFrom = std::function<Ways(uint64_t dialler)>;
   FaultInjectingProxy(boost::asio::io_context& context, const Clock& clock, LinkFrom link_from);
   ~FaultInjectingProxy();
   FaultInjectingProxy(const FaultInjectingProxy&) = delete;

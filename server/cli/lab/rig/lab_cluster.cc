@@ -18,6 +18,7 @@ namespace {
 
 constexpr Duration kWatchEvery = 50 * kMillisecond;
 constexpr Duration kStopLimit = 6 * kSecond;
+constexpr unsigned kLabCompactionScale = 1024;  // A few MiB in a lab fill as many levels as a few GiB do elsewhere.
 
 std::atomic<bool> g_interrupted = false;
 void on_interrupt(int /*signal*/) { g_interrupted = true; }
@@ -61,8 +62,10 @@ void LabCluster::enlist(const DemoNode& place, uint64_t number) {
   const size_t i = nodes_.size();
   nodes_.push_back({.place = place, .number = number});
   if (!files_.options().lab) return;
-  nodes_[i].relay = std::make_unique<FaultInjectingProxy>(
-      context(), runtime_->clock, [this, i](uint64_t dialler) { return links_.between(dialler, nodes_[i].number); });
+  nodes_[i].relay = std::make_unique<FaultInjectingProxy>(context(), runtime_->clock, [this, i](uint64_t dialler) {
+    const uint64_t own = nodes_[i].number;
+    return FaultInjectingProxy::Ways{links_.between(dialler, own), links_.between(own, dialler)};
+  });
 }
 
 LabCluster::~LabCluster() {
@@ -118,6 +121,7 @@ Result<void> LabCluster::spawn(RigNode& node) {
   if (!node.relay) return node.process.start(arguments, SIGTERM);
   arguments.insert(arguments.end(),
                    {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
+  arguments.push_back(fmt::format("--storage.compaction_scale={}", kLabCompactionScale));
   CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
   return node.process.start(arguments, SIGKILL);  // which ends a paused one too
 }

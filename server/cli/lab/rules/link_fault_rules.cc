@@ -20,8 +20,8 @@ std::string link_effect(const LinkChange& change, size_t count, std::string_view
 
 }  // namespace
 
-LabLink LinkFaultRules::between(uint64_t one, uint64_t other) const {
-  const auto found = links_.find(std::minmax(one, other));
+LabLink LinkFaultRules::between(uint64_t from, uint64_t to) const {
+  const auto found = links_.find({from, to});
   return found == links_.end() ? LabLink{} : found->second;
 }
 
@@ -67,14 +67,19 @@ std::vector<LinkFaultRules::Pair> LinkFaultRules::all_pairs(bool across_sites) c
   return pairs;
 }
 
+void LinkFaultRules::change_direction(const Pair& pair, const LinkChange& change) {
+  switch (change.kind) {
+    case LinkChange::Kind::kCut:
+    case LinkChange::Kind::kPart: links_[pair].cut = true; break;
+    case LinkChange::Kind::kDelay: links_[pair].delay_ms = change.delay_ms; break;
+    case LinkChange::Kind::kHeal: links_.erase(pair); break;
+  }
+}
+
 void LinkFaultRules::change_links(const std::vector<Pair>& pairs, const LinkChange& change) {
-  for (const Pair& pair : pairs) {
-    switch (change.kind) {
-      case LinkChange::Kind::kCut:
-      case LinkChange::Kind::kPart: links_[pair].cut = true; break;
-      case LinkChange::Kind::kDelay: links_[pair].delay_ms = change.delay_ms; break;
-      case LinkChange::Kind::kHeal: links_.erase(pair); break;
-    }
+  for (const auto& [from, to] : pairs) {
+    change_direction({from, to}, change);
+    if (!change.one_way) change_direction({to, from}, change);
   }
 }
 
@@ -94,10 +99,11 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
   std::set<Pair> pairs;
   for (const uint64_t one : a.nodes) {
     for (const uint64_t other : b.nodes) {
-      if (one != other) pairs.insert(std::minmax(one, other));
+      if (one != other && (change.one_way || !pairs.contains({other, one}))) pairs.emplace(one, other);
     }
   }
-  const std::string where = fmt::format(" between {} and {}", a.name, b.name);
+  const std::string where = change.one_way ? fmt::format(" in the direction from {} to {}", a.name, b.name)
+                                           : fmt::format(" between {} and {}", a.name, b.name);
   if (pairs.empty()) return wrong_link("there is no link" + where);
   change_links({pairs.begin(), pairs.end()}, change);
   return link_effect(change, pairs.size(), where);

@@ -15,9 +15,10 @@ namespace cairn::server {
 // The longest delay of a link. A handshake between nodes needs three trips, and times out after 5 s.
 inline constexpr uint32_t kLinkDelayMsMax = 1000;
 
+// One direction of the link between two nodes.
 struct LabLink {
   bool cut = false;
-  uint32_t delay_ms = 0;  // in each direction
+  uint32_t delay_ms = 0;  // Both directions have the same delay.
 };
 
 // A side is the number of a node or the name of a site. Without `b` the change concerns the links from `a` to all
@@ -27,19 +28,20 @@ struct LinkChange {
   Kind kind = Kind::kHeal;
   std::string a = {}, b = {};
   uint32_t delay_ms = 0;
+  bool one_way = false;  // A cut stops only what `a` sends to `b`.
 };
 
 class LinkFaultRules {
  public:
   // An empty `site` means that the node is in none.
   void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }
-  // Returns the state of the link between two nodes. A node that the lab has not started has no faults on its links.
-  LabLink between(uint64_t one, uint64_t other) const;
+  // Returns what befalls the bytes that `from` sends to `to`. A node that the lab has not started has no faults.
+  LabLink between(uint64_t from, uint64_t to) const;
   // Returns a line on what it has done. After an error nothing has changed.
   Result<std::string> apply(const LinkChange& change);
 
  private:
-  using Pair = std::pair<uint64_t, uint64_t>;  // The lower node comes first.
+  using Pair = std::pair<uint64_t, uint64_t>;  // The sender comes first.
   struct Side {
     std::vector<uint64_t> nodes;
     std::string name;  // What messages call this side.
@@ -49,6 +51,7 @@ class LinkFaultRules {
   std::string choices(bool site_only) const;
   std::vector<Pair> all_pairs(bool across_sites) const;
   void change_links(const std::vector<Pair>& pairs, const LinkChange& change);
+  void change_direction(const Pair& pair, const LinkChange& change);
 
   std::map<uint64_t, std::string> sites_;  // The site of each node.
   std::map<Pair, LabLink> links_;
