@@ -49,6 +49,8 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
   }
   if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
+  if (rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(rows, spec, argv))
+    return fail(ctx, kValueAboveLimit);
   return rows.import == 0 ? spec.evaluate(ctx, argv) : evaluate_following(ctx, spec, argv);
 }
 
@@ -173,6 +175,8 @@ Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
     for_each_key(spec, argv, [&](std::string_view key) { fenced = fenced || is_fenced(ctx, key); });
     if (fenced) return refuse_fenced(ctx);
   }
+  if (ctx.rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(ctx.rows, spec, argv))
+    return fail(ctx, kValueAboveLimit);
   return (spec.flags & kWrite) != 0 ? note_written(ctx) : std::nullopt;
 }
 

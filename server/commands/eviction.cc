@@ -1,5 +1,7 @@
 #include "server/commands/eviction.h"
 
+#include <algorithm>
+
 #include "base/codec.h"
 #include "server/commands/key_size.h"
 
@@ -48,6 +50,19 @@ bool takes_room(const CommandSpec& spec, Argv argv) {
   if (is_internal(spec.name)) return (spec.flags & kFollowsRules) != 0;  // It brings the samples of Prometheus.
   const SubcommandSpec* sub = has_subcommands(spec) && argv.size() > 1 ? find_subcommand(spec.name, argv[1]) : nullptr;
   return sub == nullptr || (sub->flags & kDenyOom) != 0;
+}
+
+// All that follows the only key of a command belongs to its value.
+bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv argv) {
+  if (is_internal(spec.name) || spec.first_key == 0 || (spec.flags & kRunsScripts) != 0 || !takes_room(spec, argv))
+    return false;
+  uint64_t all = 0, largest = 0;
+  for (const std::string_view word : argv.subspan(std::min(static_cast<size_t>(spec.first_key) + 1, argv.size()))) {
+    all += word.size();
+    largest = std::max<uint64_t>(largest, word.size());
+  }
+  const bool one_key = spec.last_key == spec.first_key && spec.movable_keys.kind == MovableKeys::Kind::kNone;
+  return is_above_limit(rows, one_key ? all : largest);
 }
 
 std::string EvictionRequest::encode() const {

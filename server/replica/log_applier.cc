@@ -112,6 +112,7 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   OpenChunks& chunks = replica_.open_chunks;
   if (part.size() >= replica_.options.chunk_bytes || !chunks.prefixes().empty()) chunks.applied(part);
   replica_.intents.applied(part);
+  if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
   operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);  // about
   parts_applied_ = last ? 0 : parts_applied_ + count;

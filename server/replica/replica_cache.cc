@@ -14,7 +14,11 @@ void ReplicaCache::follow(CacheState state, KeyUseTable& uses) {
 
 void ReplicaCache::set_full(bool full) { replica_.retention.cache.full = full; }
 
-KeyUse ReplicaCache::use_of(std::string_view key) const { return replica_.uses.of(key); }
+void ReplicaCache::follow_expiring(const std::shared_ptr<ExpiringKeys>& keys) { replica_.expiring_keys = keys; }
+
+uint64_t ReplicaCache::use_hash(std::string_view key) const { return replica_.uses.hash_of(key); }
+
+KeyUse ReplicaCache::use_of(uint64_t use_hash) const { return replica_.uses.of_hash(use_hash); }
 
 void ReplicaCache::prefetch_use(std::string_view key) const { replica_.uses.prefetch(key); }
 

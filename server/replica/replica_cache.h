@@ -1,6 +1,7 @@
 // What the size limit of a keyspace may set in one of its replicas, and ask of it.
 #pragma once
 
+#include <memory>
 #include <string_view>
 
 #include "base/types.h"
@@ -8,6 +9,7 @@
 
 namespace cairn::server {
 
+class ExpiringKeys;
 class KeyUseTable;
 class Leadership;
 struct ReplicaState;
@@ -21,8 +23,11 @@ class ReplicaCache {
   // `uses` is the node's table, which is not empty if the policy needs it.
   void follow(CacheState state, KeyUseTable& uses);
   void set_full(bool full);
-  // These two functions require that the policy tracks uses.
-  KeyUse use_of(std::string_view key) const;
+  // While `keys` lives, it is told of every entry that the replica applies.
+  void follow_expiring(const std::shared_ptr<ExpiringKeys>& keys);
+  // These three functions require that the policy tracks uses.
+  uint64_t use_hash(std::string_view key) const;
+  KeyUse use_of(uint64_t use_hash) const;
   void prefetch_use(std::string_view key) const;
 
   // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Keyspaces with a size limit: their settings, the eight policies, and what eviction means for other features."""
 import os
+import random
 import re
 import subprocess
 
@@ -274,8 +275,82 @@ def one_large_key(workspace):
     limit(client, "100kb", "allkeys-lfu")
     lengths = [length for _ in range(20) for length in client.pipeline([("RPUSH", "list", "x" * 1000)] * 50)]
     expect(all(isinstance(length, int) and length < 400 for length in lengths), "the list grows to %s" % max(map(str, lengths), key=len))
-    ok(client, "SET", "text", "x" * 3_000_000)
-    await_size(client, 0, 100 << 10, "after a string above the limit")
+
+
+def value_above_the_limit(workspace):
+    client = Cluster(workspace.path, 1).start().nodes[0].client_connection()
+    limit(client, "100kb", "allkeys-lru")
+    write(client, names("k", 100))
+    ok(client, "SET", "half", "x" * 60_000)
+    large = "x" * 200_000
+    for words in (("SET", "a", large), ("SET", "a", large * 10), ("MSET", "a", 1, "b", large), ("RPUSH", "a", *[VALUE] * 2000),
+                  ("APPEND", "half", "x" * 60_000), ("SETRANGE", "a", 200_000, "x"), ("SETBIT", "a", 8 << 20, 1),
+                  ("BITFIELD", "a", "SET", "u8", 8 << 20, 1), ("EVAL", "return redis.call('set', KEYS[1], ('x'):rep(2e5))", 1, "a")):
+        expect("OOM the value is larger" in str(client(*words)), "%s brings a value above the limit" % words[0])
+    expect("OOM the value is larger" in str(client.pipeline([("MULTI",), ("SET", "a", large), ("EXEC",)])[2]), "a transaction")
+    expect(client("DBSIZE") == 101, "keys were evicted")
+
+
+def hot_neighbours(workspace, nodes, settings, tag, cold_database):
+    """Keys that are read all the time lie side by side, and pages that nobody reads pass through the cache."""
+    node = Cluster(workspace.path, nodes, settings).start().nodes[0]
+    reader, writer = node.client_connection(30), node.client_connection(30)
+    ok(writer, "SELECT", cold_database)
+    limit(reader, "1gb", "allkeys-lru")
+    hot = names(tag, 2000)
+    write(writer, names("c", 8000))
+    wait_for(lambda: writer("OBJECT", "IDLETIME", "c0007999") >= 1, "the pages age")
+    write(reader, hot)
+    limit(reader, 10_000 * WEIGHT, "allkeys-lru")
+    for turn in range(30):
+        write(writer, names("c", 400, 8000 + 400 * turn))
+        left = 1 - reader("MGET", *hot).count(None) / len(hot)
+    print("  %.3f of the hot keys have stayed" % left)
+    expect(writer("DBSIZE") < 11_000 and left >= 0.97, "%.3f of the hot keys have stayed" % left)
+
+
+def hot_tag(workspace):
+    hot_neighbours(workspace, 1, {"cluster.sharding": "hash"}, "{h}", 0)
+
+
+def hot_tag_on_three_nodes(workspace):
+    hot_neighbours(workspace, 3, {"cluster.sharding": "hash", "cluster.ranges": 3}, "{h}", 0)
+
+
+def hot_database(workspace):
+    hot_neighbours(workspace, 1, {"cluster.sharding": "whole", "cluster.ranges": None}, "h", 1)
+
+
+def few_keys_expire(workspace):
+    """The walk reads the keys without an expiry once, and not for each victim."""
+    node = Cluster(workspace.path, 1, {"cluster.sharding": "whole", "cluster.ranges": None}).start().nodes[0]
+    client = node.client_connection(30)
+    lasting, page = names("l", 20_000), "x" * 30_000
+    limit(client, len(lasting) * WEIGHT + 4 * len(page), "volatile-lru")
+    write(client, lasting)
+
+    def fetches_for(pages):
+        before = metrics(node.admin)["cairn_lsm_disk_fetches_total"]
+        for key in pages:
+            ok(client, "SET", key, page, "EX", 1000)
+        return metrics(node.admin)["cairn_lsm_disk_fetches_total"] - before
+    fetches_for(names("p", 20))
+    ok(client, "PERSIST", "p0000019")
+    ok(client, "EXPIRE", lasting[0], 1000)
+    expect((fetches := fetches_for(names("q", 100))) < 100, "100 evictions have fetched %d pages" % fetches)
+    expect(share_left(client, ["p0000019", *lasting[1:]]) == 1 and client("EXISTS", lasting[0]) == 0, "the keys that have stayed")
+
+
+def mixed_sizes(workspace):
+    """An eviction frees at most about one large key too much."""
+    client = Cluster(workspace.path, 1, {"cluster.ranges": 16}).start().nodes[0].client_connection(30)
+    size, chance, lowest = 4_000_000, random.Random(1), 1.0
+    limit(client, size, "allkeys-lru")
+    for turn in range(150):
+        client.pipeline([("SET", key, "x" * chance.choice([100] * 12 + [2000] * 6 + [200_000] * 2)) for key in names("k", 20, 20 * turn)])
+        lowest = min(lowest, size_of(client) / size) if turn > 20 else lowest
+    print("  the size has fallen to %.2f of the limit" % lowest)
+    expect(lowest > 0.85, "the size has fallen to %.2f of the limit" % lowest)
 
 
 def restores_and_imports(workspace):
@@ -305,7 +380,7 @@ def restores_and_imports(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (settings, weights, full_keyspace, policies, uses_of_keys, uses_on_one_node, eviction_is_seen, under_load, one_large_key,
-                  restores_and_imports):
+                  value_above_the_limit, hot_tag, hot_tag_on_three_nodes, hot_database, few_keys_expire, mixed_sizes, restores_and_imports):
         runner.check("cache_" + check.__name__, check)
     runner.finish()
 

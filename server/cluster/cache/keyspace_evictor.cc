@@ -1,9 +1,9 @@
 #include "server/cluster/cache/keyspace_evictor.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
+#include "base/memory_budget.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_router.h"
@@ -24,8 +24,14 @@ constexpr Duration kAwaitApplied = kMillisecond, kEvictionPause = 5 * kMilliseco
 // run when none of them was admitted for this long.
 constexpr Duration kHeldForSizeMax = 250 * kMillisecond;
 constexpr Duration kExhaustedTrusted = kSecond;  // Later, any write makes the walk go through the range again.
-constexpr uint64_t kSampleRowsMin = 512, kSampleRowsMax = 16'384;
-constexpr uint64_t kWalkPageRowsMax = 4096, kWalkPageBytesMax = 1U << 20U;
+constexpr uint64_t kWalkPageBytesMax = 1U << 20U;
+constexpr uint64_t kRankedKeysMin = 256;                   // A smaller keyspace is judged by single samples.
+constexpr Duration kRanksAwaitedMax = 200 * kMillisecond;  // A node of an earlier version never tells its ranks.
+// A range gets a list of its expiring keys if it has so many keys, and so many of them for each one that expires.
+constexpr uint64_t kListedFromKeys = 512, kListedFromKeysPerExpiring = 8;
+constexpr uint64_t kListsShareOfBudget = 64, kListsBytesMax = 64U << 20U;
+// An eviction frees up to one key too much in each range. Where keys are large, fewer ranges evict at once.
+constexpr uint64_t kLargeKeyBytesMin = 4096, kOvershootShare = 128;
 constexpr size_t kUsesPrefetchedAhead = 8;  // Each key of a sample has its use in another line of the cache.
 // One command evicts at most so many keys, which takes about two milliseconds.
 constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
@@ -50,9 +56,12 @@ void KeyspaceEvictor::set_limit(const SizeLimit& limit) {
   const SizeLimit before = std::exchange(limit_, limit);
   if (before.policy != limit.policy) {
     victims_.clear();
-    walk_.sample.clear();
-    walk_.found = true;  // The rest of this range says nothing about its beginning.
-    for (auto& [range, own] : led_) own.size.exhausted = false;
+    walk_ = {};
+    ranking_ = {};
+    for (auto& [range, own] : led_) {
+      own.size.exhausted = false;
+      own.expiring.reset();
+    }
     for (auto& [range, heard] : heard_) heard.size.exhausted = false;
   }
   follow_leaders();
@@ -75,10 +84,19 @@ void KeyspaceEvictor::take(const RangeSizesFrame& frame) {
   wake();
 }
 
+void KeyspaceEvictor::take(NodeId from, const EvictionRanksFrame& frame) {
+  ranking_.heard.erase(from);
+  if (frame.policy == static_cast<uint8_t>(limit_.policy) && frame.node.bytes > 0 && !frame.node.ranks.empty())
+    ranking_.heard[from] = {frame.node, loop_.now()};
+  ranking_.changed = true;
+  wake();
+}
+
 void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
   if (std::exchange(evaluating_own_, false)) return;
   balance_.wrote(bytes);
   written_ += bytes;
+  large_key_bytes_ = std::max<uint64_t>(large_key_bytes_, bytes);
   const auto own = led_.find(replica.range());
   if (own != led_.end()) own->second.written += bytes;
   if (own == led_.end() || written_ >= balance_.weighing_step()) wake();
@@ -119,9 +137,20 @@ void KeyspaceEvictor::step() {
     own.weighing_due = own.weighing_due || all_due;
     weigh(range, own);
   }
+  if (std::exchange(ranking_.changed, false) || ticked_) share_by_ranks();
   settle();
   tell_peers();
-  if (balance_.own_excess() > 0) evict();
+  const bool surveys = is_ranked() && balance_.is_near_limit();
+  if (!surveys && ranking_.near_limit_since != kNever) walk_.forget_survey();
+  ranking_.near_limit_since = surveys ? std::min(ranking_.near_limit_since, loop_.now()) : kNever;
+  ranking_.survey_due =
+      surveys && (ranking_.survey_due || !walk_.is_surveyed() ||
+                  (ticked_ && balance_.peers_can_evict() && balance_.size() != ranking_.sampled_at_size));
+  if (balance_.own_excess() > 0) {
+    evict();
+  } else if (ranking_.survey_due && balance_.own_evictable_bytes() > 0) {
+    walk_on();
+  }
   // Deletions may keep a full keyspace unweighed for ever. Its writes are refused after one weighing.
   resume_writes((balance_.full() && just_weighed_) || loop_.now() >= held_since_ + kHeldForSizeMax);
   ticked_ = just_weighed_ = false;
@@ -185,12 +214,19 @@ void KeyspaceEvictor::tell_peers() {
   const uint64_t bytes = bytes_in(frame), told = bytes_in(told_);
   const uint64_t change = std::max(bytes, told) - std::min(bytes, told);
   const bool urgent = ticked_ || change > limit_.max_bytes / kSizeNewsShare || balance_.full() || told_full_;
-  const bool due = loop_.now() >= told_at_ + kSizesToldEvery || (urgent && frame.ranges != told_.ranges);
+  const bool due = loop_.now() >= told_at_ + kSizesToldEvery || (urgent && frame.ranges != told_.ranges) ||
+                   (ranking_.untold && ticked_);
   if (frame.ranges.empty() || !due) return;
   const std::string encoded = frame.encode();
+  const bool has_ranks = is_ranked() && walk_.is_surveyed() && balance_.peers_can_evict();
+  const std::string ranks =
+      has_ranks ? EvictionRanksFrame{keyspace_, static_cast<uint8_t>(limit_.policy), own_ranks()}.encode() : "";
   for (const auto& [node, report] : node_.liveness) {
-    if (report.liveness.reachable) sender_.send(node, encoded);
+    if (!report.liveness.reachable) continue;
+    if (has_ranks) sender_.send(node, ranks);
+    sender_.send(node, encoded);
   }
+  ranking_.untold = false;
   told_ = std::move(frame);
   told_at_ = loop_.now();
   told_full_ = balance_.full();
@@ -254,6 +290,54 @@ void KeyspaceEvictor::weighed(Led& own, const storage::RowSum& sum, uint64_t wri
   wake();
 }
 
+// ---- ranks ----
+
+// False: each sample is judged by itself, and the excess is shared by bytes alone.
+bool KeyspaceEvictor::is_ranked() const {
+  const bool random = !tracks_uses(limit_.policy) && limit_.policy != EvictionPolicy::kVolatileTtl;
+  return !random && balance_.keys() >= kRankedKeysMin;
+}
+
+// False: the key's range is led here no longer.
+bool KeyspaceEvictor::rerank(RankSurvey::Landmark& landmark) const {
+  Replica* replica = led_.contains(landmark.range) ? ranges_.find(landmark.range) : nullptr;
+  if (replica != nullptr && tracks_uses(limit_.policy))
+    landmark.rank = eviction_rank(limit_.policy, replica->cache().use_of(landmark.use_hash), 0, 0) | 1U;
+  return replica != nullptr;
+}
+
+// A node whose worst keys are all in use has no ranks, or the others would leave the whole excess to it.
+NodeRanks KeyspaceEvictor::own_ranks() {
+  if (shuns_used_ || !walk_.is_surveyed()) return {};
+  walk_.survey().refresh([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
+  return {balance_.own_evictable_bytes(), walk_.survey().quantiles()};
+}
+
+void KeyspaceEvictor::share_by_ranks() {
+  const Instant now = loop_.now();
+  std::erase_if(ranking_.heard, [now](const auto& heard) { return now >= heard.second.at + kSizeSilentAfter; });
+  const NodeRanks own = is_ranked() && !ranking_.heard.empty() ? own_ranks() : NodeRanks();
+  if (own.bytes == 0 || own.ranks.empty()) {
+    ranking_.own_fraction = kEvictableFraction;
+    return balance_.set_fractions({});
+  }
+  std::vector<NodeRanks> peers;
+  for (const auto& [node, heard] : ranking_.heard) {
+    NodeRanks& peer = peers.emplace_back(heard.node);
+    // The lowest bits of such a rank are the key's idle time, which has grown since.
+    const uint64_t aged_ms = tracks_uses(limit_.policy) ? (now - heard.at) / kMillisecond : 0;
+    for (uint64_t& rank : peer.ranks) rank += aged_ms;
+  }
+  const SizeBalance::Fractions fractions = compare_ranks(own, peers);
+  ranking_.own_fraction = fractions.own;
+  balance_.set_fractions(fractions);
+}
+
+bool KeyspaceEvictor::awaits_ranks() const {
+  return ranking_.near_limit_since != kNever && walk_.is_surveyed() && balance_.peers_can_evict() &&
+         ranking_.heard.empty() && loop_.now() < ranking_.near_limit_since + kRanksAwaitedMax;
+}
+
 // ---- the walk ----
 
 // Returns about how many victims have so many bytes. Too many do no harm, because an eviction stops at its bytes.
@@ -267,93 +351,138 @@ uint64_t KeyspaceEvictor::victims_for(uint64_t bytes) const {
   return (bytes + mean - 1) / mean;
 }
 
-// Fetches the next page of the sample, or chooses the victims if the sample is complete.
+// Takes the next page of the sample, or ends the sample if it is complete.
 void KeyspaceEvictor::walk_on() {
-  if (walk_.fetching) return;
-  const auto has_victims = [this](const auto& entry) { return evictable_keys(entry.second.size, limit_.policy) > 0; };
-  uint64_t keys = 0, ranges = 0;
-  for (const auto& entry : led_ | std::views::filter(has_victims)) {
-    keys += entry.second.size.keys;
-    ++ranges;
+  if (fetching_) return;
+  const auto is_listed = [](const Led& own) { return own.expiring != nullptr && own.expiring->is_complete(); };
+  std::vector<VictimWalk::Range> ranges;
+  for (const auto& [range, own] : led_) {
+    if (evictable_keys(own.size, limit_.policy) > 0)
+      ranges.push_back({range, is_listed(own) ? own.expiring->size() : own.size.keys});
   }
-  const uint64_t wanted =
-      std::clamp(2 * kSampledPerVictim * victims_for(balance_.own_excess()), kSampleRowsMin, kSampleRowsMax);
-  const bool seen_enough = walk_.sample.size() >= wanted || walk_.rows >= std::min(keys, kSampleRowsMax);
-  if ((seen_enough && !walk_.sample.empty()) || walk_.ends > ranges || ranges == 0) {
-    walk_.rows = walk_.ends = 0;
-    keep_worst(victims_ = std::exchange(walk_.sample, {}));
-    return victims_.empty() ? wake_after(kEvictionPause) : wake();
+  const std::optional<VictimWalk::Page> page = walk_.next_page(ranges, victims_for(balance_.own_excess()));
+  if (!page) return end_sample();
+  Led& own = led_.at(page->range);
+  if (page->after.empty()) enter_range(page->range, own);
+  if (!is_listed(own)) return fetch_page(*page, own.serial);
+  ExpiringKeys::Page rows = own.expiring->page_after(page->after, page->rows_max);
+  std::string after = rows.size() == page->rows_max ? rows.back().first : "";
+  take_page(page->range, own, std::move(rows), std::move(after));
+}
+
+void KeyspaceEvictor::end_sample() {
+  ranking_.survey_due = false;
+  ranking_.sampled_at_size = balance_.size();
+  if (is_ranked() && (!walk_.is_surveyed() || balance_.own_excess() == 0)) {
+    const bool was_surveyed = walk_.is_surveyed();
+    walk_.survey_sample();
+    ranking_.changed = ranking_.untold = true;
+    if (walk_.is_surveyed() && !was_surveyed) told_at_ = 0;  // The other nodes may be waiting for these ranks.
+    return wake();
   }
-  auto at = std::find_if(led_.lower_bound(walk_.range), led_.end(), has_victims);
-  if (at == led_.end()) at = std::ranges::find_if(led_, has_victims);
-  if (std::exchange(walk_.range, at->first) != at->first) walk_.after.clear();
-  if (walk_.after.empty()) {
-    walk_.size_at_entry = at->second.size;
-    walk_.found = false;
-  }
-  // A small keyspace is sampled once, and not the same keys twice.
-  const uint64_t lacking = walk_.rows < keys ? std::min(wanted, keys - walk_.rows + 1) : wanted;
+  const bool by_survey = is_ranked() && !shuns_used_;
+  const bool had_keys = walk_.has_sample();
+  victims_ = by_survey
+                 ? walk_.take_among_worst(ranking_.own_fraction, [this](auto& landmark) { return rerank(landmark); })
+                 : walk_.take_worst();
+  ranking_.changed = ranking_.changed || by_survey;
+  had_keys ? wake() : wake_after(kEvictionPause);
+}
+
+void KeyspaceEvictor::enter_range(RangeId range, Led& own) {
+  own.size_at_entry = own.size;
+  own.found = false;
+  if (own.expiring != nullptr && own.expiring->overflowed()) own.expiring_at_overflow = own.size.expiring;
+  if (own.expiring != nullptr && own.expiring->is_complete()) return;
+  own.expiring.reset();
+  if (!is_volatile(limit_.policy) || own.size.keys < kListedFromKeys ||
+      own.size.expiring > std::min(own.size.keys / kListedFromKeysPerExpiring, own.expiring_at_overflow / 2))
+    return;
+  const uint64_t bytes_max = std::min(node_.memory->total() / kListsShareOfBudget, kListsBytesMax) / led_.size();
+  own.expiring = std::make_shared<ExpiringKeys>(bytes_max);
+  ranges_.find(range)->cache().follow_expiring(own.expiring);
+}
+
+void KeyspaceEvictor::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
   const storage::RowPage page{.prefix = {},
-                              .start_after = walk_.after,
-                              .rows_max = std::min(lacking, kWalkPageRowsMax),
+                              .start_after = wanted.after,
+                              .rows_max = wanted.rows_max,
                               .bytes_max = kWalkPageBytesMax,
-                              .value_bytes_max = kRankedValueBytes,
+                              .value_bytes_max = kExpiryValueBytes,
                               .skip = &sharding::meta_row_behind};
-  walk_.fetching = true;
-  auto done = [this, page, range = at->first, serial = at->second.serial](Result<storage::FetchResult> result) {
-    walk_.fetching = false;
+  fetching_ = true;
+  auto done = [this, page, range = wanted.range, serial, policy = limit_.policy](Result<storage::FetchResult> result) {
+    fetching_ = false;
     follow_leaders();
+    if (policy != limit_.policy) return wake();  // The walk has begun anew.
     Led* const own = led(range, serial);
     if (own == nullptr || !result) {
-      walk_.range = range.next();
-      walk_.after.clear();
+      walk_.skip_range();
       return wake_after(kEvictionPause);
     }
     uint64_t bytes = 0;
-    for (const auto& [key, value] : result->prefixes.front()) bytes += key.size() + value.size();
-    const bool last = !page.full(result->prefixes.front().size(), bytes);
-    take_page(range, *own, std::move(result->prefixes.front()), last);
-    wake();
+    ExpiringKeys::Page rows;
+    rows.reserve(result->prefixes.front().size());
+    for (auto& [key, value] : result->prefixes.front()) {
+      bytes += key.size() + value.size();
+      rows.emplace_back(std::move(key), expiry_in_meta_row(value));
+    }
+    std::string after = page.full(rows.size(), bytes) ? rows.back().first : "";
+    take_page(range, *own, std::move(rows), std::move(after));
   };
-  ranges_.find(at->first)->tablet().fetch({{}, {page}, nullptr}, loop_.unless_stopped(life_.guard(std::move(done))));
+  ranges_.find(wanted.range)->tablet().fetch({{}, {page}, nullptr}, loop_.unless_stopped(life_.guard(std::move(done))));
 }
 
-void KeyspaceEvictor::take_page(RangeId range, Led& own, std::vector<std::pair<std::string, std::string>> rows,
-                                bool last) {
-  walk_.after = last ? "" : rows.back().first;
+// `after` is the last of the rows, or empty at the end of the range.
+void KeyspaceEvictor::take_page(RangeId range, Led& own, ExpiringKeys::Page rows, std::string after) {
   const ReplicaCache cache = ranges_.find(range)->cache();
-  const bool tracked = tracks_uses(limit_.policy);
+  const bool tracked = tracks_uses(limit_.policy), last = after.empty();
+  const bool fills_list = own.expiring != nullptr && !own.expiring->is_complete();
   SeededRandom random(loop_.random());
+  std::vector<Victim> keys;
+  uint64_t passed = 0;
   std::string key;
   for (size_t at = 0; at < rows.size(); ++at) {
     const size_t ahead = at + kUsesPrefetchedAhead;
     if (tracked && ahead < rows.size() && sharding::user_key_of_meta_row(rows[ahead].first, key))
       cache.prefetch_use(key);
-    auto& [row_key, value] = rows[at];
+    auto& [row_key, expire_ms] = rows[at];
     if (!sharding::user_key_of_meta_row(row_key, key)) continue;
-    ++walk_.rows;
-    const uint64_t expire_ms = expiry_in_meta_row(value);
+    ++passed;
     if (expire_ms == 0 && is_volatile(limit_.policy)) continue;
-    const KeyUse use = tracked ? cache.use_of(key) : KeyUse();
-    walk_.found = true;
+    if (fills_list) own.expiring->set(row_key, expire_ms);
+    const uint64_t use_hash = tracked ? cache.use_hash(key) : 0;
+    const KeyUse use = tracked ? cache.use_of(use_hash) : KeyUse();
     const bool shunned = shuns_used_ && !cache.is_free(key);
     const uint64_t rank = shunned ? 0 : eviction_rank(limit_.policy, use, expire_ms, random.next()) | 1U;
-    walk_.sample.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms});
+    keys.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms, use_hash});
   }
+  own.found = own.found || !keys.empty();
+  walk_.take_page(std::move(keys), passed, std::move(after));
+  wake();
   if (!last) return;
+  if (fills_list) own.expiring->mark_filled();
   // The census counts a hash as expiring if only its fields do, so it cannot tell this.
-  if (!walk_.found && is_volatile(limit_.policy) && own.size == walk_.size_at_entry && own.freed == 0) {
+  if (!own.found && is_volatile(limit_.policy) && own.size == own.size_at_entry && own.freed == 0) {
     own.size.exhausted = true;
     own.exhausted_at = loop_.now();
   }
-  walk_.range = range.next();
-  ++walk_.ends;
 }
 
 // ---- eviction ----
 
+// Returns how many more ranges may begin an eviction now.
+size_t KeyspaceEvictor::ranges_that_may_evict(uint64_t excess) const {
+  if (large_key_bytes_ < kLargeKeyBytesMin) return SIZE_MAX;
+  const auto is_evicting = [now = loop_.now()](const auto& entry) {
+    return entry.second.evicting && now < entry.second.evicting_since + kHeldForSizeMax;
+  };
+  const uint64_t at_once = std::max<uint64_t>((excess + limit_.max_bytes / kOvershootShare) / large_key_bytes_, 1);
+  return less_or_zero(at_once, static_cast<uint64_t>(std::ranges::count_if(led_, is_evicting)));
+}
+
 void KeyspaceEvictor::evict() {
-  if (loop_.now() < paused_until_) return wake_after(kEvictionPause);
+  if (loop_.now() < paused_until_ || awaits_ranks()) return wake_after(kEvictionPause);
   if (victims_.empty()) return walk_on();
   struct Batch {
     KeyspaceId rows;  // The id in the rows of its keys. It tells the databases of a range apart.
@@ -362,6 +491,8 @@ void KeyspaceEvictor::evict() {
   std::map<RangeId, Batch> batches;
   std::vector<Victim> later, in_use;
   const uint64_t excess = balance_.own_excess(), wanted = victims_for(excess);
+  const size_t ranges_max = ranges_that_may_evict(excess);
+  if (ranges_max == 0) return;  // The answer of an eviction wakes this evictor.
   uint64_t chosen = 0;
   std::string key;
   for (; chosen < wanted && !victims_.empty(); victims_.pop_back()) {
@@ -377,13 +508,15 @@ void KeyspaceEvictor::evict() {
     const size_t most = replica->shape().has_indexes() ? kIndexedEvictedAtOnce : kEvictedAtOnce;
     // A range is weighed between two evictions, if that is due.
     if (own->second.evicting || (own->second.weighing_due && !own->second.weighing && own->second.freed > 0) ||
-        (batch != batches.end() && (batch->second.rows != rows || batch->second.keys.size() == most))) {
+        (batch != batches.end() ? batch->second.rows != rows || batch->second.keys.size() == most
+                                : batches.size() == ranges_max)) {
       later.push_back(std::move(victim));
       continue;
     }
     (void)sharding::user_key_of_meta_row(victim.meta_key, key);
     const ReplicaCache cache = replica->cache();
-    if (tracks_uses(limit_.policy) && uses_.now_ms() - cache.use_of(key).idle_ms != victim.used_ms) continue;
+    if (tracks_uses(limit_.policy) && uses_.now_ms() - cache.use_of(victim.use_hash).idle_ms != victim.used_ms)
+      continue;
     if (!cache.is_free(key)) {
       in_use.push_back(std::move(victim));
       continue;
@@ -430,6 +563,11 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
     counters_.keyspaces.of(keyspace_).evicted += evicted.keys;
     if (evicted.keys == 0) paused_until_ = loop_.now() + kEvictionPause;
     if (evicted.keys > 0) victim_bytes_ = evicted.bytes / evicted.keys;
+    // The figure fades while the keys of the keyspace are replaced.
+    const double replaced =
+        std::min(static_cast<double>(evicted.bytes) / static_cast<double>(limit_.max_bytes + 1), 1.0);
+    large_key_bytes_ -= static_cast<uint64_t>(static_cast<double>(large_key_bytes_) * replaced / 2);
+    large_key_bytes_ = std::max(large_key_bytes_, less_or_zero(evicted.bytes, bytes));
     wake();
     Led* const done = led(range, serial);
     Replica* leader = ranges_.find(range);

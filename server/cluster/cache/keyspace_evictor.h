@@ -7,7 +7,7 @@
 
 #include "base/lifetime.h"
 #include "server/cluster/cache/size_balance.h"
-#include "server/cluster/cache/victim_sample.h"
+#include "server/cluster/cache/victim_walk.h"
 #include "server/cluster/state/shard_part.h"
 #include "storage/census/row_class.h"
 
@@ -31,6 +31,7 @@ class KeyspaceEvictor : ShardPart {
   void stop() { life_.end(); }  // No task and no answer reaches it afterwards.
   void tick();
   void take(const RangeSizesFrame& frame);
+  void take(NodeId from, const EvictionRanksFrame& frame);
   void wrote(const Replica& replica, size_t bytes);
   bool admits(RangeId range);
 
@@ -52,20 +53,29 @@ class KeyspaceEvictor : ShardPart {
     Instant exhausted_at = 0, evicting_since = 0;
     // These count the bytes since the last weighing began.
     uint64_t written = 0, freed = 0;
+    RangeSize size_at_entry = {};  // The size when the walk last entered the range.
+    bool found = false;            // Since then the walk has found a key that the policy may evict.
+    std::shared_ptr<ExpiringKeys> expiring = {};
+    uint64_t expiring_at_overflow = UINT64_MAX;  // So many keys with an expiry were too many for a list.
   };
   struct Heard {
     RangeSize size;
     Instant at = 0;
   };
-  // The walk goes through the meta rows of all ranges that are led here, round and round.
-  struct Walk {
-    RangeId range;
-    std::string after;  // The last row that was looked at. Empty: the range has not been entered yet.
-    RangeSize size_at_entry;
-    bool found = false;  // The range had a key that the policy may evict.
-    bool fetching = false;
-    std::vector<Victim> sample;
-    uint64_t rows = 0, ends = 0;  // The rows and the ends of ranges that were passed for this sample.
+  struct HeardRanks {
+    NodeRanks node;
+    Instant at = 0;
+  };
+  // What this node knows for comparing its ranks with those of the other nodes.
+  struct Ranking {
+    std::map<NodeId, HeardRanks> heard;
+    bool changed = false;                      // The shares have to be found anew.
+    bool untold = false;                       // The other nodes lack the ranks of the last sample.
+    double own_fraction = kEvictableFraction;  // So many of the keys here are among the worst of the keyspace.
+    Instant near_limit_since = kNever;
+    // A node without a share of the excess takes a sample at each tick all the same, or its ranks would never change.
+    bool survey_due = false;
+    uint64_t sampled_at_size = 0;  // The size of the keyspace at the end of the last sample.
   };
 
   void wake();
@@ -80,10 +90,20 @@ class KeyspaceEvictor : ShardPart {
   void weigh(RangeId range, Led& own);
   void weighed(Led& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
 
+  bool is_ranked() const;
+  bool rerank(RankSurvey::Landmark& landmark) const;
+  NodeRanks own_ranks();
+  void share_by_ranks();
+  bool awaits_ranks() const;
+
   void walk_on();
-  void take_page(RangeId range, Led& own, std::vector<std::pair<std::string, std::string>> rows, bool last);
+  void end_sample();
+  void enter_range(RangeId range, Led& own);
+  void fetch_page(const VictimWalk::Page& wanted, uint64_t serial);
+  void take_page(RangeId range, Led& own, ExpiringKeys::Page rows, std::string after);
   uint64_t victims_for(uint64_t bytes) const;
 
+  size_t ranges_that_may_evict(uint64_t excess) const;
   void evict();
   void evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes);
   void free_victims(const std::vector<Victim>& in_use);
@@ -99,7 +119,10 @@ class KeyspaceEvictor : ShardPart {
   std::map<RangeId, Heard> heard_;  // The last size of each range that has had another leader, or none.
   uint64_t serials_ = 0, resumptions_ = 0;
   uint64_t written_ = 0;  // The bytes that were written since weighing was last due.
-  Walk walk_;
+  VictimWalk walk_;
+  bool fetching_ = false;
+  Ranking ranking_;
+  uint64_t large_key_bytes_ = 0;        // The size of the largest key that was written or evicted lately.
   uint64_t victim_bytes_ = UINT64_MAX;  // The mean weight of the keys of the last eviction.
   std::vector<Victim> victims_;         // The one to go first is the last.
   RangeSizesFrame told_;

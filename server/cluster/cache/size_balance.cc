@@ -26,7 +26,9 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
   unweighed_ = unweighed;
   const uint64_t before = std::exchange(size_, 0);
   double own = 0, of_peers = 0;
+  keys_ = 0;
   for (const auto& [size, leader] : ranges) {
+    keys_ += evictable_keys(size, limit.policy);
     // A silent leader may have evicted its share. The others must not give up their keys for its old size.
     size_ += leader == Range::Leader::kSilent ? std::min<uint64_t>(size.bytes, limit_ / ranges.size()) : size.bytes;
     if (leader == Range::Leader::kThisNode) own += evictable_bytes(size, limit.policy);
@@ -34,10 +36,13 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
   }
   const uint64_t excess = size_ - std::min(size_, limit_);
   full_ = excess > 0 && own + of_peers == 0;
+  own_bytes_ = static_cast<uint64_t>(own);
+  peers_can_evict_ = of_peers > 0;
   own_excess_ = own > 0 ? excess : 0;
   if (own_excess_ > 0 && of_peers > 0) {
     const auto evicted = static_cast<double>(evicted_since_news_);
-    const double share = (static_cast<double>(excess) + evicted) * (own + evicted) / (own + evicted + of_peers);
+    const double here = (own + evicted) * fractions_.own, there = of_peers * fractions_.of_peers;
+    const double share = here > 0 ? (static_cast<double>(excess) + evicted) * here / (here + there) : 0;
     own_excess_ = share > evicted ? std::min(excess, static_cast<uint64_t>(share - evicted) + 1) : 0;
   }
   const auto fallen = static_cast<int64_t>(before - std::min(before, size_));

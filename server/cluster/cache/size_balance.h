@@ -23,6 +23,12 @@ class SizeBalance {
     Leader leader = Leader::kThisNode;
   };
 
+  // The part of its evictable bytes with which each side counts when the excess is shared.
+  struct Fractions {
+    double own = 1, of_peers = 1;
+  };
+
+  void set_fractions(Fractions fractions) { fractions_ = fractions; }  // They hold from the next update() on.
   // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unweighed` is what this node's leaders have
   // written and not weighed since. A limit of 0 admits everything.
   void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unweighed);
@@ -32,6 +38,10 @@ class SizeBalance {
   void let_one_write_pass();
 
   uint64_t size() const { return size_; }
+  uint64_t keys() const { return keys_; }  // The keys of all ranges that the policy may evict.
+  uint64_t own_evictable_bytes() const { return own_bytes_; }
+  bool peers_can_evict() const { return peers_can_evict_; }
+  bool is_near_limit() const { return size_ >= limit_ - limit_ / 8; }
   bool full() const { return full_; }
   uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
   // False: writes wait. A full keyspace admits them, to be refused, once no deletion can have been overlooked.
@@ -42,8 +52,9 @@ class SizeBalance {
   uint64_t ceiling() const;
 
   uint64_t limit_ = 0, size_ = 0, own_excess_ = 0;
-  uint64_t unweighed_ = 0;
-  bool full_ = false;
+  uint64_t unweighed_ = 0, keys_ = 0, own_bytes_ = 0;
+  bool full_ = false, peers_can_evict_ = false;
+  Fractions fractions_;
   // Until the other nodes tell how they have evicted their shares, the rest of the excess is theirs.
   uint64_t evicted_since_news_ = 0;
   // Above the ceiling, writes may add half of what the size falls. So they go on after a limit was lowered by much.

@@ -84,10 +84,11 @@ void SizeLimits::tick() {
   uses_.reserve(keys);
 }
 
-void SizeLimits::on_frame(std::string_view frame) {
-  const auto sizes = RangeSizesFrame::decode(frame);
-  const auto evictor = sizes ? evictors_.find(sizes->keyspace) : evictors_.end();
-  if (evictor != evictors_.end()) evictor->second->take(*sizes);
+void SizeLimits::on_frame(NodeId from, std::string_view frame) {
+  if (const auto sizes = RangeSizesFrame::decode(frame); sizes && evictors_.contains(sizes->keyspace))
+    evictors_.at(sizes->keyspace)->take(*sizes);
+  if (const auto ranks = EvictionRanksFrame::decode(frame); ranks && evictors_.contains(ranks->keyspace))
+    evictors_.at(ranks->keyspace)->take(from, *ranks);
 }
 
 bool SizeLimits::admits(const Replica& replica) {
@@ -117,7 +118,9 @@ SizeLimit SizeLimits::limit_of(KeyspaceId keyspace) const {
 CacheState SizeLimits::state_of(KeyspaceId keyspace) const {
   const SizeLimit limit = limit_of(keyspace);
   const auto evictor = evictors_.find(keyspace);
-  return {limit.policy, limit.max_bytes != 0, evictor != evictors_.end() && evictor->second->full()};
+  const bool evicts = limit.policy != EvictionPolicy::kNoEviction;
+  return {limit.policy, evicts ? limit.max_bytes : 0, limit.max_bytes != 0,
+          evictor != evictors_.end() && evictor->second->full()};
 }
 
 std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {

@@ -26,7 +26,7 @@ class SizeLimits final : ShardPart, public KeyspaceLimits {
   void follow_directory();
   void follow(Replica& replica);  // The replica is new, or has got a snapshot.
   void tick();
-  void on_frame(std::string_view frame);
+  void on_frame(NodeId from, std::string_view frame);
 
   // These two are for a replica whose keyspace has a limit. False: its writes wait for Replica::resume_held().
   bool admits(const Replica& replica);

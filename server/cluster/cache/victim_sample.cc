@@ -3,15 +3,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "base/codec.h"
-#include "server/commands/rows/row_format.h"
-
 namespace cairn::server {
-
-uint64_t expiry_in_meta_row(std::string_view value) {
-  const bool expires = value.size() >= kRankedValueBytes && (static_cast<uint8_t>(value[1]) & kHasExpiry) != 0;
-  return expires ? get_fixed<uint64_t>(&value[2]) : 0;
-}
 
 uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random) {
   constexpr unsigned kIdleBits = 48;
@@ -24,6 +16,11 @@ void keep_worst(std::vector<Victim>& sample) {
   const auto end = sample.begin() + static_cast<ptrdiff_t>((sample.size() + kSampledPerVictim - 1) / kSampledPerVictim);
   std::ranges::nth_element(sample, end, std::greater<>(), &Victim::rank);
   sample.erase(end, sample.end());
+  std::ranges::sort(sample, {}, &Victim::rank);
+}
+
+void keep_from_rank(std::vector<Victim>& sample, uint64_t cutoff) {
+  std::erase_if(sample, [cutoff](const Victim& victim) { return victim.rank < cutoff; });
   std::ranges::sort(sample, {}, &Victim::rank);
 }
 

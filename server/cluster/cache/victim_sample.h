@@ -13,19 +13,20 @@
 namespace cairn::server {
 
 inline constexpr size_t kSampledPerVictim = 4;
-inline constexpr size_t kRankedValueBytes = 10;  // So much of a meta row tells its expiry.
 
 struct Victim {
   uint64_t rank = 0;  // The key with the highest rank goes first.
   RangeId range;
   std::string meta_key;
-  uint64_t used_ms = 0;  // Under LRU and LFU: when the key was last used, by the clock of the KeyUseTable.
+  uint64_t used_ms = 0;   // Under LRU and LFU: when the key was last used, by the clock of the KeyUseTable.
+  uint64_t use_hash = 0;  // Under LRU and LFU: it finds the key in that table.
 };
 
-uint64_t expiry_in_meta_row(std::string_view value);  // 0: the key never expires.
 // `use` counts under LRU and LFU, and `random` under the random policies.
 uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random);
 // Keeps one in kSampledPerVictim of the sample, and at least one. The highest rank comes last.
 void keep_worst(std::vector<Victim>& sample);
+// Keeps the keys from this rank on, which may be none. The highest rank comes last.
+void keep_from_rank(std::vector<Victim>& sample, uint64_t cutoff);
 
 }  // namespace cairn::server

@@ -20,7 +20,8 @@ void Shard::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes 
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
     case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
     case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
-    case FrameKind::kRangeSizes: return size_limits().on_frame(frame.view());
+    case FrameKind::kRangeSizes:
+    case FrameKind::kEvictionRanks: return size_limits().on_frame(from.node, frame.view());
     case FrameKind::kTracedEntry: return reports_.on_traced_entry(frame.view());
     case FrameKind::kCutRequest:
     case FrameKind::kCutAnswer: return cuts_.calls().on_frame(from.node, frame.view());

@@ -49,7 +49,8 @@ enum class FrameKind : uint8_t {
   kRangeSizes = 43,  // range_sizes.h
   kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
-  kTracedEntry = 47,  // replica_report.h
+  kEvictionRanks = 46,  // range_sizes.h
+  kTracedEntry = 47,    // replica_report.h
   kJoin = 48,
   kJoinReply = 49,
   kLife = 50,

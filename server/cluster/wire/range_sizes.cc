@@ -27,4 +27,22 @@ std::optional<RangeSizesFrame> RangeSizesFrame::decode(std::string_view frame) {
   return finish(in, std::move(sizes));
 }
 
+std::string EvictionRanksFrame::encode() const {
+  std::string out = begin(FrameKind::kEvictionRanks);
+  put_u32(out, keyspace.value);
+  put_u8(out, policy);
+  put_varint(out, node.bytes);
+  put_varint(out, node.ranks.size());
+  for (const uint64_t rank : node.ranks) put_varint(out, rank);
+  return out;
+}
+
+std::optional<EvictionRanksFrame> EvictionRanksFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kEvictionRanks)) return std::nullopt;
+  EvictionRanksFrame told{{in.u32()}, in.u8(), {in.varint(), {}}};
+  for (uint64_t left = count(in); left > 0 && in.ok(); --left) told.node.ranks.push_back(in.varint());
+  return finish(in, std::move(told));
+}
+
 }  // namespace cairn::server

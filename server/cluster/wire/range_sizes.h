@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/types.h"
 
@@ -23,6 +24,22 @@ struct RangeSizesFrame {
   std::map<RangeId, RangeSize> ranges;  // These are the ranges that the sender leads and has weighed.
   std::string encode() const;
   static std::optional<RangeSizesFrame> decode(std::string_view frame);
+};
+
+// How easily a node would lose the keys of a keyspace that it leads.
+struct NodeRanks {
+  uint64_t bytes = 0;           // The weight of the keys that the policy may evict.
+  std::vector<uint64_t> ranks;  // Each eviction_rank() stands for an equal part of the keys. Empty: they are unknown.
+  friend bool operator==(const NodeRanks&, const NodeRanks&) = default;
+};
+
+// A build that lacks this frame ignores it, and shares the excess by bytes alone.
+struct EvictionRanksFrame {
+  KeyspaceId keyspace;
+  uint8_t policy = 0;  // The number of the EvictionPolicy that has given the ranks.
+  NodeRanks node;
+  std::string encode() const;
+  static std::optional<EvictionRanksFrame> decode(std::string_view frame);
 };
 
 }  // namespace cairn::server

@@ -11,6 +11,7 @@
 #include "server/commands/arguments.h"
 #include "server/commands/bitmap/bitmap_commands.h"
 #include "server/commands/bitmap/touched_chunks.h"
+#include "server/commands/eviction.h"
 
 namespace cairn::server {
 namespace {
@@ -353,6 +354,10 @@ FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op
 EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> ops, size_t bytes_min,
                          size_t reply_start) {
   const bool grows = bytes_min > key.text_size();
+  if (grows && is_above_limit(ctx.rows, bytes_min)) {
+    ctx.reply.rollback(reply_start);
+    return fail(ctx, kValueAboveLimit);
+  }
   const auto ends = [&](KeyState state) {
     if (state == KeyState::kCorrupt) ctx.reply.rollback(reply_start);
     return go_on(ctx, state).transform([](EvalStatus status) {
@@ -434,6 +439,7 @@ EvalStatus evaluate_setbit(EvalContext& ctx, Argv argv) {
   if (bit != 0 && bit != 1) return fail(ctx, kBadBit);
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_string(ctx, key)) return *answered;
+  if (is_above_limit(ctx.rows, offset / 8 + 1)) return fail(ctx, kValueAboveLimit);
   if (const Answered answered = set_bit_in_chunk(ctx, key, offset, bit != 0)) return *answered;
   if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
   const bool before = bit_at(key.meta().payload, offset);

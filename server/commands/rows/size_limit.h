@@ -59,6 +59,7 @@ struct SizeLimitChange {
 // What an evaluation knows of the size limit of its keyspace.
 struct CacheState {
   EvictionPolicy policy = EvictionPolicy::kNoEviction;
+  uint64_t evicts_above_bytes = 0;  // The limit, if the policy evicts. Otherwise 0.
   bool limited = false;
   bool full = false;  // The keyspace is above its limit, and none of its keys can be evicted.
 };

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "server/commands/arguments.h"
+#include "server/commands/eviction.h"
 #include "server/commands/row_order.h"
 #include "server/commands/string/comparison.h"
 #include "server/commands/string/string_commands.h"
@@ -84,8 +85,8 @@ bool read_expiry(EvalContext& ctx, const Options& options, std::string_view comm
 }
 
 bool too_long(EvalContext& ctx, size_t bytes) {
-  if (bytes <= kStringBytesMax) return false;
-  ctx.reply.error(kStringTooLong);
+  if (bytes <= kStringBytesMax && !is_above_limit(ctx.rows, bytes)) return false;
+  ctx.reply.error(bytes > kStringBytesMax ? kStringTooLong : kValueAboveLimit);
   return true;
 }
 

@@ -11,6 +11,7 @@
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
 #include "server/replica/commit/replica_host.h"
+#include "server/replica/evaluation/expiring_keys.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/evaluation/key_uses.h"
 #include "server/replica/evaluation/long_strings.h"
@@ -58,6 +59,7 @@ struct ReplicaState {
   RangeClock clock = {};
   Retention retention = {};
   KeyUses uses = {};
+  std::weak_ptr<ExpiringKeys> expiring_keys = {};  // The keyspace's evictor owns them, if it needs them.
   OpenChunks open_chunks = {};
   Intents intents{shape.keyspace_id};
   // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.

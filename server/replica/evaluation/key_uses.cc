@@ -23,8 +23,8 @@ void KeyUses::begin_leading() {
 
 uint64_t KeyUses::hash_of(std::string_view key) const { return hash64(key, keyspace_.value); }
 
-KeyUse KeyUses::of(std::string_view key) const {
-  const std::optional<KeyUse> known = table_->find(hash_of(key));
+KeyUse KeyUses::of_hash(uint64_t hash) const {
+  const std::optional<KeyUse> known = table_->find(hash);
   return known ? *known : table_->unused_since(since_);
 }
 

@@ -21,7 +21,9 @@ class KeyUses {
   // The functions from here on require active().
   // Notes a command that has run. `wrote`: it had effects. `used`: the keys that its scripts have used.
   void note(const CommandCall& call, bool wrote, const KeyNames& used = {}) const;
-  KeyUse of(std::string_view key) const;
+  uint64_t hash_of(std::string_view key) const;
+  KeyUse of(std::string_view key) const { return of_hash(hash_of(key)); }
+  KeyUse of_hash(uint64_t hash) const;
   void prefetch(std::string_view key) const;
 
  private:
@@ -31,7 +33,6 @@ class KeyUses {
   void note_command(const CommandSpec& spec, Argv argv, Manner manner) const;
   void note_key(std::string_view key, Manner manner) const;
   void restore_use(Argv argv) const;
-  uint64_t hash_of(std::string_view key) const;
 
   KeyUseTable* table_ = nullptr;
   KeyspaceId keyspace_;

@@ -3,9 +3,12 @@
 
 #include "base/checksum.h"
 #include "server/cluster/cache/size_balance.h"
-#include "server/cluster/cache/victim_sample.h"
+#include "server/cluster/cache/victim_walk.h"
 #include "server/cluster/state/keyspace_record.h"
+#include "server/commands/rows/row_class.h"
+#include "server/commands/rows/row_format.h"
 #include "server/replica/evaluation/key_use_table.h"
+#include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 namespace {
@@ -131,6 +134,71 @@ TEST_CASE("each policy ranks first the key that it would lose most easily") {
   keep_worst(sample);
   REQUIRE(sample.size() == 5);
   CHECK((sample.front().rank == 12 && sample.back().rank == 16));
+}
+
+TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
+  constexpr uint64_t kKeys = 20'000;
+  const uint64_t good_keys = GENERATE(1000U, 15'000U);
+  const std::array ranges{VictimWalk::Range{{1}, kKeys}};
+  VictimWalk walk;
+  uint64_t next = 0, victims = 0;
+  for (uint64_t rows = 0; rows < 2 * kKeys;) {
+    if (const auto page = walk.next_page(ranges, 1)) {
+      std::vector<Victim> keys;
+      for (; keys.size() < page->rows_max && next < kKeys; ++next, ++rows)
+        keys.push_back({numbered_hash(next) % 1000 + (next < good_keys ? 1 : 5000), {1}, {}});
+      const uint64_t passed = keys.size();
+      next %= kKeys;
+      walk.take_page(std::move(keys), passed, next == 0 ? "" : "more");
+    } else if (!walk.is_surveyed()) {
+      walk.survey_sample();
+    } else {
+      const auto chosen = walk.take_among_worst(kEvictableFraction, [](auto& /*landmark*/) { return true; });
+      CHECK(std::ranges::all_of(chosen, [](const Victim& victim) { return victim.rank >= 5000; }));
+      victims += chosen.size();
+    }
+  }
+  CHECK(victims > kKeys / 10);
+}
+
+TEST_CASE("a node with only good keys leaves the excess to the others") {
+  const NodeRanks good{1000, {40, 30, 20, 10}}, bad{1000, {900, 800, 700, 600}};
+  SizeBalance balance;
+  for (const bool is_good : {true, false}) {
+    balance.set_fractions(compare_ranks(is_good ? good : bad, std::array{is_good ? bad : good}));
+    set_ranges(balance, kLruLimit, {sized_range(2000), sized_range(2000, SizeLeader::kPeer)});
+    CHECK(balance.own_excess() == (is_good ? 0 : 800));
+  }
+  const SizeBalance::Fractions alike = compare_ranks(bad, std::array{bad, bad});
+  CHECK((alike.own > 0 && alike.own == alike.of_peers));
+  const EvictionRanksFrame told{{3}, 2, bad};
+  const std::string frame = told.encode();
+  CHECK(EvictionRanksFrame::decode(frame).value_or(EvictionRanksFrame()).node == bad);
+  for (size_t size = 0; size < frame.size(); ++size) CHECK_FALSE(EvictionRanksFrame::decode(frame.substr(0, size)));
+}
+
+TEST_CASE("the list of expiring keys follows writes and deletions, and gives up at its bound") {
+  ExpiringKeys keys(1000);
+  keys.mark_filled();
+  const auto put = [&](const std::string& key, uint64_t expire_ms) {
+    storage::WriteBatch batch;
+    std::string row;
+    append_meta_header(row, Encoding::kString, expire_ms);
+    batch.put(meta_key_of({}, key), row);
+    keys.applied(batch.bytes());
+  };
+  for (const char* key : {"kept", "persisted", "deleted"}) put(key, 7);
+  put("kept", 9);
+  put("persisted", 0);
+  storage::WriteBatch batch;
+  batch.remove(meta_key_of({}, "deleted"));
+  keys.applied(batch.bytes());
+  CHECK(keys.page_after("", 10) == ExpiringKeys::Page{{meta_key_of({}, "kept"), 9}});
+  batch.clear_all();
+  keys.applied(batch.bytes());
+  CHECK((keys.size() == 0 && keys.is_complete()));
+  for (int key = 0; key < 20; ++key) put(std::to_string(key), 7);
+  CHECK((keys.size() == 0 && !keys.is_complete()));
 }
 
 TEST_CASE("a size limit, its changes and the sizes of ranges are read back") {
