@@ -11,12 +11,14 @@ MemoryReservation& MemoryReservation::operator=(MemoryReservation&& other) noexc
   budget_ = std::move(other.budget_);
   consumer_ = other.consumer_;
   admitted_ = std::exchange(other.admitted_, false);
+  is_turn_ = std::exchange(other.is_turn_, false);
   bytes_ = std::exchange(other.bytes_, 0);
   return *this;
 }
 
 void MemoryReservation::release() {
   if (std::exchange(admitted_, false)) --budget_->admitted_;
+  if (std::exchange(is_turn_, false)) budget_->turn_bytes_ -= bytes_;
   if (bytes_ != 0) budget_->account(consumer_).reserved -= std::exchange(bytes_, 0);
 }
 
@@ -51,10 +53,13 @@ void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consum
   account(consumer).reserved += bytes - std::exchange(reservation.bytes_, bytes);  // modulo 2^64
 }
 
-bool MemoryBudget::try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes) {
-  if (bytes > std::max(reservation.bytes(), kSmallBytes)) {
+uint64_t MemoryBudget::share() const { return std::max(total_ / 8, kSmallBytes); }
+
+bool MemoryBudget::try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
+                               uint64_t granted_bytes) {
+  if (bytes > std::max(reservation.bytes(), granted_bytes)) {
     const uint64_t more = bytes - reservation.bytes();
-    if (account(consumer).reserved + more > total_ / 8 && more > left()) return false;
+    if (account(consumer).reserved + more > share() && more > left()) return false;
   }
   reserve(reservation, consumer, bytes);
   return true;
@@ -68,7 +73,8 @@ std::string MemoryBudget::refuse(MemoryConsumer consumer) {
 
 bool MemoryBudget::has_room_for(MemoryConsumer consumer, uint64_t bytes) const {
   if (total_ == kUnlimited || admitted_ < 2) return true;
-  return account(consumer).reserved + bytes <= total_ / 16 && !exhausted();
+  const uint64_t reserved = account(consumer).reserved, of_turns = turn_bytes_;
+  return reserved - std::min(reserved, of_turns) + bytes <= total_ / 16 && !exhausted();
 }
 
 void MemoryBudget::admit(MemoryConsumer consumer, uint64_t bytes, Start start) {
@@ -83,6 +89,7 @@ void MemoryBudget::admit_waiting() {
     waiting_.pop_front();
     begin(std::move(next));
   }
+  if (!turns_.empty()) admit_turns();
 }
 
 void MemoryBudget::begin(Waiting work) {
@@ -91,6 +98,81 @@ void MemoryBudget::begin(Waiting work) {
   reservation.admitted_ = true;
   ++admitted_;
   work.start(std::move(reservation));
+}
+
+void MemoryBudget::set_resident(uint64_t bytes) {
+  const uint64_t most = total_ + total_ / 16;
+  turns_and_replies_max_ = turns_and_replies() + most - std::min(most, bytes);
+}
+
+// What the block cache yields and what commands have freed stays resident for a while, so it is not free at once.
+uint64_t MemoryBudget::left_at_once() const {
+  const uint64_t most = turns_and_replies_max_;
+  return std::min(left(), most - std::min(most, turns_and_replies()));
+}
+
+bool MemoryBudget::is_alone(const MemoryReservation& turn) const {
+  return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= share();
+}
+
+bool MemoryBudget::fits_beside_others(const MemoryReservation& turn, uint64_t bytes) const {
+  const uint64_t more = bytes - turn.bytes();
+  return turns_and_replies() + more <= share() || more <= left_at_once();
+}
+
+void MemoryBudget::resize_turn(MemoryReservation& turn, uint64_t bytes) {
+  turn_bytes_ += bytes - turn.bytes();
+  reserve(turn, MemoryConsumer::kCommands, bytes);
+  turn.is_turn_ = true;
+}
+
+MemoryBudget::Growth MemoryBudget::grow_turn(MemoryReservation& turn, uint64_t bytes) {
+  if (bytes <= turn.bytes()) return Growth::kGranted;
+  const bool overtakes = turn.bytes() == 0 && has_waiting_turns();
+  if (overtakes && bytes > total_ / 64) return Growth::kMustWait;
+  if (!fits_beside_others(turn, bytes)) {
+    if (overtakes || !is_alone(turn)) return Growth::kMustWait;
+    if (bytes > lone_turn_bytes_ && bytes - turn.bytes() > left()) return Growth::kTooLarge;
+  }
+  resize_turn(turn, bytes);
+  return Growth::kGranted;
+}
+
+void MemoryBudget::await_turn(uint64_t bytes, Start start) {
+  CAIRN_ASSERT(bytes > 0);
+  ++account(MemoryConsumer::kCommands).waits;
+  turns_.push_back({MemoryConsumer::kCommands, bytes, std::move(start)});
+  waiting_turns_ = turns_.size();
+}
+
+// A command that has to wait again does so until the next call.
+void MemoryBudget::admit_turns() {
+  for (size_t waited = turns_.size(); waited > 0 && !turns_.empty(); --waited) {
+    MemoryReservation turn;
+    const uint64_t bytes = turns_.front().bytes;
+    const bool fits = fits_beside_others(turn, bytes);
+    if (!fits && !is_alone(turn)) return;
+    resize_turn(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
+    Start start = std::move(turns_.front().start);
+    turns_.pop_front();
+    waiting_turns_ = turns_.size();
+    turns_moved_ = true;
+    start(std::move(turn));
+  }
+}
+
+void MemoryBudget::fail_stalled_turns(Instant now) {
+  if (std::exchange(turns_moved_, false) || turns_.empty()) turns_moved_at_ = now;
+  if (now < turns_moved_at_ + kTurnWaitMax) return;
+  turns_moved_at_ = now;
+  waiting_turns_ = 0;
+  for (Waiting& failed : std::exchange(turns_, {})) failed.start({});
+}
+
+bool MemoryBudget::try_reserve_reply(MemoryReservation& reservation, uint64_t bytes) {
+  if (account(MemoryConsumer::kConnections).reserved > share() && bytes > left_at_once()) return false;
+  reserve(reservation, MemoryConsumer::kConnections, bytes);
+  return true;
 }
 
 }  // namespace cairn

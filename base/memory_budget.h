@@ -11,6 +11,8 @@
 #include <string_view>
 #include <utility>
 
+#include "base/types.h"
+
 namespace cairn {
 
 enum class MemoryConsumer : uint8_t {
@@ -52,6 +54,7 @@ class MemoryReservation {
   std::shared_ptr<MemoryBudget> budget_;
   MemoryConsumer consumer_ = MemoryConsumer::kOther;
   bool admitted_ = false;  // MemoryBudget::admit() has made it.
+  bool is_turn_ = false;   // MemoryBudget::grow_turn() or await_turn() has made it.
   uint64_t bytes_ = 0;
 };
 
@@ -67,8 +70,13 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
   static constexpr uint64_t kSmallBytes = 1U << 20;  // A reservation up to this size is never refused.
 
+  // A turn that is alone gets so much whatever the budget has left, so that the longest string can be read and written.
+  static constexpr uint64_t kLoneTurnBytes = 100U << 20;
+  static constexpr Duration kTurnWaitMax = 10 * kSecond;  // When no turn has begun for so long, all waiting ones fail.
+
   // `cache_yields` is false if the block cache has a fixed size. It then counts like any other consumer.
-  explicit MemoryBudget(uint64_t total, bool cache_yields = true) : total_(total), cache_yields_(cache_yields) {}
+  explicit MemoryBudget(uint64_t total, bool cache_yields = true, uint64_t lone_turn_bytes = kLoneTurnBytes)
+      : total_(total), lone_turn_bytes_(lone_turn_bytes), cache_yields_(cache_yields) {}
   static MemoryBudget& or_unlimited(MemoryBudget* budget);  // `budget` is null where a part runs without a node.
 
   uint64_t total() const { return total_; }
@@ -82,10 +90,14 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   uint64_t refusals(MemoryConsumer consumer) const { return account(consumer).refusals; }
 
   void set_measured(MemoryConsumer consumer, uint64_t bytes) { account(consumer).measured = bytes; }
+  // Tells the resident memory of the process, with what is freed and not yet given back to the system.
+  void set_resident(uint64_t bytes);
   // Makes `reservation` hold `bytes`, whether or not the budget has room.
   void reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes);
   // The same if there is room. False: the reservation is unchanged, and the work has to end with refuse().
-  bool try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes);
+  // Up to `granted_bytes` are never refused.
+  bool try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
+                   uint64_t granted_bytes = kSmallBytes);
   // Counts a refusal, and returns its error without the leading '-'.
   std::string refuse(MemoryConsumer consumer);
 
@@ -95,7 +107,28 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   using Start = std::move_only_function<void(MemoryReservation)>;
   void admit(MemoryConsumer consumer, uint64_t bytes, Start start);
   void admit_waiting();
-  void drop_waiting() { waiting_.clear(); }
+  void drop_waiting() {
+    waiting_.clear();
+    turns_.clear();
+    waiting_turns_ = 0;
+  }
+
+  // A turn is the reservation of a command whose size shows only while it runs (WorkMemory). Turns share what is left
+  // with the replies that clients have not read yet. A turn is alone if there is no other, and those replies take at
+  // most an eighth of the budget.
+  enum class Growth : uint8_t {
+    kGranted,
+    kMustWait,  // The command has to give up what it has built, and to call await_turn().
+    kTooLarge,  // The turn is alone, so waiting cannot help.
+  };
+  Growth grow_turn(MemoryReservation& turn, uint64_t bytes);
+  // `start` runs inside a later admit_waiting(), in the order of arrival, and gets a turn of about so many bytes. If it
+  // gets an empty one, from fail_stalled_turns(), the command has to end with refuse(). For the event loop only.
+  void await_turn(uint64_t bytes, Start start);
+  void fail_stalled_turns(Instant now);
+  bool has_waiting_turns() const { return waiting_turns_ > 0; }
+  // Reserves for a reply that another node has built. False: there is no room, and other replies hold an eighth.
+  bool try_reserve_reply(MemoryReservation& reservation, uint64_t bytes);
 
  private:
   friend class MemoryReservation;
@@ -111,12 +144,26 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   const Account& account(MemoryConsumer consumer) const { return accounts_.at(static_cast<size_t>(consumer)); }
   bool has_room_for(MemoryConsumer consumer, uint64_t bytes) const;
   void begin(Waiting work);
+  uint64_t share() const;  // What a consumer may always reserve.
+  uint64_t left_at_once() const;
+  uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
+  bool is_alone(const MemoryReservation& turn) const;
+  bool fits_beside_others(const MemoryReservation& turn, uint64_t bytes) const;
+  void resize_turn(MemoryReservation& turn, uint64_t bytes);
+  void admit_turns();
 
-  const uint64_t total_;
+  const uint64_t total_, lone_turn_bytes_;
   const bool cache_yields_;
   std::array<Account, kMemoryConsumerNames.size()> accounts_;
   std::atomic<uint64_t> admitted_ = 0;  // The number of living reservations that admit() has made.
   std::deque<Waiting> waiting_;
+  std::atomic<uint64_t> turn_bytes_ = 0;     // The sum of all turns.
+  std::atomic<uint64_t> waiting_turns_ = 0;  // The size of `turns_`, for other threads.
+  // Turns and replies may grow to so much before the resident memory is measured again.
+  std::atomic<uint64_t> turns_and_replies_max_ = kUnlimited;
+  std::deque<Waiting> turns_;
+  bool turns_moved_ = false;  // A waiting turn has begun since the last call of fail_stalled_turns().
+  Instant turns_moved_at_ = 0;
 };
 
 }  // namespace cairn

@@ -42,8 +42,17 @@ void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
   const uint64_t fixed =
       node.fixed_cache_bytes + storage::kMemtableLimit * store.memtable_budget_bytes + store.hot_row_bytes;
   node.memory_budget_bytes = std::max(budget, fixed + budget / 4);
+  node.lone_command_is_unbounded = node.memory_budget == "auto" && machine.limit_bytes >= machine.bytes;
   node.cache_follows_budget = node.fixed_cache_bytes == 0;
   store.block_cache_bytes = node.cache_follows_budget ? budget : node.fixed_cache_bytes;
+}
+
+std::string memory_budget_warning(uint64_t budget_bytes, const MachineMemory& machine) {
+  if (budget_bytes <= machine.limit_bytes) return {};
+  return "memory.budget of " + std::to_string(budget_bytes >> 20) + " MiB is above the limit of the control group, " +
+         std::to_string(machine.limit_bytes >> 20) +
+         " MiB, where the kernel kills this node; choose auto, or at most " +
+         std::to_string(machine.limit_bytes / 4 * 3 >> 20) + "MiB";
 }
 
 }  // namespace cairn::config

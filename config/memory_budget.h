@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "base/result.h"
@@ -16,5 +17,8 @@ Result<uint64_t> memory_budget_bytes(std::string_view text, const MachineMemory&
 
 // Requires: validate() has passed.
 void divide_memory_budget(NodeConfig& config, const MachineMemory& machine);
+
+// Returns a line for the log if the control group does not allow so much memory, or nothing.
+std::string memory_budget_warning(uint64_t budget_bytes, const MachineMemory& machine);
 
 }  // namespace cairn::config

@@ -42,7 +42,9 @@ struct NodeSettings {
   uint64_t fixed_cache_bytes = 0;     // 0: the block cache gets what the budget leaves.
   uint64_t memory_budget_bytes = 0;   // 0: the node has no budget.
   bool cache_follows_budget = false;  // The block cache gets what the budget leaves, up to store.block_cache_bytes.
-  std::string machine = {};           // Nodes with the same name here fail together. Empty: the node is alone.
+  // Nobody has chosen the budget, and no control group enforces one. So one command alone may exceed it by any amount.
+  bool lone_command_is_unbounded = false;
+  std::string machine = {};  // Nodes with the same name here fail together. Empty: the node is alone.
 };
 
 }  // namespace cairn::config

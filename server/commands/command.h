@@ -313,6 +313,10 @@ constexpr CommandSpec internal_command(std::string_view name, int arity, uint64_
 inline bool is_internal(std::string_view name) { return name.starts_with('\x01'); }
 inline bool is_exec(const CommandSpec& spec) { return (spec.flags & kCarriesTransaction) != 0; }
 inline bool is_attempt(const CommandSpec& spec) { return (spec.flags & kCarriesAttempt) != 0; }
+// Whether an evaluation takes its memory from the budget. The node's own commands work in pages, and never wait for it.
+inline bool takes_memory_turn(const CommandSpec& spec) {
+  return !is_internal(spec.name) || ((spec.flags & (kCarriesTransaction | kRunsScripts)) != 0 && !is_attempt(spec));
+}
 inline bool flushes_selected(const CommandSpec& spec) {  // FLUSHDB does.
   return (spec.flags & kFlushes) != 0 && spec.place == CommandPlace::kEverywhere && spec.form == CommandForm::kPlain;
 }

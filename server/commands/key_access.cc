@@ -66,6 +66,7 @@ KeyState visit_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length
 }
 
 KeyState read_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length, std::string_view& text) {
+  if (!ctx.rows.take_memory(length)) return KeyState::kNeedsRows;
   std::string bytes;
   bytes.reserve(length);
   const KeyState state = visit_chunks(ctx, prefix, length, [&](std::string_view piece) { bytes.append(piece); });
@@ -153,6 +154,8 @@ KeyState KeyAccess::write_text() {
     return KeyState::kFound;
   }
   const size_t start = reply.size();
+  if (WorkMemory* memory = ctx_.rows.work_memory; memory != nullptr && !memory->set_reply(start + text_size()))
+    return KeyState::kNeedsRows;
   reply.begin_bulk(text_size());
   const KeyState state = visit_text([&](std::string_view piece) { reply.raw(piece); });
   if (state == KeyState::kFound) {
@@ -178,6 +181,7 @@ KeyState KeyAccess::read_part(size_t offset, size_t size, std::string_view& part
   put_big_u32(page.start_after, first);
   page.start_included = true;
   page.rows_max = (skipped + size + meta_.chunk_bytes - 1) / meta_.chunk_bytes;
+  if (!ctx_.rows.take_memory(size)) return KeyState::kNeedsRows;
   std::string text;
   text.reserve(page.rows_max * meta_.chunk_bytes);
   RowView::PageEnd end;

@@ -1,4 +1,5 @@
 #include "server/daemon/daemon.h"
+#include "config/memory_budget.h"
 
 #include <fmt/format.h>
 #include <sys/random.h>
@@ -251,7 +252,14 @@ class Daemon {
       const auto listen = [this](const std::string& address) { return clients_.listen_for_cluster_clients(address); };
       return cluster_port(config_).open(directory, self, listen, log_line);
     };
-    node_.memory().process_bytes = [this] { return memory_.keep_within_budget(); };
+    node_.memory().process_bytes = [this] {
+      const uint64_t needed = memory_.keep_within_budget();
+      node_.memory_budget().set_resident(memory_.last_resident_bytes());
+      return needed;
+    };
+    if (const auto warning = config::memory_budget_warning(config_.node.memory_budget_bytes, machine_memory());
+        !warning.empty())
+      log_line(LogLevel::kWarn, warning);
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
   }
 

@@ -42,7 +42,7 @@ void MemoryTrimmer::trim(Instant now) {
 }
 
 uint64_t MemoryTrimmer::keep_within_budget() {
-  const uint64_t resident = resident_bytes();
+  const uint64_t resident = resident_bytes_ = resident_bytes();
   if (resident > budget_bytes_ / 2) unused_bytes_ = allocator_facts().unused;
   const bool over = resident > budget_bytes_ - budget_bytes_ / 32;
   near_budget_ = over || (near_budget_ && resident > budget_bytes_ / 4 * 3);

@@ -19,6 +19,7 @@ class MemoryTrimmer {
   void trim(Instant now);  // Call it twice a second.
   // Returns the resident memory without what the allocator could give back. Call it at every tick of the node.
   uint64_t keep_within_budget();
+  uint64_t last_resident_bytes() const { return resident_bytes_; }  // As keep_within_budget() has measured it.
 
  private:
   void follow_huge_pages();
@@ -29,7 +30,7 @@ class MemoryTrimmer {
   HugePages huge_pages_;
   bool has_huge_pages_ = false;
   bool near_budget_ = false;  // New huge pages would hide memory that cannot be given back.
-  uint64_t unused_bytes_ = 0;
+  uint64_t resident_bytes_ = 0, unused_bytes_ = 0;
   std::shared_ptr<std::atomic<bool>> purging_ = std::make_shared<std::atomic<bool>>(false);
 };
 

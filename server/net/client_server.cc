@@ -403,15 +403,19 @@ void ClientServer::tick() {
   });
 }
 
-// If connections have used up the budget, those go first that hold the most for a client that does not read.
+// If connections have used up the budget, or commands wait for their memory, those go first that hold the most for a
+// client that does not read.
 void ClientServer::keep_memory_budget(Instant now) {
   MemoryBudget& budget = router_.memory_budget();
-  uint64_t bytes = 0;
+  uint64_t bytes = 0, reserved = 0;
+  const bool awaited = budget.has_waiting_turns();
+  const uint64_t small_bytes = awaited ? WorkMemory::kUncountedBytes / 2 : MemoryBudget::kSmallBytes;
   std::multimap<uint64_t, std::shared_ptr<Connection>, std::greater<>> stalled;
   for (const auto& [id, connection] : connections_) {
     const uint64_t held = connection->session.memory_bytes() + connection->socket->memory_bytes();
     bytes += held;
-    if (!connection->writing || held <= MemoryBudget::kSmallBytes || connection->session.client().no_evict) continue;
+    reserved += connection->session.recount_replies();
+    if (!connection->writing || held <= small_bytes || connection->session.client().no_evict) continue;
     // The kernel reports room only when much of its queue has left, so the queue itself tells whether the client reads.
     int queued = 0;
     (void)::ioctl(connection->fd, SIOCOUTQ, &queued);
@@ -420,16 +424,18 @@ void ClientServer::keep_memory_budget(Instant now) {
     const Instant active = std::max(connection->stalled_since, connection->session.last_input());
     if (now >= active + kStalledMax) stalled.emplace(held, connection);
   }
-  budget.set_measured(MemoryConsumer::kConnections, bytes);
+  budget.set_measured(MemoryConsumer::kConnections, bytes - reserved);
   for (const auto& [held, connection] : stalled) {
-    if (!budget.exhausted() || bytes <= budget.total() / 4) break;
+    if (awaited ? bytes <= budget.total() / 8 : !budget.exhausted() || bytes <= budget.total() / 4) break;
     log_line(LogLevel::kWarn,
              fmt::format("client {} has not read {} bytes of replies, and is disconnected: memory.budget is used up",
                          connection->session.client().peer_address, held));
     (void)budget.refuse(MemoryConsumer::kConnections);
     router_.hub().limits.output_buffer.add_owned();
+    reserved -= std::min<uint64_t>(reserved, connection->session.recount_replies());
     close(connection);
-    budget.set_measured(MemoryConsumer::kConnections, bytes -= held);
+    bytes -= held;
+    budget.set_measured(MemoryConsumer::kConnections, bytes - std::min(bytes, reserved));
   }
 }
 

@@ -13,6 +13,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/replica/evaluation/detached_command.h"
+#include "server/resp/messages.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/tablet/pinned_rows.h"
@@ -43,6 +44,23 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   const bool walks = prefixes.empty();
   std::ranges::for_each(partners, add);
   return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
+}
+
+// Evaluates a read in the background, and again whenever it has had to wait for memory. `done` gets the last run.
+void evaluate_in_turn(const Loop& loop, const std::shared_ptr<DetachedCommand>& command,
+                      const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
+  const auto evaluated = [&loop, command, done] {
+    const WorkMemory& memory = command->counted_memory();
+    if (!memory.must_wait()) return done(command);
+    memory.budget().await_turn(memory.wanted_bytes(),
+                               loop.unless_stopped([&loop, command, done](MemoryReservation turn) {
+                                 if (turn.bytes() != 0)
+                                   return evaluate_in_turn(loop, command->again(std::move(turn)), done);
+                                 command->reply() = error_reply(command->counted_memory().refuse());
+                                 done(command);
+                               }));
+  };
+  loop.run_long_command([command] { command->step(); }, evaluated);
 }
 }  // namespace
 
@@ -89,7 +107,8 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
                                         !runner_.evaluator().certainly_lacks(kDatabasesRow));
   waiting.detached = std::make_shared<DetachedCommand>(
       waiting.command, facts, replica_.options,
-      replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call, waiting.partners)));
+      replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call, waiting.partners)),
+      std::move(waiting.state.turn));
   replica_.metrics.evaluations.add_owned();
   if (waiting.only_reads && replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
     return read_freely(waiting);
@@ -99,9 +118,8 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
 // The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
 void BackgroundCommands::read_freely(WaitingCommand& waiting) {
   ++replica_.free_reads;
-  const auto command = std::move(waiting.detached);
-  auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(), command,
-               target = waiting.command.target()] {
+  const auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(),
+                     target = waiting.command.target()](const std::shared_ptr<DetachedCommand>& command) {
     if (!alive.expired()) {
       CAIRN_ASSERT(replica.free_reads > 0);
       --replica.free_reads;
@@ -112,7 +130,7 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
     host.deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  replica_.loop.run_long_command([command] { command->step(); }, std::move(done));
+  evaluate_in_turn(replica_.host.loop(), std::exchange(waiting.detached, nullptr), done);
   runner_.finish(waiting);
 }
 
@@ -128,6 +146,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
     replica_.tablet.report(command.pinned());
     return runner_.fetch_failed(waiting, *error);
   }
+  if (command.counted_memory().must_wait()) return runner_.await_turn(waiting, command.counted_memory().wanted_bytes());
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
   if (!(runs_scripts(waiting) ? validate_script(waiting) : holds_partners(waiting))) return;

@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/commands/databases.h"
+#include "server/replica/evaluation/detached_command.h"
 #include "server/replica/leadership.h"
 #include "server/resp/messages.h"
 
@@ -157,6 +158,25 @@ void CommandRunner::start_again_later(WaitingCommand& waiting) {
   }));
 }
 
+void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
+  waiting.waits_for = WaitsFor::kRows;
+  waiting.awaits_turn = true;
+  replica_.trace_wait(waiting.command.target(), "room in the memory budget");
+  evaluator_.memory().budget().await_turn(bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
+    WaitingCommand* admitted = queues_.find(id);
+    if (admitted == nullptr) return;
+    admitted->awaits_turn = false;
+    replica_.touch();
+    if (turn.bytes() == 0) return answer(*admitted, error_reply(evaluator_.memory().refuse()));
+    if (admitted->detached) {
+      admitted->detached = admitted->detached->again(std::move(turn));
+      return long_commands_.step(*admitted);
+    }
+    admitted->state.turn = std::move(turn);
+    start_again(*admitted);
+  }));
+}
+
 void CommandRunner::start_fetch(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
   replica_.trace_wait(waiting.command.target(), "rows from its disk");
@@ -281,7 +301,10 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (broken_off) staged_rows_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
-  if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
+  if (participant_.holds_back(call, &waiting)) {
+    waiting.state.turn = {};  // The holder of the lock may need the memory.
+    return participant_.hold(waiting);
+  }
   if (counts_keys(call)) {
     count_keys(call);
     return ended() ? void() : finish(waiting);

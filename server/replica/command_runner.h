@@ -75,6 +75,8 @@ class CommandRunner {
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
+  // Makes the command wait for so much memory. It then runs again where it has run, on the loop or in the background.
+  void await_turn(WaitingCommand& waiting, uint64_t bytes);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
   void refuse_for_room(WaitingCommand& waiting);
   void answer(WaitingCommand& waiting, std::string_view reply);
@@ -91,7 +93,6 @@ class CommandRunner {
   std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool tell_outcome(const CommandCall& call, RespWriter& reply);
-  static bool counts_keys(const CommandCall& call);
   void count_keys(const CommandCall& call);
   void turn_time_back();
   std::array<uint64_t, 3> index_state() const;
@@ -133,6 +134,7 @@ class CommandRunner {
   LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;
 };
 
+bool counts_keys(const CommandCall& call);  // Whether the tablet answers the call with its number of keys.
 std::string read_error_reply(const Error& error);
 
 }  // namespace cairn::server

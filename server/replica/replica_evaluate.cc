@@ -65,7 +65,7 @@ storage::WriteBatch& CommandRunner::open_batch() {
   return evaluator_.open_batch();
 }
 
-bool CommandRunner::counts_keys(const CommandCall& call) {
+bool counts_keys(const CommandCall& call) {
   return call.spec == &kCountKeysCommand || call.spec == &kCountGenerationCommand;
 }
 
@@ -244,6 +244,11 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
 bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                              WaitingCommand* waiting) {
   if (result.outcome == Evaluation::Outcome::kReplied) {
+    // A reply that waits for a commit, and the effects, hold their memory until the batch is applied.
+    if (result.has_turn) [[unlikely]] {
+      const bool waits = result.effect_bytes > 0 || result.seen_batch > batches_.done();
+      batches_.after(waits ? batches_.newest() : 0, [turn = std::move(evaluator_.memory().turn())] {});
+    }
     if (result.effect_bytes == 0 && leaves_slot(std::string_view(reply.buffer()).substr(reply_start)) &&
         may_leave(*call.spec)) {
       send_back(call, reply.buffer(), waiting);
@@ -257,8 +262,10 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     batches_.park_write(call, reply, reply_start, order);
     return false;
   }
+  MemoryReservation turn = std::move(evaluator_.memory().turn());
   if (waiting == nullptr) waiting = enqueue(call, reply);
   if (waiting == nullptr) return true;
+  if (result.has_turn) waiting->state.turn = std::move(turn);
   waiting->databases |= result.databases;
   const bool script = (call.spec->flags & kRunsScripts) != 0;
   const KeyNames used = evaluator_.take_used_keys();
@@ -269,6 +276,10 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     start_fetch(*waiting);
+  } else if (result.outcome == Evaluation::Outcome::kNeedsMemory) {
+    waiting->state.forget_rows();
+    waiting->fetched_memory = {};
+    await_turn(*waiting, evaluator_.memory().wanted_bytes());
   } else {
     // Both may end the command, which its caller still looks at. So they begin in the next turn.
     const bool overdue = result.outcome == Evaluation::Outcome::kOverdue;

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/append.h"
+#include "base/work_memory.h"
 #include "server/resp/reply_limit.h"
 
 namespace cairn::server {
@@ -20,8 +21,21 @@ class RespWriter {
   std::string& buffer() { return *out_; }
   size_t size() const { return out_->size(); }
   void rollback(size_t size) { size <= out_->size() ? set_size(*out_, size) : out_->resize(size); }
+  // Rolls back, and frees the room that a large reply has taken. The buffer may be a connection's, which lives on.
+  void give_back(size_t size) {
+    const bool large = out_->size() > size + WorkMemory::kUncountedBytes / 2;
+    rollback(size);
+    if (large) [[unlikely]]
+      out_->shrink_to_fit();
+  }
   // Whether the reply, which began when this writer was made, may have so many more bytes.
-  bool has_room(size_t bytes) const { return out_->size() - start_ + bytes <= kReplyBytesMax; }
+  bool has_room(size_t bytes) const {
+    const size_t all = out_->size() - start_ + bytes;
+    return all <= WorkMemory::kUncountedBytes / 2 ||
+           (all <= kReplyBytesMax && (memory_ == nullptr || memory_->set_reply(all)));
+  }
+  // From now on has_room() also takes the reply's memory. Null ends that.
+  void count_in(WorkMemory* memory) { memory_ = memory; }
   void raw(std::string_view bytes) { put_raw(*out_, bytes); }
 
   void ok() { raw("+OK\r\n"); }
@@ -52,6 +66,7 @@ class RespWriter {
   std::string* out_;
   size_t start_;
   int proto_;
+  WorkMemory* memory_ = nullptr;
 };
 
 }  // namespace cairn::server

@@ -140,7 +140,9 @@ void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view 
   const auto [entry, is_new] = readers_.try_emplace(std::string(key));
   if (is_new) key_bytes_ += key.size();
   reads_ += entry->second.insert_or_assign(session, sequence).second ? 1 : 0;
-  if (reads_ <= kReadsMax && key_bytes_ <= kKeyBytesMax) return;
+  constexpr size_t kBytesOfKey = 128, kBytesOfRead = 48;  // These are the nodes of the two maps.
+  const size_t bytes = key_bytes_ + readers_.size() * kBytesOfKey + reads_ * kBytesOfRead;
+  if (reads_ <= kReadsMax && key_bytes_ <= kKeyBytesMax && bytes <= bytes_max_) return;
   // Two for each new one. The neighbours in a hash table are as good as any.
   auto victim = entry;
   for (int i = 0; i < 2; ++i) {

@@ -24,7 +24,7 @@ class SessionHub;
 // Thread safety: on the range loop.
 class ClientTracking {
  public:
-  // Above this number of reads, or above kKeyBytesMax, keys are invalidated to make room.
+  // Above this number of reads, above kKeyBytesMax or above set_bytes_max(), keys are invalidated to make room.
   static constexpr size_t kReadsMax = 1'000'000;
   static constexpr size_t kKeyBytesMax = 64u << 20;
   static constexpr size_t kPrefixesMax = 1000;  // The limit on the prefixes of one connection.
@@ -56,7 +56,8 @@ class ClientTracking {
 
   explicit ClientTracking(SessionHub& hub) : hub_(hub) {}
 
-  Mode* find(uint64_t session);  // Returns null if the connection does not track.
+  void set_bytes_max(uint64_t bytes) { bytes_max_ = bytes; }  // Bounds the memory of the table of readers.
+  Mode* find(uint64_t session);                               // Returns null if the connection does not track.
   bool tracks(uint64_t session) const { return modes_.contains(session); }
   void start(uint64_t session, Mode mode);
   void stop(uint64_t session);
@@ -99,6 +100,7 @@ class ClientTracking {
   std::map<std::string, std::set<uint64_t>, std::less<>> prefixes_;
   std::unordered_map<std::string, Readers> readers_;  // The readers of each key. Some of them may be gone.
   size_t reads_ = 0, key_bytes_ = 0;
+  uint64_t bytes_max_ = UINT64_MAX;
   std::set<uint64_t> targets_;  // Connections of this node that get the invalidations for a connection of another node.
 };
 

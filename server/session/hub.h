@@ -22,6 +22,7 @@
 #include "server/resp/long_command.h"
 #include "server/session/cluster_client_detector.h"
 #include "server/session/input_buffer.h"
+#include "server/session/large_commands.h"
 #include "server/session/listeners.h"
 #include "server/session/parts/command_stats.h"
 #include "server/session/parts/cross_slot_scripts.h"
@@ -91,8 +92,9 @@ class SessionHub {
   CrossSlotScripts cross_slot_scripts;
   KeyspaceChoices keyspaces;  // as the directory has them
   KeyspaceTimes keyspace_times;
-  std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
-  size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
+  std::shared_ptr<LongCommand> long_command;           // that a session runs just now; null: another one, or none
+  size_t slow_upload_bytes = 0;                        // of large commands that come slowly, see kSlowUploadBytesMax
+  size_t slow_upload_bytes_max = kSlowUploadBytesMax;  // A small memory budget lowers it.
   Counter failures;               // The replies that tell of a failure of the cluster, and not of the command.
   CommandStats* stats = nullptr;  // for the commands of scripts; null: nobody counts
   Peers* peers = nullptr;         // the node sets these three when it has loaded

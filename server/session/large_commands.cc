@@ -22,12 +22,14 @@ void LargeCommands::release(uint64_t session) {
 
 void LargeCommands::tick(Instant now) {
   // One each time: what was let in may end the shortage.
-  if (!waiting_.empty() && now >= waiting_.front().since + kWaitMax) grant_front();
+  if (std::exchange(moved_, false)) moved_at_ = now;
+  if (!waiting_.empty() && now >= std::max(waiting_.front().since, moved_at_) + kWaitMax) grant_front();
 }
 
 void LargeCommands::grant_front() {
   const Waiting next = waiting_.front();
   waiting_.pop_front();
+  moved_ = true;
   take(next.session, next.bytes);
   granted_(next.session, next.bytes);
 }
@@ -36,7 +38,7 @@ bool LargeCommandUpload::seek_room() {
   const size_t bytes = parser_.announced();
   if (room_ == Room::kSlow) {
     count_slow(arrived());
-    if (all_slow_bytes_ <= kSlowUploadBytesMax) return false;
+    if (all_slow_bytes_ <= all_slow_bytes_max_) return false;
     count_slow(0);
     room_ = Room::kNone;  // such senders hold too much: on with room like everybody else
   }
@@ -70,7 +72,7 @@ bool LargeCommandUpload::watch() {
   if (room_ != Room::kFilling) return false;
   const std::optional<size_t> before = std::exchange(seen_, arrived());
   if (!before || arrived() >= *before + kUploadPaceBytes) return false;
-  if (all_slow_bytes_ + arrived() > kSlowUploadBytesMax) return true;
+  if (all_slow_bytes_ + arrived() > all_slow_bytes_max_) return true;
   room_ = Room::kSlow;
   count_slow(arrived());
   sink_.release_room(session_);

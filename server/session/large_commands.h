@@ -24,8 +24,8 @@ inline constexpr size_t kSlowUploadBytesMax = size_t{128} << 20;
 inline constexpr Duration kSilentUpload = 10 * kSecond;
 
 // Who finds no room waits, in order of arrival, and nothing more is read from it; small commands pass by. A client that
-// announces much and sends it slowly delays the others, but not for longer than kWaitMax each: then the next one is let
-// in beyond the bound. Not thread safe: on the range loop.
+// announces much and sends it slowly delays the others, but when nobody has been let in for kWaitMax, the next one is
+// let in beyond the bound. Not thread safe: on the range loop.
 class LargeCommands {
  public:
   static constexpr Duration kWaitMax = 5 * kSecond;
@@ -59,14 +59,21 @@ class LargeCommands {
   size_t bytes_ = 0;
   std::map<uint64_t, size_t> held_;
   std::deque<Waiting> waiting_;
+  bool moved_ = false;  // A waiting session has been let in since the last tick.
+  Instant moved_at_ = 0;
 };
 
 // A session has room for one large command at a time, until that has its reply.
 class LargeCommandUpload {
  public:
   LargeCommandUpload(uint64_t session, CommandSink& sink, const RequestParser& parser, InputBuffer& input,
-                     size_t& all_slow_bytes)
-      : session_(session), sink_(sink), parser_(parser), input_(input), all_slow_bytes_(all_slow_bytes) {}
+                     size_t& all_slow_bytes, const size_t& all_slow_bytes_max)
+      : session_(session),
+        sink_(sink),
+        parser_(parser),
+        input_(input),
+        all_slow_bytes_(all_slow_bytes),
+        all_slow_bytes_max_(all_slow_bytes_max) {}
 
   bool has_begun() const { return room_ != Room::kNone; }
   bool wanted() const { return room_ == Room::kWanted; }
@@ -89,6 +96,7 @@ class LargeCommandUpload {
   const RequestParser& parser_;
   InputBuffer& input_;
   size_t& all_slow_bytes_;
+  const size_t& all_slow_bytes_max_;
   Room room_ = Room::kNone;
   std::optional<size_t> seen_;  // when watch() looked last
   size_t slow_bytes_ = 0;       // in all_slow_bytes_

@@ -20,7 +20,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
       sender_(*this, client_, sink, replies_, accounts_),
       scatter_(sender_, sink, replies_, accounts_),
       transactions_(client_, sink, sender_, replies_, accounts_, options_.limits.parser.command_bytes_max),
-      upload_(id, sink, parser_, input_, hub_.slow_upload_bytes),
+      upload_(id, sink, parser_, input_, hub_.slow_upload_bytes, hub_.slow_upload_bytes_max),
       created_(accounts_.last_input()) {
   client_.id = id;
   client_.peer_address = std::move(options_.peer_address);
@@ -70,9 +70,19 @@ void Session::on_client_end(bool gave_up) {
   process();
 }
 
+// A message that many connections wait for is in memory once, so it is measured and not reserved.
+size_t Session::recount_replies() {
+  const size_t bytes = client_.listens() ? 0 : output_.capacity() + replies_.reply_bytes();
+  const size_t counted = bytes > WorkMemory::kUncountedBytes / 2 ? bytes : 0;
+  if (counted != reply_memory_.bytes())
+    sink_.memory_budget().reserve(reply_memory_, MemoryConsumer::kConnections, counted);
+  return counted;
+}
+
 void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   if (!sender_.deliver(sequence, bytes, at)) return;
   if (!processing_) output_.set_aside();
+  if (bytes.size() > WorkMemory::kUncountedBytes / 2) recount_replies();
   if (has_work() || upload_.has_begun()) process();
 }
 
@@ -136,6 +146,7 @@ void Session::resume() {
 
 void Session::on_output_sent() {
   accounts_.replies_sent(replies_.oldest());
+  if (reply_memory_.bytes() != 0) recount_replies();
   if (client_.file.only_file && hub_.exporter != nullptr) hub_.exporter->output_sent(client_.id);
   process();
 }
@@ -151,6 +162,7 @@ void Session::on_close() {
   client_.closing = true;
   scatter_.cancel();
   upload_.count_slow(0);
+  reply_memory_ = {};
   input_.clear();
 }
 
@@ -166,7 +178,7 @@ void Session::process() {
       break;
     }
     if (scatter_.under_way()) {
-      scatter_.go_on(words(), input_.view());
+      scatter_.go_on(parser_.argv().subspan(sender_.prefixes().words), input_.view());
       if (!scatter_.under_way()) consume_command();
       sender_.traced().end_if_answered();
     } else if (!step()) {
@@ -215,6 +227,8 @@ void Session::process() {
   input_.consume(command_bytes_);
   parser_.done();
   output_.set_aside();
+  if (output_.size() + replies_.reply_bytes() > reply_memory_.bytes() + WorkMemory::kUncountedBytes / 2) [[unlikely]]
+    recount_replies();
 }
 
 void Session::refuse_room() {

@@ -131,6 +131,8 @@ class Session {
   size_t memory_bytes() const {
     return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
   }
+  // Returns how much of memory_bytes() the session has reserved itself, for large replies that have not left.
+  size_t recount_replies();
   bool authenticated() const { return client_.authenticated || login_.default_is_open(); }
   // The table of users has changed. True: the connection has output, or wants to close.
   bool follow_users();
@@ -156,7 +158,6 @@ class Session {
     return !client_.closing && !loaded() && !resting() &&
            (!awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
-  Argv words() const { return parser_.argv().subspan(sender_.prefixes().words); }
   void process();
   bool step();  // false: nothing more can be done now
   void consume_command();
@@ -190,6 +191,7 @@ class Session {
   LoginCheck login_{*this, client_, sink_};
   LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
 
+  MemoryReservation reply_memory_;
   const Instant created_;
   size_t command_bytes_ = 0;  // at the front of the input
   bool processing_ = false;

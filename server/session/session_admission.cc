@@ -220,7 +220,7 @@ bool Session::admit(Argv argv) {
       sender_.await_replies();
       return false;
     }
-    command = look_up(words());
+    command = look_up(parser_.argv().subspan(sender_.prefixes().words));
   }
   const Invocation sent = command;
   const std::optional<Invocation> once = behind_token(sent);  // it travels as an EXEC that writes

@@ -152,10 +152,6 @@ void TransactionCommands::queue(const Invocation& command) {
                           " cannot be part of a transaction");
   }
   if (too_much(argv)) return client_.transaction.fail();
-  if (MemoryBudget& budget = sink_.memory_budget(); !client_.of_node && !client_.transaction.reserve(budget)) {
-    sender_.answer_error(budget.refuse(MemoryConsumer::kTransactions));
-    return client_.transaction.fail();
-  }
   // A script that it loads may run later in the same transaction.
   if (spec.name == "SCRIPT" && second == "LOAD") (void)sink_.hub().scripts.load(argv[2]);
   bool has_keys = false;
@@ -171,7 +167,12 @@ void TransactionCommands::queue(const Invocation& command) {
 
 // True: the error was answered.
 bool TransactionCommands::too_much(Argv argv) {
-  if (client_.transaction.bytes() + bytes_of(argv) <= bytes_max_) return false;
+  if (client_.transaction.bytes() + bytes_of(argv) <= bytes_max_) {
+    MemoryBudget& budget = sink_.memory_budget();
+    if (client_.of_node || client_.transaction.reserve(budget, bytes_of(argv))) return false;
+    sender_.answer_error(budget.refuse(MemoryConsumer::kTransactions));
+    return true;
+  }
   sender_.answer_error("ERR transaction too large: the limit is " + std::to_string(bytes_max_) +
                        " bytes for all its commands and watched keys");
   return true;

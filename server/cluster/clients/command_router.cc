@@ -34,6 +34,11 @@ CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
     call.place = {*taker, call.place.slot, call.place.database};
   return call;
 }
+
+// A large command is in memory about four times on its way into the log.
+uint64_t large_command_bytes_max(const NodeState& node) {
+  return std::min(node.options.large_commands_bytes, node.memory->total() / 16);
+}
 }  // namespace
 
 CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
@@ -46,12 +51,15 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
       transactions_(transactions),
       hub_(hub),
       hints_(ranges, node_.options.replica.hinted_members_min),
-      large_commands_(node_.options.large_commands_bytes, [this](uint64_t session, size_t bytes) {
+      large_commands_(large_command_bytes_max(node_), [this](uint64_t session, size_t bytes) {
         Session* found = hub_.find(session);
         if (found == nullptr) return;
         found->room_granted(bytes);
         hub_.notify_owner(session);  // its owner reads on
       }) {
+  const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
+  hub_.listeners.tracking.set_bytes_max(sixteenth);
+  hub_.slow_upload_bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);
   hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
     for (const auto& [id, record] : node_.directory.nodes()) {
       if (id != node_.identity.node && record.guesses_cluster_clients() && node_.peer(id).reachable)

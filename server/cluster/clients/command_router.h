@@ -32,7 +32,10 @@ class CommandRouter final : ShardPart, public CommandSink {
 
   // Takes up a command that has waited for this node to learn its ranges. False: it has to wait longer.
   bool resume(const CommandCall& waited, Instant deadline);
-  void tick(Instant now) { large_commands_.tick(now); }
+  void tick(Instant now) {
+    large_commands_.tick(now);
+    indexes_.close_unused_cursors();
+  }
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
   // gets its reply in a later turn.

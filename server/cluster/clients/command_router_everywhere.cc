@@ -78,10 +78,12 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
     });
   };
   if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval)
-    return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done))->start(call.argv, ranges_.map());
+    return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get())
+        ->start(call.argv, ranges_.map());
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
   if (asks_for_share(call)) slots = advertised_slots(node_.directory, node_.identity.node);
-  std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done))->start(call.argv, std::move(slots));
+  std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get())
+      ->start(call.argv, std::move(slots));
 }
 
 void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {

@@ -79,6 +79,13 @@ void KeyspaceWalk::ask() {
        {place_.keyspace, slot_of_cursor(cursor_), place_.database}, [this](std::string_view reply) { page(reply); });
 }
 
+void KeyspaceWalk::rewind() {
+  std::string().swap(keys_);
+  found_ = 0;
+  after_.clear();
+  cursor_ = from(0);
+}
+
 void KeyspaceWalk::resumed(std::string_view position) {
   Decoder in(position);
   cursor_ = in.varint();
@@ -132,6 +139,7 @@ void KeyspaceWalk::more(uint64_t looked_at) {
     if (end) cursor_ = from(0);
     return ask();
   }
+  if (form_ == CommandForm::kKeys && keys_.size() <= kReplyMax && !hold_reply(keys_.size())) return;
   if (end) return finish();
   if (form_ == CommandForm::kKeys) return keys_.size() > kReplyMax ? fail(kKeysReplyTooLong) : ask();
   count_ -= std::min(count_, looked_at);
@@ -168,6 +176,7 @@ void KeyspaceWalk::finish() {
   }
   reply.array(found_);
   reply.raw(keys_);
+  std::string().swap(keys_);
   done_(bytes);
 }
 

@@ -22,6 +22,7 @@ class KeyspaceWalk final : public RangeWalk {
   uint64_t random_position() const;
   void take_keys(std::string_view keys, uint64_t count);
   void ask() override;
+  void rewind() override;
   void resumed(std::string_view position);
   void page(std::string_view reply);
   void more(uint64_t looked_at);  // after a page: goes on, or answers

@@ -17,6 +17,7 @@ bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
   set_out(argv);
+  all_ = left_;
   if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
   loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
 }
@@ -57,6 +58,13 @@ void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
 void OrderedWalk::resumed(std::string_view position) {
   left_.start = position;
   ask();
+}
+
+void OrderedWalk::rewind() {
+  items_ = std::vector<Item>();
+  left_ = all_;
+  passed_ = complete_ = bytes_ = 0;
+  ended_ = false;
 }
 
 void OrderedWalk::ask() {
@@ -103,6 +111,7 @@ void OrderedWalk::ask_long_values() {
   if (bytes_ > kReplyMax)
     return fail(
         "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
+  if ((form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval) && !hold_reply(bytes_)) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
   if (complete_ == items_.size()) return more();
   send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
@@ -148,6 +157,7 @@ void OrderedWalk::finish() {
     reply.bulk(item.key);
     if (left_.values) item.value ? reply.bulk(*item.value) : reply.null();
   }
+  items_ = std::vector<Item>();
   done_(bytes);
 }
 

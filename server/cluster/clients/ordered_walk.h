@@ -29,6 +29,7 @@ class OrderedWalk final : public RangeWalk {
   void send_words(const std::vector<std::string>& words, Step next);
   void resumed(std::string_view position);
   void ask() override;
+  void rewind() override;
   void page(std::string_view reply);
   bool take_items(std::string_view items, uint64_t count);
   void ask_long_values();
@@ -39,6 +40,7 @@ class OrderedWalk final : public RangeWalk {
   const sharding::RangeMap* map_ = nullptr;
   std::string tag_;      // The {tag} whose keys are walked, in a compound keyspace.
   KeyInterval left_;     // The keys that are still to be looked at.
+  KeyInterval all_;      // What `left_` was at first.
   uint64_t passed_ = 0;  // The number of keys that CAIRN.RANGE has looked at and left out of its reply.
   bool ended_ = false;
   bool from_first_ = true;  // RANDOMKEY has searched from the first key, so it need not wrap around.

@@ -50,6 +50,7 @@ void MemoryGovernor::tick() {
   if (process_bytes) measure_other();
   if (state_.options.cache_follows_budget && !shrinks_on_) resize_caches();
   warn_if_exhausted();
+  state_.memory->fail_stalled_turns(loop_.now());
 }
 
 void MemoryGovernor::measure_storage() {

@@ -476,12 +476,24 @@ void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
       frame.data.size() > frame.total - frame.offset) {
     return;
   }
-  if (item->pieces.empty()) item->pieces.reserve(frame.total);
+  if (item->pieces.empty() && !frame.data.empty()) {
+    // The reply of a write cannot be refused, because the write has happened.
+    MemoryBudget& budget = host_.memory_budget();
+    item->pieces_memory = std::make_unique<MemoryReservation>();
+    if (is_write(item->command) || !takes_memory_turn(*item->command.spec()) ||
+        (item->command.spec()->flags & kReadOnly) == 0) {
+      budget.reserve(*item->pieces_memory, MemoryConsumer::kConnections, frame.total);
+    } else if (!budget.try_reserve_reply(*item->pieces_memory, frame.total)) {
+      return answered(request, error_reply(budget.refuse(MemoryConsumer::kConnections)));
+    }
+    item->pieces.reserve(frame.total);
+  }
   item->pieces += frame.data;
   if (item->pieces.size() < frame.total) return;
   if (item->command.target().trace != 0)
     trace_answer(loop_, item->command, item->range, from, frame.request, "the reply");
   const std::string reply = std::move(item->pieces);
+  item->pieces_memory.reset();
   answered(request, reply);
 }
 

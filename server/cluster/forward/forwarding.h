@@ -80,6 +80,7 @@ class ForwardingHost {
   virtual ~ForwardingHost() = default;
   // `range`: the one that the command was added for.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
+  virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
   // This node is the leader of the range, even if it takes no commands just now.
   virtual bool is_elected(RangeId /*range*/) const { return false; }
@@ -171,8 +172,9 @@ class Forwarding {
     NodeId peer;
     NodeId hop;
     Instant sent = 0;
-    uint32_t lost = 0;              // times that it was sent in vain
-    std::string pieces;             // of its reply, as far as they have come
+    uint32_t lost = 0;   // times that it was sent in vain
+    std::string pieces;  // of its reply, as far as they have come
+    std::unique_ptr<MemoryReservation> pieces_memory;
     std::optional<KeyHashes> keys;  // made when they are first compared
     std::optional<KnownLog> log;    // The command has asked for a receipt.
     bool asking = false;            // it is in doubt, and counts as sent

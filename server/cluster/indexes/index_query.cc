@@ -154,8 +154,10 @@ std::string IndexQuery::take(std::string_view reply, std::string& next, uint64_t
   const Result<void> taken = maker_->take(page->result);
   if (!taken) return error_reply(taken.error().message);
   MemoryBudget& budget = MemoryBudget::or_unlimited(plan_.memory);
-  const bool fits = budget.try_reserve(memory_, MemoryConsumer::kQueries, maker_->bytes());
-  return fits ? "" : error_reply(budget.refuse(MemoryConsumer::kQueries));
+  while (!budget.try_reserve(memory_, MemoryConsumer::kQueries, maker_->bytes())) {
+    if (!plan_.make_room || !plan_.make_room()) return error_reply(budget.refuse(MemoryConsumer::kQueries));
+  }
+  return {};
 }
 
 void IndexQuery::ask_ranked_keys() {

@@ -23,6 +23,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     // The ranges may first send only the ranks of their hits, and then the documents of the reply.
     bool may_rank_first = false;
     MemoryBudget* memory = nullptr;
+    std::function<bool()> make_room = {};  // Frees memory of other queries. False: it has found none.
     // If this is set, it takes the gathered rows and answers in the query's place.
     std::function<void(std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done)>
         hand_over = {};

@@ -49,7 +49,7 @@ Result<std::vector<std::string_view>> words_of_question(const CommandSpec& spec,
 }
 
 SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord::Index& index) {
-  return {call.place.keyspace, index.definition.name, index.definition.prefixes};
+  return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
 }
 
 // Clients compare these words.
@@ -80,6 +80,16 @@ SearchCommandRunner::SearchCommandRunner(const ShardPart& part, const Ranges& ra
 const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
   static const IndexRecord none;
   return place.database == 0 ? node_.directory.indexes(place.keyspace).record : none;
+}
+
+void SearchCommandRunner::close_unused_cursors() {
+  // A snapshot of the system range empties the directory for a moment.
+  if (cursors_.size() == 0 || !node_.directory_loaded || !node_.directory.cluster()) return;
+  cursors_.close_orphans([this](const SearchCursors::Owner& owner) {
+    const Index* index = node_.directory.indexes(owner.keyspace).record.find(owner.index);
+    return index != nullptr && index->lasting_id() == owner.index_id;
+  });
+  if (node_.memory->left() == 0 || node_.memory->has_waiting_turns()) cursors_.close_abandoned();
 }
 
 // A name is unknown only if group 0 says so.
@@ -247,6 +257,7 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   }
   plan.may_rank_first = node_.level() >= kEvictionLevel;
   plan.memory = node_.memory.get();
+  plan.make_room = [this] { return cursors_.close_abandoned(); };
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();
 }
 

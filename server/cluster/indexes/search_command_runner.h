@@ -22,6 +22,8 @@ class SearchCommandRunner : ShardPart {
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
   bool has_named(KeyspaceId keyspace) const;
   void drop_named(KeyspaceId keyspace, ReplyDone done);
+  // Closes the cursors whose index is gone, and an abandoned one if memory is short. Call it at each tick.
+  void close_unused_cursors();
   // Asks the cluster to create an index of the labels of time series, because a search has filtered by labels.
   void want_labels(KeyspaceId keyspace);
 

@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 void SearchCursors::open(Cursor cursor, int proto, ReplyDone done) {
-  if (cursors_.size() >= kCursorsMax) {
+  if (cursors_.size() >= kCursorsMax && !close_abandoned()) {
     return refuse(fmt::format("ERR this node has {} open cursors; read or delete some", kCursorsMax), std::move(done));
   }
   // Ids are random, so that one from another node or from before a restart finds nothing. JavaScript keeps 53 bits.
@@ -35,6 +35,21 @@ bool SearchCursors::remove(const Owner& owner, uint64_t id) {
   return true;
 }
 
+bool SearchCursors::close_abandoned() {
+  const auto idle_since = [](const auto& one) { return one.second->idle_timer != 0 ? one.second->idle_since : kNever; };
+  const auto oldest = std::ranges::min_element(cursors_, {}, idle_since);
+  if (oldest == cursors_.end() || idle_since(*oldest) == kNever || loop_.now() < idle_since(*oldest) + kAbandonedAfter)
+    return false;
+  return remove(Owner(oldest->second->owner), oldest->first);
+}
+
+void SearchCursors::close_orphans(const std::function<bool(const Owner&)>& index_exists) {
+  for (auto next = cursors_.begin(); next != cursors_.end();) {
+    const auto [id, cursor] = *next++;
+    if (!index_exists(cursor->owner)) remove(cursor->owner, id);
+  }
+}
+
 size_t SearchCursors::count(const Owner& owner) const {
   return static_cast<size_t>(
       std::ranges::count_if(cursors_, [&](const auto& one) { return one.second->owner == owner; }));
@@ -55,10 +70,13 @@ void SearchCursors::send_rows(uint64_t id, uint64_t count, int proto, ReplyDone 
 
 std::string SearchCursors::end_read(uint64_t id, Cursor& cursor, const std::string& rows) {
   const size_t bytes_left = cursor.rows->bytes();
-  const bool fits = bytes_left == 0 || memory_.try_reserve(cursor.memory, MemoryConsumer::kQueries, bytes_left);
+  const auto reserve = [&] { return memory_.try_reserve(cursor.memory, MemoryConsumer::kQueries, bytes_left); };
+  bool fits = bytes_left == 0 || reserve();
+  while (!fits && close_abandoned()) fits = reserve();
   if (bytes_left == 0 || !fits) {
     cursors_.erase(id);
   } else if (cursors_.contains(id)) {
+    cursor.idle_since = loop_.now();
     cursor.idle_timer = loop_.run_after(cursor.request->cursor()->idle_ms * kMillisecond, [this, id] { close(id); });
   }
   if (!fits) return error_reply(memory_.refuse(MemoryConsumer::kQueries));
@@ -68,7 +86,9 @@ std::string SearchCursors::end_read(uint64_t id, Cursor& cursor, const std::stri
 // Freeing many rows takes too long for the loop.
 void SearchCursors::close(uint64_t id) {
   const std::shared_ptr<Cursor> cursor = std::move(cursors_.extract(id).mapped());
-  if (cursor->idle_timer != 0) loop_.run_long_command([cursor] { cursor->rows.reset(); }, [] {});
+  if (cursor->idle_timer == 0) return;
+  cursor->memory = {};
+  loop_.run_long_command([cursor] { cursor->rows.reset(); }, [] {});
 }
 
 void SearchCursors::refuse(std::string_view error, ReplyDone done) const {

@@ -16,6 +16,7 @@ namespace cairn::server {
 class SearchCursors {
  public:
   static constexpr size_t kCursorsMax = 512;
+  static constexpr Duration kAbandonedAfter = 5 * kSecond;  // A cursor that nobody has read for so long gives way.
 
   // A command finds a cursor only through the index that it was opened on. The prefixes belong to that identity,
   // because the rights of users are checked against them.
@@ -23,6 +24,7 @@ class SearchCursors {
     KeyspaceId keyspace;
     std::string index;
     std::vector<std::string> prefixes;
+    uint32_t index_id = 0;  // It tells the index from a later one of the same name.
     friend bool operator==(const Owner&, const Owner&) = default;
   };
   struct Cursor {
@@ -31,6 +33,7 @@ class SearchCursors {
     std::unique_ptr<search::SearchReplyBuilder> rows;
     MemoryReservation memory;
     TimerId idle_timer = 0;  // It is 0 exactly while another thread makes a reply of `rows`.
+    Instant idle_since = 0;
   };
 
   SearchCursors(const Loop& loop, MemoryBudget& memory) : loop_(loop), memory_(memory) {}
@@ -39,6 +42,9 @@ class SearchCursors {
   // Answers with the next rows. A `count` of 0 stands for that of WITHCURSOR.
   void read(const Owner& owner, uint64_t id, uint64_t count, int proto, ReplyDone done);
   bool remove(const Owner& owner, uint64_t id);  // False: there is no such cursor.
+
+  bool close_abandoned();  // Closes the abandoned cursor that has been idle longest. False: there is none.
+  void close_orphans(const std::function<bool(const Owner&)>& index_exists);
 
   size_t size() const { return cursors_.size(); }
   size_t count(const Owner& owner) const;

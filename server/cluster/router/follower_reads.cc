@@ -204,7 +204,16 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   if (call.target.trace != 0) view.traced_reads().begin(loop_.traces(), replica.range(), call);
   const size_t start = reply.size();
   KeyLookups lookups;
+  WorkMemory memory(node_.memory.get());
+  view.work_memory = &memory;
+  reply.count_in(&memory);
   const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, view, reply, lookups);
+  reply.count_in(nullptr);
+  if (!memory.set_reply(reply.size() - start)) {  // Only a leader lets commands wait for memory.
+    reply.rollback(start);
+    reply.buffer().shrink_to_fit();
+    return std::nullopt;
+  }
   if (status == EvalStatus::kDone && !view.leader_wanted()) {
     metrics_.served.add_owned();
     if (call.target.consistency == Consistency::kSession &&

@@ -126,6 +126,7 @@ void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view 
   const bool pieces = relay_.takes_pieces(target.node);
   if (reply.size() > LargeReplySender::kPieceBytes && pieces && reply.size() <= kReplyBytesMax) {
     long_replies_.add(target.node, target.sequence, target.id, std::string(reply));
+    node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
     if (!long_replies_armed_) send_long_replies();
     return;
   }
@@ -147,6 +148,7 @@ void ForwardedCommandServer::send_long_replies() {
                           [this](NodeId to, std::string frame) {
                             relay_.send({to, relay_.hop_back(to), true}, std::move(frame));
                           });
+  node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
   long_replies_armed_ = !long_replies_.empty();
   if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_long_replies(); });
 }

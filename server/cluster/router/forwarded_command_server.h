@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 
+#include "base/memory_budget.h"
 #include "server/call/standstill.h"
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/forward/large_reply_sender.h"
@@ -46,6 +47,7 @@ class ForwardedCommandServer : ShardPart {
   // The frames that wait because too many replies are queued already.
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
   LargeReplySender long_replies_;
+  MemoryReservation long_replies_memory_;
   // The commit index that tell_log() has last sent to each node for each range.
   std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
   std::vector<std::string_view> spare_argv_;

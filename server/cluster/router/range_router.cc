@@ -267,6 +267,8 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
 
 // ---- the way back ----
 
+MemoryBudget& RangeRouter::memory_budget() const { return *node_.memory; }
+
 ReplyAddress RangeRouter::callback(ReplyDone done) {
   callbacks_.emplace(next_callback_, std::move(done));
   return {ReplyAddress::Kind::kCallback, {}, next_callback_++};

@@ -82,6 +82,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   ForwardedCommandServer& peer_commands() { return peer_commands_; }
 
  private:
+  MemoryBudget& memory_budget() const override;
   // ForwardingHost
   Destination destination(const OwnedCommand& command, RangeId range) override;
   bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }

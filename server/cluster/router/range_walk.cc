@@ -15,7 +15,7 @@ constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
 constexpr std::string_view kCursorLifeSeconds = "3600";
 }  // namespace
 
-RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done)
+RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done, MemoryBudget* memory)
     : loop_(loop),
       form_(call.spec->form),
       place_(call.place),
@@ -23,7 +23,26 @@ RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDo
       done_(std::move(done)),
       ask_(std::move(ask)),
       consistency_(call.target.consistency),
-      trace_(call.target.trace) {}
+      trace_(call.target.trace),
+      memory_(memory) {}
+
+bool RangeWalk::hold_reply(uint64_t bytes) {
+  if (memory_.set_reply(bytes)) return true;
+  rewind();
+  memory_.turn() = {};
+  if (!memory_.must_wait()) {
+    fail(memory_.refuse());
+    return false;
+  }
+  auto start = [this, self = shared_from_this()](MemoryReservation turn) {
+    if (turn.bytes() == 0) return fail(memory_.refuse());
+    memory_.begin();
+    memory_.turn() = std::move(turn);
+    ask();
+  };
+  memory_.budget().await_turn(memory_.wanted_bytes(), loop_.unless_stopped(std::move(start)));
+  return false;
+}
 
 void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
   CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};

@@ -25,14 +25,17 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   // loop, and only if the reply is still wanted.
   using Ask = std::function<void(const CommandCall& call, ReplyDone done)>;
   // Requires: the arguments of `call` are valid. `done` gets the reply, never inside start().
-  RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done);
+  RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done, MemoryBudget* memory = nullptr);
   virtual ~RangeWalk() = default;
 
  protected:
   static constexpr uint64_t kReplyMax = 256U << 20;  // The largest reply, in bytes.
   static constexpr std::string_view kBadPage = "ERR internal error: the keys of a range could not be read";
 
-  virtual void ask() = 0;  // Asks for the page at the cursor.
+  virtual void ask() = 0;     // Asks for the page at the cursor.
+  virtual void rewind() = 0;  // Drops all that KEYS or CAIRN.RANGE has gathered, and returns to its first key.
+  // Takes the memory of a reply of this size. False: the walk has failed, or begins anew when it is its turn.
+  bool hold_reply(uint64_t bytes);
   // Sends one command, whose reply goes to `next`. An error ends the walk instead, and after a change of the range
   // ask() is called again.
   void send(Argv argv, KeyPlace place, ReplyDone next);
@@ -58,6 +61,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   const Ask ask_;
   const Consistency consistency_;
   TraceId trace_;
+  WorkMemory memory_;
   Instant scan_until_ = kNever, ask_until_ = kNever;
 };
 

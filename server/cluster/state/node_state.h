@@ -41,7 +41,8 @@ struct NodeState final : consensus::LivenessView {
   NodeOptions options;
   const std::shared_ptr<MemoryBudget> memory = std::make_shared<MemoryBudget>(
       options.memory_budget_bytes != 0 ? options.memory_budget_bytes : MemoryBudget::kUnlimited,
-      options.cache_follows_budget);
+      options.cache_follows_budget,
+      options.lone_command_is_unbounded ? MemoryBudget::kUnlimited : MemoryBudget::kLoneTurnBytes);
   Identity identity;
   bool first_life = false;  // The data directory was empty when this process started.
   bool draining = false;

@@ -381,6 +381,7 @@ EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> op
       ctx.reply.integer(static_cast<int64_t>(read_bit_field(chunks ? chunks->text : key.meta().payload, op)));
     return EvalStatus::kDone;
   }
+  if (!chunks && !ctx.rows.take_memory(std::max(bytes_min, key.text_size()))) return EvalStatus::kNeedsRows;
   std::string& text = chunks ? chunks->text : editable_copy(key, bytes_min);
   FieldResult most = FieldResult::kNotWritten;
   for (const FieldOp& op : ops) most = std::max(most, run_field_op(ctx.reply, text, op));
@@ -444,6 +445,7 @@ EvalStatus evaluate_setbit(EvalContext& ctx, Argv argv) {
   if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
   const bool before = bit_at(key.meta().payload, offset);
   if (before == (bit != 0) && key.meta().payload.size() > offset / 8) return answer(ctx, bit);  // nothing is written
+  if (!ctx.rows.take_memory(std::max<uint64_t>(offset / 8 + 1, key.text_size()))) return EvalStatus::kNeedsRows;
   std::string& text = editable_copy(key, offset / 8 + 1);
   set_bit(text, offset, bit != 0);
   answer(ctx, before ? 1 : 0);

@@ -47,6 +47,7 @@ bool Call::hold(size_t bytes) {
   constexpr size_t kOverhead = 32;
   held_bytes_ += bytes + kOverhead;
   if (held_bytes_ > kHeldBytesMax) refuse(kHoldsTooMuch);
+  if (!ctx.rows.take_memory(bytes + kOverhead)) rows_missing();
   return ok();
 }
 

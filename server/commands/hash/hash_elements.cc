@@ -129,12 +129,12 @@ Answered visit_elements(EvalContext& ctx, HashRows& hash, Values values, const s
       ++seen;
       const std::string_view name = row_key.substr(prefix.size() + kNameHashBytes);
       bytes += name.size() + (values == Values::kRead ? value.size() : 0);
-      if (bytes > kReplyBytesMax) return false;
+      if (bytes > kReplyBytesMax || !ctx.reply.has_room(0)) return false;
       visit(name, value);
       return true;
     });
     if (scanned == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    if (bytes > kReplyBytesMax) return refuse_long_reply(ctx, reply_start);
+    if (bytes > kReplyBytesMax || !ctx.reply.has_room(0)) return refuse_long_reply(ctx, reply_start);
     if (malformed || seen != hash.meta.count || !unread.empty()) ctx.reply.rollback(reply_start);
     if (malformed || seen != hash.meta.count) return fail(ctx, kCorruptRow);
   } while (!unread.empty());

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/lazy_queue.h"
+#include "base/work_memory.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/notice.h"
 #include "server/commands/rows/row_limits.h"
@@ -200,11 +201,19 @@ class RowView : public RowLimits {
   // Only the leader's loop knows how a key has been used. Requires: tracks_uses(cache.policy).
   virtual std::optional<KeyUse> use_of(std::string_view /*key*/) { return std::nullopt; }
 
-  void drop_kept() { kept_.clear(); }
+  // A command calls this before it builds something of a size that a client decides. It counts until the command ends.
+  // False: the command gives up as if rows were missing.
+  bool take_memory(uint64_t bytes) const { return work_memory == nullptr || work_memory->add_elements(bytes); }
+
+  void drop_kept() {
+    kept_.clear();
+    if (work_memory != nullptr) work_memory->drop_elements();
+  }
   // Where several commands make one evaluation, what the last one has read is no longer used.
   virtual void end_command() { drop_kept(); }
 
   WorkBudget work;
+  WorkMemory* work_memory = nullptr;  // Null: the memory of this evaluation is bounded by other means.
   DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
   bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`

@@ -416,6 +416,7 @@ EvalStatus evaluate_setrange(EvalContext& ctx, Argv argv) {
     return answer(ctx, static_cast<int64_t>(key.text_size()));
   }
   if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
+  if (!ctx.rows.take_memory(std::max(at + argv[3].size(), key.text_size()))) return EvalStatus::kNeedsRows;
   std::string& value = editable_copy(key, at + argv[3].size());
   value.replace(at, argv[3].size(), argv[3]);
   change(ctx, key, value, "setrange");

@@ -74,7 +74,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   gate_.add_write(call, text, order);
   if (call.target.trace != 0) [[unlikely]]
     follow_entry(replica_, call.target.trace);
-  reply.rollback(reply_start);
+  reply.give_back(reply_start);
   if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
 }
 
@@ -116,9 +116,13 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
   } else {  // It may outlast the batch.
     ReplyGate::Reply parked(call, text, order, round);
     parked.batch = evaluator_.batch_number();
+    if (text.size() > WorkMemory::kUncountedBytes / 2) {
+      parked.memory = std::make_unique<MemoryReservation>();
+      evaluator_.memory().budget().reserve(*parked.memory, MemoryConsumer::kConnections, text.size());
+    }
     gate_.add(std::move(parked), waits ? seen_batch : 0);
   }
-  reply.rollback(reply_start);
+  reply.give_back(reply_start);
   return false;
 }
 

@@ -113,7 +113,8 @@ class ReplyGate {
     bool only_read = false;  // The command had no effects, and its copy is in the RetryableCommands.
     // The number of the command in the RetryableCommands of its batch, or 0.
     uint32_t number = 0;
-    std::unique_ptr<OwnedCommand> retry;  // A copy of the command, if it may safely run again at another leader.
+    std::unique_ptr<OwnedCommand> retry;        // A copy of the command, if it may safely run again at another leader.
+    std::unique_ptr<MemoryReservation> memory;  // Counts a large `text` that waits for a read round.
   };
   // A command that goes to the next leader when a leadership ends.
   struct Unfinished {

@@ -9,6 +9,7 @@
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
+#include "server/resp/messages.h"
 #include "storage/tablet/pinned_rows.h"
 
 namespace cairn::server {
@@ -60,8 +61,9 @@ storage::WriteBatch BulkRows::next_piece(storage::PinnedRows& rows) {
 }
 
 DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
-                                 std::shared_ptr<storage::PinnedRows> rows)
-    : command_(std::move(command)),
+                                 std::shared_ptr<storage::PinnedRows> rows, MemoryReservation turn)
+    : memory_(options.memory),
+      command_(std::move(command)),
       facts_(facts),
       options_(options),
       pinned_(std::move(rows)),
@@ -75,6 +77,8 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
   set_limits(options);
   audience = facts_.audience.get();
   events = audience->events();
+  memory_.turn() = std::move(turn);
+  if (takes_memory_turn(*command_.spec())) work_memory = &memory_;
 }
 
 bool DetachedCommand::use_key(std::string_view key) {
@@ -92,11 +96,19 @@ void DetachedCommand::evaluate() {
   std::vector<std::string_view> argv;
   const CommandCall call = command_.call(argv);
   RespWriter reply(reply_, call.proto);
+  reply.count_in(work_memory);
   BackgroundWrites own(facts_.version_counter + 1);
   own_ = &own;
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
   if (status == EvalStatus::kDone && !leader_wanted_) status = index_updater_.finish_in_range(*call.spec, reply, 0);
   own_ = nullptr;
+  if (work_memory != nullptr && !memory_.set_reply(reply_.size())) {
+    reply_ = memory_.must_wait() ? std::string() : error_reply(memory_.refuse());
+    reply_.shrink_to_fit();
+    memory_.turn() = {};
+    status = EvalStatus::kRefused;
+    leader_wanted_ = false;
+  }
   drop_kept();
   if (status != EvalStatus::kDone || leader_wanted_) {
     notices.clear();
@@ -111,7 +123,24 @@ void DetachedCommand::evaluate() {
   reply_ = kTooManyRows;
 }
 
-bool DetachedCommand::stopped() const { return cancelled_ || pinned_->error(); }
+bool DetachedCommand::stopped() const { return cancelled_ || memory_.lacks() || pinned_->error(); }
+
+// The rows are copied when their buffer grows, when they become a batch, and when that is cut into pieces.
+bool DetachedCommand::count_effects(uint64_t more_bytes) {
+  constexpr uint64_t kCopies = 3;
+  if (work_memory == nullptr || memory_.set_effects(kCopies * (own_->held_bytes() + more_bytes))) return true;
+  return work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // This fails, so the command gives up.
+}
+
+void DetachedCommand::put(std::string_view row_key, std::string_view value) {
+  own_->put(noted(row_key), value);
+  (void)count_effects();
+}
+
+void DetachedCommand::remove(std::string_view row_key) {
+  own_->remove(noted(row_key));
+  (void)count_effects();
+}
 
 bool DetachedCommand::outgrows_entry(std::string_view prefix) {
   const Effects most = shared_entry_max(*this), share{most.bytes / kShareWorthMoving, most.count / kShareWorthMoving};
@@ -160,6 +189,7 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
+  if (!count_effects(head.size() + tail.size())) return {kChunksToCome, options_.chunk_bytes};
   LongString text{std::string(key_prefix), owner, std::string(head).append(tail), ++last_version_};
   own_->put_chunks(text, options_.chunk_bytes);
   return {text.version, options_.chunk_bytes};

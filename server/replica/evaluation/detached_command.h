@@ -72,7 +72,14 @@ class DetachedCommand final : private ReplicaView {
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
-                  std::shared_ptr<storage::PinnedRows> rows);
+                  std::shared_ptr<storage::PinnedRows> rows, MemoryReservation turn = {});
+
+  // If must_wait() holds after the first step(), the command has no result.
+  const WorkMemory& counted_memory() const { return memory_; }
+  // Returns a new evaluation of the same command on the same rows.
+  std::shared_ptr<DetachedCommand> again(MemoryReservation turn) const {
+    return std::make_shared<DetachedCommand>(command_, facts_, options_, pinned_, std::move(turn));
+  }
 
   // The first call evaluates the command. Every call prepares the next part of its large result (BulkRows) for the log.
   void step();
@@ -103,6 +110,7 @@ class DetachedCommand final : private ReplicaView {
  private:
   void evaluate();
   bool stopped() const;
+  bool count_effects(uint64_t more_bytes = 0);
   std::string_view noted(std::string_view row_key, bool is_prefix = false) {
     if (facts_.range.has_indexes()) index_updater_.note(row_key, is_prefix);
     return row_key;
@@ -113,8 +121,8 @@ class DetachedCommand final : private ReplicaView {
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
   bool has_marks(std::string_view) const override { return last_version_ >= kMarkedVersions; }
-  void put(std::string_view row_key, std::string_view value) override { own_->put(noted(row_key), value); }
-  void remove(std::string_view row_key) override { own_->remove(noted(row_key)); }
+  void put(std::string_view row_key, std::string_view value) override;
+  void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override { own_->remove_prefix(noted(prefix, true)); }
   void clear_all() override { leader_wanted_ = true; }
   bool writes_bulk() const override { return true; }
@@ -147,6 +155,7 @@ class DetachedCommand final : private ReplicaView {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
   }
 
+  WorkMemory memory_;  // It comes first, so its turn ends after all that it counts.
   const OwnedCommand command_;
   const Facts facts_;
   const ReplicaOptions options_;

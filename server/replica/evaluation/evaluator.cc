@@ -83,11 +83,32 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
   if (bounds_.index_version != 0) (void)indexes();
+  memory_.begin();
+  work_memory = takes_memory_turn(*call.spec) ? &memory_ : nullptr;
+  if (state != nullptr && work_memory != nullptr) memory_.turn() = std::move(state->turn);
+  reply.count_in(work_memory);
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
   if (bounds_.has_indexes() && status == EvalStatus::kDone && may_write && batch_.count() != mark.count)
     status = keep_indexes(*call.spec, reply, reply_start, mark.bytes);
   committed_.end();
+  reply.count_in(nullptr);
+  // The effects are in the batch and in the overlay.
+  const size_t reply_bytes = reply.size() - reply_start, effect_bytes = 2 * (batch_.bytes().size() - mark.bytes);
+  if (2 * reply_bytes + effect_bytes > WorkMemory::kUncountedBytes && work_memory != nullptr &&
+      status == EvalStatus::kDone) [[unlikely]] {
+    (void)(memory_.set_reply(reply_bytes) && memory_.set_effects(effect_bytes + chunked_bytes_));
+  }
+  if (memory_.lacks()) [[unlikely]] {
+    memory_.turn() = {};
+    wanted_chunks_.clear();
+    reply.rollback(reply_start);
+    reply.buffer().shrink_to_fit();
+    status = memory_.must_wait() ? EvalStatus::kNeedsRows : EvalStatus::kRefused;
+    if (!memory_.must_wait()) reply.error(memory_.refuse());
+  }
+  result.has_turn = memory_.turn().bytes() != 0;
   drop_kept();
+  work_memory = nullptr;
   state_ = nullptr;
   result.seen_batch = seen_batch_;
   result.databases = databases.entered;
@@ -118,10 +139,11 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // it asks for the same rows.
   if (!chunks || committed_.misses()) version_counter_ = counter;
   if (status == EvalStatus::kRefused) return result;
-  reply.rollback(reply_start);
+  reply.give_back(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
   if (state != nullptr && state->rounds >= kRoundsOnLoop) work.expect(WorkBudget::kBackground);
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
+  if (memory_.lacks()) result.outcome = Evaluation::Outcome::kNeedsMemory;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
 }

@@ -38,6 +38,7 @@ struct EvaluationState {
   bool on_loop = false;  // The command must run on the loop, because the background could not evaluate it.
   // The meta row key of a hash whose expired fields must be deleted before the command runs.
   std::optional<std::string> overdue;
+  MemoryReservation turn;  // The memory that the command has been given for its evaluations.
 
   // Makes the next evaluation fetch its rows anew, and take its own time.
   void forget_rows() {
@@ -54,11 +55,13 @@ struct Evaluation {
     kNeedsChunks,  // Long strings must be in the log first. Evaluator::take_chunks() has them.
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
+    kNeedsMemory,  // The command must wait for a turn of Evaluator::memory().wanted_bytes().
   };
   Outcome outcome = Outcome::kReplied;
   size_t effect_bytes = 0;    // The bytes that the command has added to the open batch.
   uint64_t seen_batch = 0;    // The newest batch whose pending effects the reply depends on, or 0.
   bool wrote = false;         // The command has written, even if that was undone.
+  bool has_turn = false;      // The caller must take the turn out of Evaluator::memory().
   DatabaseSet databases = 0;  // The databases that the command has used.
   KeyLookups lookups;
 };
@@ -97,8 +100,11 @@ class Evaluator final : private ReplicaView {
   // Evaluates a command that neither writes nor watches. It leaves no trace, and has no reply if it meets an expired
   // key.
   Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
-    return run(call, reply, now_ms, nullptr, false);
+    const Evaluation result = run(call, reply, now_ms, nullptr, false);
+    if (result.has_turn) memory_.turn() = {};
+    return result;
   }
+  WorkMemory& memory() { return memory_; }
   TracedReads& traced_reads() { return committed_.traced(); }  // Begin it just before an evaluation.
   // After an evaluation without a reply, the take function for its outcome prepares `state` for the next evaluation.
   storage::FetchRequest take_missing(EvaluationState& state);
@@ -217,6 +223,7 @@ class Evaluator final : private ReplicaView {
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;
   uint64_t seen_batch_ = 0;
+  WorkMemory memory_{options_.memory};
   std::string used_keys_;  // The keys that the command has used, each preceded by its length.
 };
 

@@ -92,6 +92,7 @@ ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owne
                                       std::string_view tail) {
   const size_t size = head.size() + tail.size();
   chunked_bytes_ += size;
+  if (work_memory != nullptr && !work_memory->set_effects(chunked_bytes_)) return {kChunksToCome, options_.chunk_bytes};
   LongString* known = state_ == nullptr ? nullptr : find_chunked(state_->chunked, key_prefix, owner, head, tail);
   if (known != nullptr) {
     known->used = true;

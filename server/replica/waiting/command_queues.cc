@@ -98,7 +98,7 @@ std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by) {
   std::set<std::pair<NodeId, uint64_t>> connections;
   std::vector<ReplyTarget> targets;
   for (const auto& [id, waiting] : commands_) {
-    moves = moves || waiting.detached || waiting.waits_for == WaitsFor::kLock;
+    moves = moves || waiting.detached || waiting.awaits_turn || waiting.waits_for == WaitsFor::kLock;
     const ReplyTarget& target = waiting.command.target();
     if (target.kind == ReplyTarget::Kind::kPeer && waiting.arrived <= arrived_by &&
         connections.emplace(target.node, target.session()).second)

@@ -42,6 +42,7 @@ struct WaitingCommand {
   bool proposed = false;                      // The effects of the background evaluation are in the log.
   bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.
   bool only_reads = false;      // The evaluation on the loop has written nothing, not even for an expired key.
+  bool awaits_turn = false;     // The command waits for room in the node's MemoryBudget.
   bool met_lock = false;        // The command is already counted in the metric of lock waits.
   // Further keys that the command needs because of compaction rules of time series. It holds them beside the keys that
   // it names.

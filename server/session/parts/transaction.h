@@ -43,11 +43,12 @@ class Transaction {
   const std::optional<Selection>& selected() const { return selected_; }
   void select(const Selection& selection) { selected_ = selection; }
 
-  // Takes what it has collected so far from the budget, until it ends. False: the budget has no room for that.
-  bool reserve(MemoryBudget& budget) {
-    if (bytes_ <= MemoryBudget::kSmallBytes) return true;
+  // Takes what it has collected and `more_bytes` from the budget, until it ends. False: the budget has no room.
+  bool reserve(MemoryBudget& budget, size_t more_bytes) {
+    constexpr size_t kGrantedBytes = 16U << 10;  // Each of thousands of connections may hold so much.
+    if (bytes_ + more_bytes <= kGrantedBytes) return true;
     if (!memory_) memory_ = std::make_shared<MemoryReservation>();
-    return budget.try_reserve(*memory_, MemoryConsumer::kTransactions, bytes_);
+    return budget.try_reserve(*memory_, MemoryConsumer::kTransactions, bytes_ + more_bytes, kGrantedBytes);
   }
 
   void begin() { open_ = true; }
@@ -56,7 +57,9 @@ class Transaction {
   void unwatch() {
     for (const auto& [key, mark] : watched_) bytes_ -= key.first.size() + mark.size();
     watched_.clear();
-    if (!open_) place_.reset();
+    if (open_) return;
+    place_.reset();
+    memory_.reset();
   }
   void use_place(KeyPlace place, std::string_view key) {
     if (place_ && place.slot != kAcrossRanges) return;

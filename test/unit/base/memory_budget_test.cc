@@ -66,5 +66,37 @@ TEST_CASE("work that waits for memory begins in its order, and two pieces always
   CHECK(budget->waits(kCommands) == 10 - at_once);
 }
 
+TEST_CASE("turns wait for each other and for unread replies, and one alone may exceed the budget") {
+  using enum MemoryBudget::Growth;
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  MemoryReservation first, second, replies;
+  CHECK(budget->grow_turn(first, 90 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_turn(first, MemoryBudget::kLoneTurnBytes + 1) == kTooLarge);
+  CHECK(budget->grow_turn(second, 50 * kBudgetMiB) == kMustWait);
+  budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { second = std::move(turn); });
+  budget->reserve(replies, kConnections, 30 * kBudgetMiB);
+  first = {};
+  CHECK(budget->grow_turn(first, 10 * kBudgetMiB) == kMustWait);  // It would fit, but came later.
+  budget->admit_waiting();
+  CHECK(second.bytes() == 0);
+  replies = {};
+  budget->admit_waiting();
+  CHECK((second.bytes() == 50 * kBudgetMiB && !budget->has_waiting_turns()));
+}
+
+TEST_CASE("waiting turns fail only when none has begun for long") {
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  std::vector<MemoryReservation> turns;
+  for (int i = 0; i < 3; ++i)
+    budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { turns.push_back(std::move(turn)); });
+  budget->admit_waiting();
+  budget->fail_stalled_turns(60 * kSecond);
+  budget->fail_stalled_turns(60 * kSecond + MemoryBudget::kTurnWaitMax - 1);
+  CHECK(turns.size() == 1);
+  budget->fail_stalled_turns(60 * kSecond + MemoryBudget::kTurnWaitMax);
+  REQUIRE(turns.size() == 3);
+  CHECK(turns.back().bytes() == 0);
+}
+
 }  // namespace
 }  // namespace cairn

@@ -518,9 +518,10 @@ TEST_CASE("memory for large commands is given in order of arrival, and to the ne
   commands.release(1);
   CHECK(granted == std::vector<uint64_t>{2, 3});
   CHECK(commands.bytes() == 90);
-  commands.tick(LargeCommands::kWaitMax - 1);
+  commands.tick(kSecond);
+  commands.tick(kSecond + LargeCommands::kWaitMax - 1);
   CHECK(commands.waiting() == 1);
-  commands.tick(LargeCommands::kWaitMax);
+  commands.tick(kSecond + LargeCommands::kWaitMax);
   CHECK(granted == std::vector<uint64_t>{2, 3, 4});
   CHECK(!commands.reserve(5, 10, 0));
   commands.release(5);  // it went away

@@ -102,6 +102,22 @@ TEST_CASE_METHOD(SmallBudget, "the commands behind MULTI take from the memory bu
   CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kTransactions) == 0);
 }
 
+TEST_CASE_METHOD(SmallBudget, "a cursor gives way when it is abandoned, and ends with its index") {
+  REQUIRE(ask(session, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "at", "NUMERIC"}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  write_documents();
+  const Words open{"FT.AGGREGATE", "i", "@at:[0 59]", "LOAD", "*", "WITHCURSOR", "COUNT", "1"};
+  size_t opened = 0;
+  while (opened < 10 && !last_reply(session, {open}).starts_with("-OOM")) ++opened;
+  REQUIRE(opened < 10);
+  h.run_for(6 * kSecond);
+  CHECK_THAT(last_reply(session, {open}), Catch::StartsWith("*2\r\n"));
+  CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kQueries) > 0);
+  REQUIRE(last_reply(client(*nodes[1]), {{"FT.DROPINDEX", "i"}}) == "+OK\r\n");
+  h.run_for(kSecond);
+  CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kQueries) == 0);
+}
+
 TEST_CASE_METHOD(SmallBudget, "the logs of all ranges keep to one share, also for a follower that is away") {
   const bool away = GENERATE(false, true);
   if (away) cut_off(*nodes[2]);
