@@ -54,7 +54,7 @@ void set_compaction_scale(C& c, uint64_t scale) {
   scaled.ics.min_run_bytes = usual.ics.min_run_bytes / scale;
 }
 uint64_t compaction_scale(const C& c) {
-  return storage::LeveledOptions().table_bytes_max / c.node.store.compaction.lcs.table_bytes_max;
+  return storage::LeveledOptions().base_bytes / c.node.store.compaction.lcs.base_bytes;
 }
 
 constexpr KeySpec kKeys[] = {

@@ -42,7 +42,9 @@ struct NodeSettings {
   uint64_t fixed_cache_bytes = 0;     // 0: the block cache gets what the budget leaves.
   uint64_t memory_budget_bytes = 0;   // 0: the node has no budget.
   bool cache_follows_budget = false;  // The block cache gets what the budget leaves, up to store.block_cache_bytes.
-  std::string machine = {};           // Nodes with the same name here fail together. Empty: the node is alone.
+  // Nobody has chosen the budget, and no control group enforces one. So one command alone may exceed it by any amount.
+  bool lone_command_is_unbounded = false;
+  std::string machine = {};  // Nodes with the same name here fail together. Empty: the node is alone.
   // The first is as the configuration states it. The others follow from it, and from the file system of data_dir.
   std::string disk_budget = "auto";
   uint64_t disk_budget_bytes = 0;  // 0: only the file system bounds the node's files.
