@@ -196,9 +196,9 @@ def main():
     items = runner.rounds(200_000, 1_000_000)
     for load in LOADS:
         runner.check("memory_" + load.__name__, lambda workspace, load=load: keeps_budget(workspace, [load], items))
-    runner.check("memory_forwarded_readers", lambda workspace: keeps_budget(workspace, [readers], items, 3))
     runner.check("memory_one_command_alone", one_command_alone)
     if runner.rounds(False, True):
+        runner.check("memory_forwarded_readers", lambda workspace: keeps_budget(workspace, [readers], items, 3))
         runner.check("memory_all_loads", lambda workspace: keeps_budget(workspace, list(LOADS), items))
         runner.check("memory_every_command", every_command)
     runner.finish()
