@@ -46,6 +46,14 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
                    std::function<void(std::string)> done) {
   const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
+    if (catalog.queued && serial == catalog.last_serial + 1) {
+      // The serial is used up, so that no flush takes a later job for its backup.
+      const BackupOrder order{.store = catalog.queued->store};
+      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, "it was cancelled"});
+      if (catalog.ended.size() > BackupCatalog::kEndedKept) catalog.ended.erase(catalog.ended.begin());
+      catalog.queued.reset();
+      return catalog.encode();
+    }
     if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
@@ -67,7 +75,8 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
 std::vector<Job> NodeAdmin::jobs() const {
   std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.recovers());
   for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
-  if (const std::optional<BackupJob> job = BackupCatalog::of(directory()).job) {
+  const BackupCatalog backups = BackupCatalog::of(directory());
+  if (const std::optional<BackupJob>& job = backups.job) {
     const auto [moved, bytes] = job->progress();
     all.push_back({.id = job->id(),
                    .kind = Job::Kind::kBackup,
@@ -75,6 +84,14 @@ std::vector<Job> NodeAdmin::jobs() const {
                    .serial = job->serial,
                    .done = moved,
                    .total = bytes});
+  }
+  if (backups.queued) {
+    all.push_back({.id = fmt::format("backup-{}", backups.last_serial + 1),
+                   .kind = Job::Kind::kBackup,
+                   .state = Job::State::kQueued,
+                   .text = "a backup before " + backups.queued->before,
+                   .serial = backups.last_serial + 1,
+                   .total = 0});
   }
   return all;
 }

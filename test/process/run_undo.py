@@ -77,7 +77,7 @@ def flushall_is_undone(workspace):
         expect_equal(contents, site.contents(database), "database %d" % database)
     expect(site.call("GET", "order:1") == b"1" and site.call("FT.SEARCH", "people", "@mail:{ada}")[0] == 1, "the rule and the index")
     replaced = site.get("backups")[0]
-    expect(replaced["before"] == "a restore", "the backup of what was replaced: %s" % replaced)
+    expect(replaced["before"] == "a restore of " + saved["id"], "the backup of what was replaced: %s" % replaced)
     site.run("backup restore %s --keyspace default --replace --yes" % replaced["id"])
     expect_equal(since, site.contents(0), "the undoing is undone")
     expect_equal(before[carts], site.contents(carts), "another keyspace")

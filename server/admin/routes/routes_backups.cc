@@ -51,8 +51,8 @@ json backup_job_json(uint64_t serial, const BackupOrder& order, std::string_view
 json backup_jobs_json(const BackupCatalog& catalog) {
   json list = json::array();
   if (const auto& queued = catalog.queued) {
-    const std::string text =
-        fmt::format("a backup before {} waits for the job backup-{}", queued->before, catalog.last_serial);
+    const std::string text = fmt::format("a backup before {} waits for the job backup-{}", queued->before,
+                                         catalog.job ? catalog.job->serial : catalog.last_serial);
     list.push_back(backup_job_json(catalog.last_serial + 1, {.store = queued->store}, "queued", text, {}, 0));
   }
   if (const auto& job = catalog.job) {

@@ -192,6 +192,30 @@ class Restoration {
     return check_empty(saved, live);
   }
 
+  // A rule moves no keys, and clients may have written some since its keyspace was deleted.
+  Result<void> check_prefixes_free(KeyspaceId saved) const {
+    const auto own = live_.keyspace_named(name_of(saved));
+    for (const PrefixRule& rule : saved_.keyspace(saved).rules) {
+      if (!rule.active() ||
+          (own && std::ranges::count(live_.keyspace(*own).rules, rule.prefix, &PrefixRule::prefix) != 0))
+        continue;
+      const std::string giver = is_default(rule.from) ? "default" : saved_.keyspace(rule.from).name;
+      const auto from = live_.keyspace_named(giver);
+      if (!from) continue;
+      using Found = std::optional<std::string>;
+      CAIRN_TRY(const Found key, backup_task_.on_loop<Found>([from, rule](const NodeParts& node, auto done) {
+        node.admin.find_key_with_prefix(*from, rule.prefix, done);
+      }));
+      if (!key) continue;
+      return objection(
+          "the keyspace {} holds keys with the prefix {} of {}, such as {}. Delete them, or restore with --keyspace "
+          "and "
+          "--as",
+          giver, sharding::quoted(rule.prefix), name_of(saved), sharding::quoted(*key));
+    }
+    return {};
+  }
+
   Result<void> check_all() {
     if (saved_.level() >= kDocumentsLevel && live_.level() < kDocumentsLevel) {
       return objection(
@@ -200,6 +224,7 @@ class Restoration {
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
+      if (order_.as.empty()) CAIRN_TRY_VOID(check_prefixes_free(id));
       if (const auto live = live_.keyspace_named(name)) {
         CAIRN_TRY_VOID(check_existing(id, *live));
         continue;

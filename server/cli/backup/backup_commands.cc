@@ -162,8 +162,8 @@ Result<void> restore_saved(const OperatorCall& call) {
     return run_backup_job(call, "POST", backup_path(call) + "/restore");
   CAIRN_TRY(const json backup, chosen_backup(call));
   const auto id = backup.at("id").get<std::string>();
-  const std::string which =
-      fmt::format("backup {} of {}, with {} keys", id, moment_cell(backup.at("at_ms")), value_cell(backup.at("keys")));
+  const std::string which = fmt::format("backup {} of {}, with {} keys in all", id, moment_cell(backup.at("at_ms")),
+                                        value_cell(backup.at("keys")));
   if (call.input.has("--replace")) {
     const std::string names =
         call.input.text("--as", call.input.text("--keyspace", value_cell(backup.at("keyspaces"))));

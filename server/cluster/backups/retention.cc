@@ -38,11 +38,14 @@ std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBa
 std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule) {
   std::vector<std::string> expired;
   bool has_whole_one = false;
+  std::set<std::string> named;  // A restore that replaces may have failed, and needs its backup again.
   for (size_t newer_ones = 0; newer_ones < backups.size(); ++newer_ones) {
     const RetainedBackup &backup = backups[newer_ones], &newest = backups.front();
     const bool is_newest_whole_one = backup.is_whole && !std::exchange(has_whole_one, true);
     const std::optional<BackupHold> hold = hold_on(backup, newest);
-    if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
+    const bool is_held = hold && newest.wall_ms < hold->until_ms;
+    if (is_held) named.insert(backup.notes.before.substr(backup.notes.before.rfind(' ') + 1));
+    if (newer_ones == 0 || is_newest_whole_one || is_held || named.contains(backup.id)) continue;
     if (!schedule.keeps(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
       expired.push_back(backup.id);
   }

@@ -326,6 +326,10 @@ class Adviser {
       if (has_failed_when_due(store)) {
         warn("backup_failing", fmt::format("the scheduled backup to the store {} has failed: {}", name, store.failure),
              kLookAndTry);
+      } else if (store.schedule.before_flush && !store.failure.empty() && store.failure != "it was cancelled") {
+        warn("backup_failing",
+             fmt::format("flushes need a backup to the store {}, and the last one has failed: {}", name, store.failure),
+             kLookAndTry);
       }
       if (!store.overdue(facts_.wall_ms)) continue;
       const uint64_t age_s = (facts_.wall_ms - std::max(store.good_ms, store.scheduled_ms)) / 1000;
