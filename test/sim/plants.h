@@ -89,6 +89,8 @@ inline std::vector<std::string_view> plants() {
           "cut-not-confirmed",
           "late-checkpoint",
           "restore-without-fence",
+          "flush-after-the-cut",
+          "flush-without-epoch",
           "users-without-lease",
           "moved-rows-keep-versions",
           "deadline-counts-queueing",

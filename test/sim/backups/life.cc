@@ -39,7 +39,12 @@ class BackupLife {
   void play() {
     make_keyspaces();
     fill_source();
-    back_up();
+    if (random_.chance(0.5)) {
+      flush_behind_backup();
+    } else {
+      change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
+      back_up();
+    }
     begin_restore();
     copy();
     if (cancels_) {
@@ -137,8 +142,11 @@ class BackupLife {
                                         {"ZADD", key, "1.5", value}}};
       commands.push_back(kinds.at(convergent_ ? 0 : random_.below(kinds.size())));
       // Some of these keys become due during the restore.
-      if (!convergent_ && random_.chance(0.3))
+      if (!convergent_ && random_.chance(0.3)) {
         commands.push_back({"PEXPIRE", key, std::to_string(random_.between(500, 20'000))});
+      } else {
+        lasting_keys_.insert(key);
+      }
     }
     write(kSourceNumber, commands);
   }
@@ -206,9 +214,8 @@ class BackupLife {
     return true;
   }
 
-  // The source changes behind the cut, and perhaps a holder dies.
+  // Does the backup whose job has begun. The source changes behind the cut, and perhaps a holder dies.
   void back_up() {
-    change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
     while (catalog_.job->stage != JobStage::kFinish) {
       if (catalog_.job->attempt > BackupJob::kAttemptsMax)
         throw Violation("the backup fails: " + catalog_.job->trouble);
@@ -219,6 +226,12 @@ class BackupLife {
       for (const server::CutPart& part : cut.parts) parts.push_back({part.range.id, part.holders});
       change_job([id = cut.id, parts](BackupJob& job) { job.open(id, parts); });
       finish_measuring();
+      if (random_.chance(0.3) && catalog_.job->attempt == 1) {
+        ++report_.faults["a backup loses its cut"];
+        cluster_.run_for(100 * kMillisecond);
+        change_job([](BackupJob& job) { job.begin_again("the cut is lost"); });
+        continue;
+      }
       change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
       write(kSourceNumber, {{"SET", key_number(0), "later"}, {"DEL", key_number(1)}});
       if (random_.chance(0.5)) restart(awake_machine(), "kill in a backup");
@@ -233,8 +246,74 @@ class BackupLife {
       if (catalog_.job->stage == JobStage::kFinish && at_cut && !census.difference_from(*at_cut).empty())
         throw Violation("the backup is not of its cut: " + census.difference_from(*at_cut));
     }
-    change_book([](BackupCatalog& catalog) { catalog.end(std::string("complete"), 0); });
+    end_job(std::string("complete"));
     cluster_.settle();
+  }
+
+  void end_job(const Result<std::string>& outcome) {
+    change_book([outcome, then = *catalog_.job](BackupCatalog& catalog) {
+      if (catalog.waits_for(then, std::nullopt)) catalog.end(outcome, 0);
+    });
+  }
+
+  int64_t size_of(uint32_t database) {
+    Reply size;
+    repeat_until("a count of keys", [&] {
+      Connection client(cluster_, awake_machine());
+      return !client.ask({"SELECT", std::to_string(database)}).error() && !(size = client.ask({"DBSIZE"})).error() &&
+             !size.in_doubt();
+    });
+    return size.number;
+  }
+
+  // Sends FLUSHDB for the source, and returns when the book has the job of its backup. Another job may come first.
+  std::unique_ptr<Connection> begin_flush() {
+    const bool queues = random_.chance(0.3);
+    if (queues) change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
+    auto client = std::make_unique<Connection>(cluster_, awake_machine());
+    client->require({"SELECT", std::to_string(kSourceNumber)});
+    client->send({{"FLUSHDB"}});
+    repeat_until("the backup before a flush", [&] {
+      change_book([](BackupCatalog& /*catalog*/) {});
+      return queues ? catalog_.queued.has_value() : catalog_.job.has_value();
+    });
+    if (queues) end_job(std::string("a backup that has begun before the flush"));
+    return client;
+  }
+
+  // A flush waits for a backup that fails, or its client or its node goes away. Nothing may be removed.
+  void fail_flush() {
+    const std::unique_ptr<Connection> client = begin_flush();
+    const uint64_t cause = random_.below(3);
+    ++report_.faults[std::array{"the backup of a flush fails", "a flushing client leaves", "a flushing node dies"}.at(
+        cause)];
+    if (cause == 1) client->close_sending_side();
+    if (cause == 2) restart(client->machine(), "kill in a backup");
+    cluster_.run_for(100 * kMillisecond);
+    end_job(cause == 0 ? Result<std::string>(Error{ErrorCode::kIoError, "the store is away"})
+                       : std::string("complete"));
+    if (cause != 2 && !client->receive().text.starts_with("ERR nothing was removed"))
+      throw Violation("a flush without its backup is not refused");
+    cluster_.settle();
+  }
+
+  // The backup before a flush must have every key without an expiry, also if it takes a second cut or a leader dies.
+  void flush_behind_backup() {
+    change_book([](BackupCatalog& catalog) { (void)catalog.set_schedule("main", {.before_flush = true}, 0); });
+    if (random_.chance(0.5)) fail_flush();
+    const std::unique_ptr<Connection> client = begin_flush();
+    ++report_.faults["a flush waits"];
+    SimMachine* leader = cluster_.leader_of(server::kSystemRange);
+    if (leader != nullptr && random_.chance(0.3)) restart(*leader, "kill of the leader before a flush");
+    back_up();
+    std::set<std::string> lacking = lasting_keys_;
+    lacking.erase(key_number(1));  // back_up() deletes it.
+    for (const auto& [range, saved] : saved_) {
+      for (const Words& command : saved.commands) lacking.erase(command[1]);
+    }
+    if (!lacking.empty()) throw Violation("the backup before a flush lacks " + *lacking.begin());
+    if (!client->broken() && client->receive().text == "OK" && size_of(kSourceNumber) != 0)
+      throw Violation("a flush has left keys behind");
   }
 
   Result<Census> count(const server::Cut& cut) {
@@ -257,15 +336,59 @@ class BackupLife {
     cluster_.start(machine);
   }
 
-  void begin_restore() {
-    change_book([](BackupCatalog& catalog) { (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore}, 0); });
+  void open_restore() {
     std::vector<NodeId> nodes;
     for (const auto& machine : cluster_.machines()) nodes.push_back(machine->node()->identity().node);
     std::vector<BackupJob::Part> parts;
     for (const auto& [range, saved] : saved_) parts.push_back({range, nodes});
     change_job([parts](BackupJob& job) { job.open(0, parts); });
     finish_measuring();
-    change_job([](BackupJob& job) { job.admit_restore({kTargetNumber}); });
+    change_job([](BackupJob& job) {
+      job.admit_restore({kTargetNumber});
+      if (job.must_save_first()) job.pause_for_backup("main", 0);
+    });
+  }
+
+  Worker& start_emptying() {
+    SimMachine& machine = awake_machine();
+    repeat_until("the stage of emptying",
+                 [&] { return BackupCatalog::of(machine.node()->directory()).waits_for(*catalog_.job, std::nullopt); });
+    const std::deque<Batch> batches{{{"SELECT", std::to_string(kTargetNumber)}}, {{"FLUSHDB"}}};
+    return emptiers_.emplace_back(cluster_, machine, *catalog_.job, 0, batches);
+  }
+
+  // A deposed leader stands still with its flush, and its successor empties the target.
+  void empty_target() {
+    ++report_.faults["(a restore that replaces)"];
+    end_job(std::string("what the restore replaces is saved"));
+    Worker& deposed = start_emptying();
+    deposed.stand_still_at(1);
+    repeat_until("the first flush", [&] { return deposed.stands_still(); });
+    if (random_.chance(0.3)) split_target();
+    const Worker& successor = start_emptying();
+    repeat_until("the emptying", [&] {
+      if (!successor.failure().empty()) throw Violation("a flush is answered: " + successor.failure());
+      return successor.is_done();
+    });
+    change_job([](BackupJob& job) { job.end_emptying(); });
+    open_restore();
+  }
+
+  void wake_late_flush(const std::string& when) {
+    if (emptiers_.empty() || !emptiers_.front().stands_still()) return;
+    ++report_.faults["a flush wakes " + when];
+    emptiers_.front().wake();
+    cluster_.run_for(kDroppedAfter);
+  }
+
+  void begin_restore() {
+    const bool replaces = random_.chance(0.5);
+    if (replaces) write(kTargetNumber, {{"SET", "old", "1"}, {"SET", key_number(2), "old"}, {"SADD", "older", "m"}});
+    change_book([replaces](BackupCatalog& catalog) {
+      (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
+    });
+    open_restore();
+    if (replaces) empty_target();
     Connection client(cluster_, awake_machine());
     client.require({"SELECT", std::to_string(kTargetNumber)});
     if (const Reply reply = client.ask({"SET", "intruder", "1"}); !reply.text.starts_with("READONLY"))
@@ -372,6 +495,7 @@ class BackupLife {
 
   void prove() {
     if (random_.chance(0.3)) wake_late_worker("before the proof");
+    if (random_.chance(0.5)) wake_late_flush("before the proof");
     Result<Census> found;
     repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
     if (found->keys() == 0 || !found->difference_from(catalog_.job->restored.census).empty())
@@ -389,6 +513,7 @@ class BackupLife {
     }
     write(kTargetNumber, writes);
     if (late_->stands_still()) wake_late_worker("after the end");
+    wake_late_flush("after the end");
     cluster_.settle();
     Connection client(cluster_, awake_machine());
     client.require({"SELECT", std::to_string(kTargetNumber)});
@@ -406,7 +531,8 @@ class BackupLife {
   BackupCatalog catalog_;    // as of the last change
   uint64_t backup_ms_ = 0;
   std::map<RangeId, SavedRange> saved_;
-  std::list<Worker> workers_;
+  std::set<std::string> lasting_keys_;  // The keys of the source that have no expiry.
+  std::list<Worker> workers_, emptiers_;
   std::set<size_t> started_;      // shares whose worker lives
   Worker* late_ = nullptr;        // the one that stands still
   SimMachine* paused_ = nullptr;  // null: all nodes go on

@@ -1,0 +1,130 @@
+#include "server/cluster/backups/retention.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+constexpr uint64_t kBackupDayMs = 86'400'000;
+
+// A store that gets backups as the job makes them.
+struct RetainingStore {
+  BackupSchedule schedule{.keep_last = 2};
+  std::vector<RetainedBackup> backups;  // The newest comes first.
+  KeysByDatabase last_keys;
+  uint64_t now_ms = kBackupDayMs, serial = 0;
+
+  std::string back_up(const KeysByDatabase& keys, RetentionNotes notes = {}) {
+    now_ms += 300'000;
+    if (!backups.empty()) notes.losses = losses_after(backups.front(), large_loss(last_keys, keys, {9}), now_ms);
+    last_keys = keys;
+    backups.insert(backups.begin(), {std::to_string(++serial), now_ms, !notes.skipped_census, notes});
+    for (const std::string& id : expired_backups(backups, schedule))
+      backups.erase(std::ranges::find(backups, id, &RetainedBackup::id));
+    return backups.front().id;
+  }
+  bool has(const std::string& id) const { return std::ranges::count(backups, id, &RetainedBackup::id) != 0; }
+};
+
+}  // namespace
+
+TEST_CASE("a loss is large if a database that is no cache loses more than half of its keys") {
+  CHECK(large_loss({{0, 100}}, {{0, 50}}, {}) == 0);
+  CHECK(large_loss({{0, 100}}, {{0, 49}}, {}) == 51);
+  CHECK(large_loss({{0, 1'000'000}, {3, 10}}, {{0, 1'000'000}}, {}) == 10);
+  CHECK(large_loss({{0, 5}, {3, 10}}, {{0, 5}, {4, 10}}, {3}) == 0);
+}
+
+TEST_CASE_METHOD(RetainingStore, "the last backup before a loss stays for seven days after the loss is seen") {
+  const std::string older = back_up({{0, 1000}}), last = back_up({{0, 1000}});
+  now_ms += 30 * kBackupDayMs;
+  for (const uint64_t keys : {0U, 1U, 2000U, 2000U}) back_up({{0, keys}});
+  CHECK((has(last) && !has(older) && backups.size() == 3));
+  CHECK(hold_on(backups.back(), backups.front())->before == "the loss of 1000 keys");
+  now_ms += 6 * kBackupDayMs;
+  back_up({{0, 2000}});
+  CHECK(has(last));
+  now_ms += kBackupDayMs;
+  back_up({{0, 2000}});
+  CHECK(backups.size() == 2);
+}
+
+TEST_CASE_METHOD(RetainingStore, "small losses and those of a cache do not push a disaster out") {
+  const std::string last = back_up({{0, 1000}});
+  for (int round = 0; round < 20; ++round) {
+    back_up({{1, 3}, {9, 1'000'000}});
+    back_up({});
+  }
+  CHECK(has(last));
+  CHECK(backups.size() <= schedule.keep_last + kLossesHeldMax);
+}
+
+TEST_CASE_METHOD(RetainingStore, "every backup before a flush stays for seven days") {
+  for (int round = 0; round < 10; ++round) {
+    back_up({{0, 10}}, {.before = "FLUSHALL"});
+    back_up({});
+  }
+  CHECK(backups.size() == 11);
+  CHECK(backups.front().notes.losses.empty());
+  now_ms += 7 * kBackupDayMs;
+  back_up({});
+  CHECK(backups.size() == 2);
+}
+
+TEST_CASE_METHOD(RetainingStore, "a backup without a census never passes for the newest whole one") {
+  const std::string counted = back_up({{0, 10}});
+  for (int round = 0; round < 5; ++round) back_up({{0, 10}}, {.skipped_census = true});
+  CHECK((has(counted) && backups.size() == 3));
+  back_up({{0, 10}});
+  CHECK(backups.size() == 2);
+}
+
+TEST_CASE("sweeps read a fixed number of manifests for each backup, however many the store keeps") {
+  for (const uint64_t kept : {2U, 288U, 8640U}) {
+    BackupCatalog::Store store;
+    uint64_t read = 0;
+    for (uint64_t backup = 0; backup < 10 * kept; ++backup) {
+      const bool sweeps = store.needs_sweep(1, kept);
+      read += sweeps ? kept : 0;
+      store.unswept = sweeps ? 0 : store.unswept + 1;
+    }
+    CHECK((read > 0 && read <= 12 * 10 * kept));
+  }
+  CHECK_FALSE(BackupCatalog::Store().needs_sweep(0, 288));
+}
+
+TEST_CASE("flushes share a backup that begins after them, and it comes before any other job") {
+  BackupCatalog catalog;
+  CHECK(catalog.order_before_flush("FLUSHALL", 1) == 0);
+  REQUIRE(catalog.set_schedule("main", {.before_flush = true}, 1).has_value());
+  CHECK_FALSE(catalog.set_schedule("far", {.before_flush = true}, 1).has_value());
+  CHECK(catalog.order_before_flush("FLUSHALL", 1) == 1);
+  CHECK(catalog.order_before_flush("FLUSHDB", 2) == 2);
+  catalog = BackupCatalog::decode(catalog.encode());
+  CHECK(catalog.order_before_flush("FLUSHDB", 3) == 2);
+  catalog.end(std::string("complete"), 4);
+  CHECK((catalog.has_ended(1) && !catalog.has_ended(2) && !catalog.queued));
+  CHECK(catalog.job->order.before == "FLUSHDB");
+}
+
+TEST_CASE("a restore that replaces keeps its fence through its backup, and empties nothing without it") {
+  BackupCatalog catalog;
+  REQUIRE(catalog.begin({.kind = BackupOrder::Kind::kRestore, .backup = "old", .replace = true}, 1).has_value());
+  catalog.job->admit_restore({7});
+  catalog.job->pause_for_backup("main", 2);
+  CHECK(RestoreFence::of_row(catalog.encode()).databases == std::vector<uint64_t>{7});
+  catalog = BackupCatalog::decode(catalog.encode());
+
+  BackupCatalog failed = catalog;
+  failed.end(Error{ErrorCode::kIoError, "no room"}, 3);
+  CHECK((!failed.job && failed.ended.back().order.backup == "old"));
+  CHECK(failed.ended.back().text.starts_with("nothing was replaced"));
+
+  catalog.end(std::string("complete"), 3);
+  CHECK((catalog.job->stage == BackupJob::Stage::kEmpty && catalog.job->order.replace && catalog.ended.empty()));
+  const std::string emptying = catalog.job->fence().import;
+  catalog.job->end_emptying();
+  CHECK((catalog.job->fence().import != emptying && !catalog.job->must_save_first()));
+}
