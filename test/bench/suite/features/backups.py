@@ -138,13 +138,17 @@ def undo(run: Run) -> None:
                 checked(client, "SELECT", 20)
                 return {"seconds": seconds(checked, client, name)}
 
-        def scheduled() -> Figures:
+        def from_cut_to_end(with_census: bool) -> Figures:
             change_a_hundredth(run, cluster, rng)
-            took = seconds(scheduled_backup, cluster)
-            expect(not get(cluster, "/v1/backups")[0]["census"], "the scheduled backup has taken a census")
-            return {"seconds": took}
+            if with_census:
+                cairnd("backup", "create", address(cluster))
+            else:
+                scheduled_backup(cluster)
+            made = get(cluster, "/v1/backups")[0]
+            expect(made["census"] == with_census, f"the census of {made}")
+            return {"seconds": (get(cluster, "/v1/backup-jobs")[0]["at_ms"] - made["at_ms"]) / 1000}
         run.compare("a flush", {"FLUSHDB": partial(command, "FLUSHDB"), "SAVE": partial(command, "SAVE")})
-        run.compare("the census", {"without": scheduled, "with": partial(command, "SAVE")})
+        run.compare("the census", {"without": partial(from_cut_to_end, False), "with": partial(from_cut_to_end, True)})
 
 
 def backup_series(run: Run) -> None:
