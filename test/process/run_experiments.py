@@ -2,8 +2,8 @@
 """The lab's workbench and its experiments, in a headless Chromium and by visible controls alone. What the page says is compared
 with what a client of the test gets from the nodes.
 
-The experiments run twice on one lab, in the order of the page. With --full they also run in a drawn order, which CAIRN_SEED repeats,
-and beside a load that takes all processors.
+The experiments run on one lab, in the order of the page. With --full they do that twice. They then also run in a drawn order, which
+CAIRN_SEED repeats, and beside a load that takes all processors.
 
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
@@ -364,6 +364,11 @@ def run_all(page, experiments):
     wait_for(lambda: page.admin("/v1/cluster")["can_lose_one_more_node"], "a cluster in which any node may fail")
 
 
+def experiments_once(workspace):
+    with page_of(workspace) as page:
+        run_all(page, (*EXPERIMENTS, stale_read))  # The repeated one meets what all others have left.
+
+
 def experiments_twice(workspace):
     with page_of(workspace) as page:
         run_all(page, EXPERIMENTS)
@@ -391,8 +396,8 @@ def experiments_beside_load(workspace):
 
 def main():
     runner = Runner(__doc__)
-    longer = (experiments_in_drawn_order, experiments_beside_load) if runner.arguments.full else ()
-    for check in (workbench, experiments_twice, *longer):
+    full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
+    for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
 
