@@ -22,7 +22,7 @@ function waitsFor(k) {
 }
 
 function deleteKeyspace({ name, ranges }) {
-  const text = `All keys in its ${count(ranges, "range")} are deleted, on every node. This cannot be undone.`;
+  const text = `All keys in its ${count(ranges, "range")} are deleted, on every node. Only a backup brings them back.`;
   confirmFirst("Delete keyspace " + name, text, () => ask("/v1/keyspaces/" + encodeURIComponent(name), "DELETE"), name);
 }
 

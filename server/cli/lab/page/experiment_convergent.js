@@ -16,6 +16,7 @@ export const staleRead = {
   reading: "using/convergent.md#leaderless-quorums",
   title: "A stale read, and read repair",
   expect:
+    "A key has N copies. A write waits for W of them, and a read asks R. " +
     "With N = 3, W = 1 and R = 1, a write quorum and a read quorum need not share a replica, because R + W ≤ N. So a read " +
     "can miss a write that was acknowledged. A read of all replicas sees the difference, and repairs it.",
   async run(guide) {

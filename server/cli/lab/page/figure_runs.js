@@ -82,6 +82,7 @@ export function sortedRuns(trees, flushes) {
   show();
   const legend =
     "The chart is the disk over time, and each stripe in it a sorted run. The bars are the runs now, the newest on top. " +
+    "The figures are means over all flushes so far. " +
     "Reads: the runs that a lookup may search. Writes: how often each byte was written. Space: bytes on disk for each " +
     "live byte. Lower is better in all three. Sizes are a thousandth of the usual ones.";
   return holding("div", "", panels, holding("label", "slider", place, slider), make("p", "aside", legend));

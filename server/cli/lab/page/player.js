@@ -180,7 +180,7 @@ function showSteps(recording) {
   $("steps").replaceChildren(...shown.stops.map((number, i) => stepItem(recording.steps[number - 1], i)));
   $("folded").hidden = !isLong(recording);
   $("folded-text").textContent =
-    `Show all ${recording?.steps.length} steps, with those that every message and entry repeats`;
+    `Show all ${recording?.steps.length} steps, with the repeated ones`;
   $("steps-title").textContent = recording?.title ?? "";
   $("steps-empty").hidden = recording !== null;
   $("reply").hidden = !recording?.reply;
