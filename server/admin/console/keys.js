@@ -26,7 +26,9 @@ const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
 
 const ENCODED_STAR = /%2a/gi;
 const isPattern = (prefix) => prefix.includes("*");
-const wantedKeys = (prefix) => (isPattern(prefix) ? { pattern: prefix.replace(ENCODED_STAR, "%5C*") } : { prefix });
+const PLAIN_IN_PATTERN = /%2a|%5c/gi; // An encoded star and a backslash stand for themselves.
+const wantedKeys = (prefix) =>
+  isPattern(prefix) ? { pattern: prefix.replace(PLAIN_IN_PATTERN, "%5C$&") } : { prefix };
 
 function keyRow(found) {
   const key = encodedOf(found, "key"),

@@ -4,7 +4,8 @@ import { $, drawn, make } from "./page.js";
 import { count, plain, textOf } from "./text.js";
 
 const PLOT = { high: 240, top: 10, foot: 22, pixelsOfColumn: 2, dotsMax: 60 };
-const OFFER = { series: 20, requests: 5 }; // A page without a question lists so many series, if it finds them soon.
+// A page without a question lists so many series, if it finds them soon. In order, keys of all types fill a request.
+const OFFER = { series: 20, requests: 5, keysInOrder: 500 };
 // `key` is percent-encoded. Only the newest question counts. `offered`: the page has made its first list.
 const series = { asked: 0, key: null, plot: null, offered: false };
 const seriesPath = () => `/v1/keyspaces/${encodeURIComponent($("series-keyspace").value)}/series`;
@@ -151,14 +152,16 @@ async function listSome() {
       if (asked !== series.asked) return;
       found.push(...page.keys);
       request.cursor = page.next;
+      if (page.ordered) request.limit = OFFER.keysInOrder;
     }
   } catch (error) {
     if (asked === series.asked) $("n-series").textContent = reason(error);
     return;
   }
+  const isAll = found.splice(OFFER.series).length === 0 && request.cursor === null;
   found.sort((one, other) => textOf(one, "key").localeCompare(textOf(other, "key")));
   $("n-series").textContent =
-    count(found.length, "series", "series") + (request.cursor === null ? "" : " so far; a key or labels find others");
+    count(found.length, "series", "series") + (isAll ? "" : " so far; a key or labels find others");
   $("series-list").replaceChildren(...found.map(seriesItem));
   $("series-list").querySelector("button")?.click();
 }

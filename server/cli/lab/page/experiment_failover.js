@@ -10,7 +10,7 @@ import { awaitElection } from "./workbench.js";
 const VALUE = "half-sent";
 // What each protocol does about the entry.
 const WAYS = {
-  raft: "A node votes only for a log that is as long as its own. The winner then sends the entry on.",
+  raft: "A node votes only for a log that is as new as its own: by the last term, and then by length. The winner then sends the entry on.",
   multipaxos: "Any node can win. It collects what a majority has accepted, and proposes that again.",
   zab: "The winner finds the best history of a majority, and synchronizes its followers before it serves.",
 };
@@ -79,7 +79,7 @@ export const failover = {
   title: "One failure, three protocols",
   expect:
     "One node leads a range of Raft, one of Multi-Paxos and one of ZAB. It sends an entry of each to only one follower, " +
-    "and dies before it can answer. A majority has the entry, so it must survive: Raft elects the longest log, a Paxos " +
+    "and dies before it can answer. A majority has the entry, so it must survive: Raft elects the newest log, a Paxos " +
     "proposer collects what was accepted, and ZAB synchronizes the history before it serves.",
   async run(guide) {
     const { subjects, leader, ahead, behind } = await makeAlike(guide);

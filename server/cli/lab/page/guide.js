@@ -11,6 +11,7 @@ import {
   replyText,
   runningNodes,
   snapshot,
+  unlessRefused,
   until,
 } from "./cluster.js";
 import { compaction } from "./experiment_compaction.js";
@@ -115,7 +116,9 @@ class Guide {
 async function mendAll(guide) {
   guide.doing("Healing all links, and waking all nodes");
   if (known.lab.links.some(isDisturbed)) await guide.must(switchLinks("heal"));
+  const members = await callAny("GET", "/v1/nodes").catch(unlessRefused);
   for (const { id, state } of known.lab.nodes) {
+    if (state === "dead" && members?.every((member) => member.id !== id)) continue; // It has left for good.
     if (state !== "running") await guide.must(switchNode(state === "dead" ? "start" : "resume", id));
   }
   for (const node of runningNodes()) {
@@ -154,10 +157,17 @@ async function runInTime(experiment) {
     await mendAll(guide);
     await deleteEarlierKeyspaces();
     const run = () => experiment.run(guide).finally(() => mendAll(guide));
-    const finding = await (experiment.needsPlanner ? run() : withSettings({ "cluster.balance": false }, run));
+    const finding = await withSettings({ "cluster.balance": Boolean(experiment.needsPlanner) }, run);
     if (!finding.late || attempt === ATTEMPTS) return finding;
   }
 }
+
+// A second experiment would delete the keyspaces of the first, and take its settings for the usual ones.
+const runAlone = (experiment) =>
+  navigator.locks.request("experiment", { ifAvailable: true }, (lock) => {
+    if (!lock) throw new NodeError("another tab runs an experiment: wait for its end");
+    return runInTime(experiment);
+  });
 
 async function runExperiment(experiment) {
   for (const button of $("experiments").querySelectorAll("button"))
@@ -170,7 +180,7 @@ async function runExperiment(experiment) {
   $("scenes").replaceChildren();
   showCards(true, false);
   try {
-    const { held, text } = await runInTime(experiment);
+    const { held, text } = await runAlone(experiment);
     showFinding(held ? "held" : "differs", held ? "What happened" : "This time it went otherwise", text);
   } catch (error) {
     showFinding("broken", "The experiment broke off", sentence(reasonOf(error)) + ".");

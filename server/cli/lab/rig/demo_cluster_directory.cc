@@ -110,6 +110,9 @@ Result<void> DemoClusterDirectory::check_options() const {
     return wrong_demo(
         "--sites takes names like east,west: each a letter, and up to 31 further letters, digits, - and _");
   }
+  const auto sets_scale = [](const auto& setting) { return setting.first == "storage.compaction_scale"; };
+  if (options_.lab && std::ranges::any_of(options_.settings, sets_scale))
+    return wrong_demo("a lab sets storage.compaction_scale itself, for its experiments: leave it out, or --lab");
   const std::optional<unsigned> taken = taken_demo_port(port_, count_, options_.lab);
   if (!taken) return {};
   const char* advice = resumed_ ? "end it, or start another demo with --dir and --port" : "end it, or choose --port";
