@@ -7,8 +7,6 @@ namespace cairn::storage {
 namespace {
 constexpr uint64_t kCountedMax = uint64_t{1} << 60;  // Sums of a few such numbers fit an int64_t.
 constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
-// Tables from a time before the budget may be very large beside it. They must not make a half-empty disk full.
-constexpr uint64_t kMergeShare = 6;
 constexpr uint64_t kReserveSteps = 8;  // Between two powers of two.
 
 int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
@@ -18,7 +16,6 @@ uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>
 void DiskAccount::update(const Facts& facts) {
   facts_ = facts;
   facts_.free = std::min(facts.free, kCountedMax);
-  facts_.debts.merge = std::min(facts.debts.merge, size() / kMergeShare);
   room_ = available() - counted(owed()) - counted(facts_.claimed);
   full_ = room_ < (full_ ? counted(std::min(size() / kResumeShare, kResumeRoomMax)) : 0);
 }

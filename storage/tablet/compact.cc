@@ -59,6 +59,18 @@ class CompactionCursor final : public RowCursor {
   std::unique_ptr<MergeCursor> merge_;
 };
 
+// A table stays until its last row has left it, so an incremental compaction may write one of each run a second time.
+uint64_t held_by_chain(const Version& version, const CompactionPlan& plan) {
+  uint64_t bytes = 0;
+  for (const Run& run : version.runs) {
+    uint64_t largest = 0;
+    for (const SstableInfo& info : run.infos)
+      largest = std::max(largest, contains(plan.inputs, info.id) ? own_bytes(info) : 0);
+    bytes += largest;
+  }
+  return bytes;
+}
+
 // How the inputs of a compaction change. `rest`: the first key that stays in them.
 TabletEdit edit_of(uint64_t life, const Version& version, const CompactionPlan& plan,
                    const std::optional<std::string>& rest) {
@@ -139,6 +151,12 @@ TreeShape TabletImpl::shape() {
   return *shape_;
 }
 
+// A chain that cannot reach its end would leave the disk without room for any other.
+bool TabletImpl::chain_fits(const CompactionPlan& plan) const {
+  const uint64_t held = std::min(held_by_chain(*version_, plan), stats().amplification.live_bytes);
+  return try_claim(store_.env().claim, held, DiskUse::kFreeing).has_value();
+}
+
 void TabletImpl::start_compaction(CompactionPlan plan) {
   compacting_ = true;
   compaction_began_ = store_.env().clock->now();
@@ -148,7 +166,8 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   // It would only fill the disk, and fail then.
   const uint64_t bytes_out =
       plan.swept_to_bytes.value_or(plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in);
-  auto claim = store_.space()->claim_for(plan, bytes_out);
+  const bool can_end = !plan.incremental || !plan.from.empty() || chain_fits(plan);
+  auto claim = can_end ? store_.space()->claim_for(plan, bytes_out) : std::nullopt;
   if (!claim && store_.env().claim && plan.strategy != kFullCompaction) return compaction_failed(plan, std::nullopt);
   if (!claim) {
     return compaction_failed(plan, Error{ErrorCode::kNoSpace, "a compaction needs " + std::to_string(bytes_out) +

@@ -7,6 +7,22 @@
 #include "storage/tablet/tablet_impl.h"
 
 namespace cairn::storage {
+namespace {
+// Returns their ids in order, or none if the plan has only two runs or one.
+std::vector<uint64_t> tables_of_newer_half(const Version& version, const CompactionPlan& plan) {
+  std::vector<const Run*> runs;
+  for (const Run& run : version.runs) {
+    if (!run.infos.empty() && std::ranges::count(plan.inputs, run.infos.front().id) != 0) runs.push_back(&run);
+  }
+  runs.resize(runs.size() > 2 ? (runs.size() + 1) / 2 : 0);
+  std::vector<uint64_t> ids;
+  for (const Run* run : runs) {
+    for (const SstableInfo& info : run->infos) ids.push_back(info.id);
+  }
+  std::ranges::sort(ids);
+  return ids;
+}
+}  // namespace
 
 void TabletImpl::compact(std::move_only_function<void(Result<void>)> done) {
   if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
@@ -28,8 +44,19 @@ bool TabletImpl::start_full() {
       for (const SstableInfo& info : infos) full.ids->push_back(info.id);
       std::ranges::sort(*full.ids);
     }
-    auto plan = pick_full({infos, {}, applied_.time_ms}, *full.ids, choice_.kind(), store_.options().compaction,
-                          choice_.windows());
+    const auto pick = [&](std::span<const uint64_t> ids) {
+      return pick_full({infos, {}, applied_.time_ms}, ids, choice_.kind(), store_.options().compaction,
+                       choice_.windows());
+    };
+    auto plan = pick(*full.ids);
+    // A merge of few runs needs less room. It comes first, and the request then begins anew with its output.
+    while (plan && plan->kind == CompactionPlan::Kind::kMerge && !chain_fits(*plan)) {
+      const std::vector<uint64_t> fewer = tables_of_newer_half(*version_, *plan);
+      auto smaller = fewer.empty() ? std::nullopt : pick(fewer);
+      if (!smaller) break;
+      plan = std::move(smaller);
+      if (chain_fits(*plan)) full.ids.reset();
+    }
     if (plan) {
       start_compaction(std::move(*plan));
       return true;

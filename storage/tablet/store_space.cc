@@ -16,17 +16,23 @@ constexpr uint64_t kGainShareIfLow = 8, kGainShareIfFull = 64, kGainShareIfOverd
 constexpr uint64_t kManifestBytesOfTable = 256;
 
 // A table stays on the disk until its last row has left it. So one of each run lies beside the one that is written.
-uint64_t bytes_to_merge(const Version& version, uint64_t table_bytes_max) {
-  uint64_t inputs = 0, all = 0;
-  for (const Run& run : version.runs) {
+// Windows of time are not merged with each other, so only the largest of them counts.
+uint64_t bytes_to_merge(const TabletImpl& tablet, const CompactionOptions& options) {
+  const StrategyKind kind = std::get<0>(tablet.profile());
+  uint64_t inputs = 0, window = 0, all = 0;
+  for (const Run& run : tablet.version()->runs) {
     uint64_t largest = 0;
     for (const SstableInfo& info : run.infos) {
       largest = std::max(largest, info.bytes);
       all += info.bytes;
     }
-    inputs += largest;
+    if (kind == StrategyKind::kTwcs || is_block_run(run.number)) {
+      window = std::max(window, largest);
+    } else {
+      inputs += largest;
+    }
   }
-  return std::min(all, inputs + std::min(all, table_bytes_max));
+  return std::min(all, std::max(inputs, window) + options.table_bytes_max(kind));
 }
 
 uint64_t mean_row_bytes(const Version& version) {
@@ -56,8 +62,7 @@ StoreSpace::Needs StoreSpace::needs() const {
   if (needs_) return *needs_;
   Needs needs;
   for (const auto& [range, tablet] : tablets_) {
-    const uint64_t table_bytes_max = store_.options().compaction.table_bytes_max(std::get<0>(tablet->profile()));
-    needs.merge_bytes = std::max(needs.merge_bytes, bytes_to_merge(*tablet->version(), table_bytes_max));
+    needs.merge_bytes = std::max(needs.merge_bytes, bytes_to_merge(*tablet, store_.options().compaction));
     needs.manifest_bytes += kManifestBytesOfTable;
     for (const Run& run : tablet->version()->runs) needs.manifest_bytes += run.infos.size() * kManifestBytesOfTable;
   }
@@ -107,7 +112,13 @@ void StoreSpace::reclaim_best(uint64_t share) {
     if (tablet->version()->runs.empty() || tablet->unfreezable() || !tablet->writable()) continue;
     const auto illusion = illusions_.find(range);
     const uint64_t seen = reclaimable_bytes(*tablet);
-    const uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
+    uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
+    // One run of small tables owes less than many runs, and that is room too.
+    if (disk_is_full() && tablet->version()->runs.size() > 2) {
+      const CompactionOptions& options = store_.options().compaction;
+      const uint64_t owed = bytes_to_merge(*tablet, options);
+      gain += owed - std::min(owed, 4 * options.table_bytes_max(std::get<0>(tablet->profile())));
+    }
     const std::pair rank(range != failed_, gain);
     const uint64_t least = disk_is_full() ? 0 : store_.options().memtable_bytes / kGainShareIfLow;
     if (gain <= std::max(least, tablet->table_bytes() / share) || (best != nullptr && rank <= best_rank)) continue;

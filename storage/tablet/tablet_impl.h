@@ -173,6 +173,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void compaction_committed(Result<bool> result, CompactionPlan plan, const TabletEdit& edit, Tables output);
   bool install_compaction(const CompactionPlan& plan, const TabletEdit& edit, Tables output);
   bool start_full();
+  bool chain_fits(const CompactionPlan& plan) const;
   void end_full(const Result<void>& result);
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }

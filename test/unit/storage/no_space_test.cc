@@ -63,6 +63,33 @@ TEST_CASE("no flushed row is lost when any one write finds no space, and the pow
   }
 }
 
+TEST_CASE("runs that are too many to be merged in the room that is left are merged in groups") {
+  constexpr uint64_t kRuns = 16, kRows = 20, kRoom = 100U << 10;
+  TabletFixture f;
+  f.options.compression = Compression::kNone;
+  f.options.compaction.ics.min_threshold = 2 * kRuns;
+  f.claim = [](uint64_t bytes, DiskUse use) {
+    const bool granted = use == DiskUse::kOwed || (use == DiskUse::kFreeing && bytes <= kRoom);
+    return granted ? std::optional(TempBytes()) : std::nullopt;
+  };
+  REQUIRE(f.open());
+  Tablet* tablet = f.tablet();
+  for (uint64_t index = 1; index <= kRuns * kRows; ++index) {
+    put(tablet, index, numbered_key(index), std::string(500, 'v'));
+    if (index % kRows != 0) continue;
+    tablet->flush();
+    f.machine.settle();
+  }
+  REQUIRE(tablet->stats().runs == kRuns);
+  std::optional<Result<void>> result;
+  tablet->compact([&](Result<void> ended) { result = std::move(ended); });
+  do f.machine.settle();
+  while (!result && f.machine.loop.fire_timer());
+  CHECK((result && result->has_value()));
+  CHECK(tablet->stats().runs == 1);
+  CHECK(f.everything(tablet).size() == kRuns * kRows);
+}
+
 TEST_CASE("a manifest that could not be written anew goes on with the numbers of its own records") {
   TabletFixture f;
   REQUIRE(f.open());

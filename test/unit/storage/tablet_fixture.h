@@ -54,6 +54,7 @@ struct TabletFixture {
   LogIndex log_durable;
   uint64_t flush_events = 0;
   std::function<bool()> make_room;  // asked when a flush finds no space
+  ClaimDisk claim;
 
   Result<void> open() {
     store.reset();
@@ -72,7 +73,8 @@ struct TabletFixture {
                            .on_no_space = [this] { return make_room && make_room(); },
                            .on_flushed = [this](RangeId) { ++flush_events; },
                            .on_corruption = [this](RangeId r, const Error& e) { corruptions.emplace_back(r, e); },
-                           .on_fatal = [this](const Error& e) { fatal = e; }},
+                           .on_fatal = [this](const Error& e) { fatal = e; },
+                           .claim = claim},
                           "/data/shard-1", "/data/sst", "/data/snap", options);
     if (!opened) return opened.error();
     store = std::move(*opened);
