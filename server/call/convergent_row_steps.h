@@ -25,5 +25,6 @@ class ConvergentRowSteps {
 // never sent to another node.
 extern const CommandSpec kReadingStepCommand;
 extern const CommandSpec kWritingStepCommand;
+extern const CommandSpec kFreeingStepCommand;  // A full disk does not refuse this write.
 
 }  // namespace cairn::server

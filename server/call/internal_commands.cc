@@ -70,6 +70,7 @@ const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, n
 const CommandSpec kOutcomeCommand = internal_command("\x01OUTCOME", 2, kReadOnly, nullptr);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
+const CommandSpec kFreeingStepCommand = step_command("\001FREE", kWrite);
 
 const CommandSpec* find_any_command(std::string_view name) {
   // These may come from another node, and so may the commands that a transaction holds.
@@ -178,7 +179,7 @@ std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
 
 const char* call_noun(const CommandSpec& spec) {
   if (&spec == &kReadIndexCommand) return "the request for a read index";
-  if (&spec == &kReadingStepCommand || &spec == &kWritingStepCommand) return "its copy of the key";
+  if (spec.evaluate == &run_step) return "its copy of the key";
   if (&spec == &indexing::kTermOwnersCommand) return "the lookup of a term in the global index";
   if (&spec == &indexing::kQueryKeysCommand) return "the query on named keys";
   if (&spec == &indexing::kQueryPageCommand) return "the query on a whole range";

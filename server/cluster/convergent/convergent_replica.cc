@@ -36,9 +36,19 @@ std::string hint_prefix(RangeId range) {
   return prefix;
 }
 
+const CommandSpec& command_of(StepUse use) {
+  switch (use) {
+    case StepUse::kReads: return kReadingStepCommand;
+    case StepUse::kAdds: return kWritingStepCommand;
+    case StepUse::kFrees: break;
+  }
+  return kFreeingStepCommand;
+}
+
 struct MergeUnderWay : ConvergentReplica::Merge {
   ConvergentReplica::Merged result = {};
   bool large = false;
+  StepUse use = StepUse::kAdds;
 
   std::optional<std::string> take(MergedRow merged) {
     result = {!merged.malformed, merged.changed, merged.newest};
@@ -59,7 +69,8 @@ LargeChange as_large_change(const std::shared_ptr<MergeUnderWay>& merge, std::st
           },
           .edit = [merge, merged](
                       std::string_view) { return merge->admits() ? merge->take(std::move(*merged)) : std::nullopt; },
-          .done = [merge](std::string_view error) { merge->end(error); }};
+          .done = [merge](std::string_view error) { merge->end(error); },
+          .use = merge->use};
 }
 }  // namespace
 
@@ -160,16 +171,16 @@ void ConvergentReplica::tick() {
     }
     return true;
   };
-  run({}, false, {load, [this](std::string_view) { loading_ = false; }});
+  run({}, StepUse::kReads, {load, [this](std::string_view) { loading_ = false; }});
 }
 
 // ---- steps ----
 
-void ConvergentReplica::run(std::string_view key, bool writes, RowStep step, uint64_t writer) {
+void ConvergentReplica::run(std::string_view key, StepUse use, RowStep step, uint64_t writer) {
   if (!open()) return step.done(kNotOpen);
   const TraceId trace = step.trace;
   const uint64_t id = steps_.add(std::move(step));
-  const CommandSpec& spec = writes ? kWritingStepCommand : kReadingStepCommand;
+  const CommandSpec& spec = command_of(use);
   const auto number = std::bit_cast<std::array<char, sizeof id>>(id);
   const std::array argv{spec.name, key, std::string_view(number.data(), number.size())};
   std::string text;
@@ -211,7 +222,7 @@ void ConvergentReplica::write_control(RowView& rows) const {
 }
 
 void ConvergentReplica::set_filled(StepDone done) {
-  run({}, true,
+  run({}, StepUse::kFrees,
       {[this](RowView& rows) {
          if (!load_control(rows)) return false;
          control_ = {true, purged_epoch()};
@@ -222,7 +233,7 @@ void ConvergentReplica::set_filled(StepDone done) {
 }
 
 void ConvergentReplica::note_purge(uint64_t epoch, StepDone done) {
-  run({}, true,
+  run({}, StepUse::kFrees,
       {[this, epoch](RowView& rows) {
          if (!load_control(rows)) return false;
          control_ = {control_ && control_->filled, std::max(epoch, purged_epoch())};
@@ -246,7 +257,7 @@ void ConvergentReplica::lose_hints(NodeId node) {
 void ConvergentReplica::save_debts() {
   saving_debts_ = true;
   debts_unsaved_ = false;
-  run({}, true,
+  run({}, StepUse::kFrees,
       {[this](RowView& rows) {
          if (!load_control(rows)) return false;
          write_control(rows);
@@ -260,9 +271,9 @@ void ConvergentReplica::save_debts() {
 
 std::string ConvergentReplica::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
 
-void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer,
-                                 TraceId trace) {
-  run(key, true,
+void ConvergentReplica::edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done,
+                                 uint64_t writer, TraceId trace) {
+  run(key, use,
       {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
          if (!load_control(rows) || row.state == RowState::kNeedsRows) return false;
@@ -283,6 +294,8 @@ void ConvergentReplica::change_large(LargeChange change) {
 
 void ConvergentReplica::merge(Merge merge) {
   const auto one = std::make_shared<MergeUnderWay>(std::move(merge));
+  const uint64_t dead_ms = one->hinted ? 0 : dead_since_ms(one->other);
+  if (dead_ms != 0 && dead_ms <= loop_.wall_ms()) one->use = StepUse::kFrees;
   const auto place = [this, one] { return one->hinted ? hint_prefix(*one->hinted) + one->key : row_key(one->key); };
   const auto edit = [one](std::string_view own) -> std::optional<std::string> {
     if (!one->admits()) return std::nullopt;
@@ -293,12 +306,12 @@ void ConvergentReplica::merge(Merge merge) {
     if (!one->large || !error.empty() || large_.bytes() > kLargeMergesBytesMax) return one->end(error);
     large_.add(as_large_change(one, place()));
   };
-  edit_row(one->key, place(), edit, done, one->writer, one->trace);
+  edit_row(one->key, place(), one->use, edit, done, one->writer, one->trace);
 }
 
 void ConvergentReplica::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done,
                              TraceId trace) {
-  run(key, false,
+  run(key, StepUse::kReads,
       {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
          if (row.state == RowState::kNeedsRows) return false;
@@ -308,8 +321,11 @@ void ConvergentReplica::look(std::string_view key, std::move_only_function<void(
        std::move(done), trace});
 }
 
-void ConvergentReplica::change_hint(RangeId range, std::string_view key, Edit edit, StepDone done) {
-  edit_row(key, hint_prefix(range).append(key), std::move(edit), std::move(done));
+void ConvergentReplica::remove_hint(RangeId range, std::string_view key, std::string row, StepDone done) {
+  const auto edit = [row = std::move(row)](std::string_view now) {
+    return now == row ? std::optional(std::string()) : std::nullopt;
+  };
+  edit_row(key, hint_prefix(range).append(key), StepUse::kFrees, edit, std::move(done));
 }
 
 // ---- pages ----
@@ -339,9 +355,9 @@ void ConvergentReplica::read_page(storage::RowPage page, PageDone done) {
     if (!end.complete) found->second = std::move(end.reached);
     return true;
   };
-  run({}, false, {read, [found, done = std::move(done)](std::string_view error) mutable {
-                    done(error.empty(), std::move(found->first), std::move(found->second));
-                  }});
+  run({}, StepUse::kReads, {read, [found, done = std::move(done)](std::string_view error) mutable {
+                              done(error.empty(), std::move(found->first), std::move(found->second));
+                            }});
 }
 
 void ConvergentReplica::page(size_t first, size_t end, std::string after, PageDone done) {

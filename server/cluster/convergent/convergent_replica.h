@@ -57,8 +57,8 @@ class ConvergentReplica : ShardPart {
 
   using Edit = RowEdit;
   // `writer`: the session whose command this is, if any.
-  void change(std::string_view key, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
-    edit_row(key, row_key(key), std::move(edit), std::move(done), writer, trace);
+  void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
+    edit_row(key, row_key(key), use, std::move(edit), std::move(done), writer, trace);
   }
   void change_large(LargeChange change);
   // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
@@ -110,7 +110,7 @@ class ConvergentReplica : ShardPart {
 
   // For each other range, the bytes of the rows that this replica keeps for its unreachable replicas (hinted handoff).
   const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
-  void change_hint(RangeId range, std::string_view key, Edit edit, StepDone done);
+  void remove_hint(RangeId range, std::string_view key, std::string row, StepDone done);  // Only if it is still `row`.
   void page_hints(RangeId range, PageDone done);
 
  private:
@@ -136,11 +136,11 @@ class ConvergentReplica : ShardPart {
   std::string leaf_bound(size_t leaf) const;
   Survey empty_survey() const;
   void start_survey();
-  void run(std::string_view key, bool writes, RowStep step, uint64_t writer = 0);
+  void run(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
   void save_debts();
   bool load_control(RowView& rows);
   void write_control(RowView& rows) const;
-  void edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer = 0,
+  void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,
                 TraceId trace = 0);
   void read_page(storage::RowPage page, PageDone done);
 
@@ -159,7 +159,8 @@ class ConvergentReplica : ShardPart {
   bool surveyed_ = false;
   Instant restart_at_ = kNever;  // When the replica starts over, because the scan of its rows has failed.
   LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
-                        edit_row(change.key, change.row_key, std::move(edit), std::move(done), change.writer);
+                        edit_row(change.key, change.row_key, change.use, std::move(edit), std::move(done),
+                                 change.writer);
                       }};
   Lifetime life_;
 };

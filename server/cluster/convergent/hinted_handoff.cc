@@ -182,12 +182,7 @@ void HintedHandoff::hand_on_row(RangeId holder, RangeId range, const std::pair<s
     if (!ok || copy == nullptr) return all->end(false);
     count_delivered(range);
     ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
-    copy->change_hint(
-        range, hint.first,
-        [sent = hint.second](std::string_view row) {
-          return row == sent ? std::optional(std::string()) : std::nullopt;
-        },
-        [all](std::string_view error) { all->end(error.empty()); });
+    copy->remove_hint(range, hint.first, hint.second, [all](std::string_view error) { all->end(error.empty()); });
   });
   const Note request{Note::Kind::kMerge, range, source.epoch, source.mark.sequence, 0, hint.first, hint.second};
   for (const NodeId node : receivers(*target)) {

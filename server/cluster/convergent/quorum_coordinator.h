@@ -75,6 +75,7 @@ class QuorumCoordinator : ShardPart {
 
     Consistency level() const { return command.target().consistency; }
     TraceId trace() const { return command.target().trace; }
+    StepUse use() const { return command.spec()->effect == MergeEffect::kDelete ? StepUse::kFrees : StepUse::kAdds; }
     void begin(Phase next_phase);
   };
   using CallPointer = std::shared_ptr<Call>;

@@ -105,9 +105,8 @@ void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange&
     if (call->round != round || !may_edit(*call, now) || now.copy->actor() != job->context.actor) return std::nullopt;
     return take_run(call, own, std::move(job->result));
   };
-  range.copy->change_large({call->key, {}, call->writer, 0, prepare, edit, [this, call, round](std::string_view error) {
-                              on_stored(call, round, error);
-                            }});
+  const auto stored = [this, call, round](std::string_view error) { on_stored(call, round, error); };
+  range.copy->change_large({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});
 }
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@ void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range
   call->outstanding = 1;
   if (call->admitted) return evaluate_large(call, range);
   range.copy->change(
-      call->key,
+      call->key, call->use(),
       [this, call, round = call->round](std::string_view own) {
         return call->round == round ? edit(call, own) : std::nullopt;
       },

@@ -176,7 +176,7 @@ void TombstonePurge::remove(ConvergentRange& range, KeyRows rows, Served done) {
     for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
       all->begin();
       range.copy->change(
-          rows[i].first,
+          rows[i].first, StepUse::kFrees,
           [this, buried = std::move(rows[i].second)](std::string_view row) -> std::optional<std::string> {
             if (row != buried) return std::nullopt;
             metrics_.rows_purged.add_owned();

@@ -20,6 +20,13 @@ using StepDone = std::move_only_function<void(std::string_view error)>;
 // to leave it as it is.
 using RowEdit = std::move_only_function<std::optional<std::string>(std::string_view row)>;
 
+// What a step does to the rows. A full disk refuses only a step that adds data.
+enum class StepUse : uint8_t {
+  kReads,
+  kAdds,
+  kFrees,  // It deletes a key, removes a row, or writes the one row of the replica's own state.
+};
+
 struct LargeChange {
   std::string key, row_key;
   uint64_t writer = 0;
@@ -29,6 +36,7 @@ struct LargeChange {
   std::move_only_function<Task(const std::string& row)> prepare;
   RowEdit edit;  // Runs after the background work, if the row is still the same.
   StepDone done;
+  StepUse use = StepUse::kAdds;
 };
 
 // Thread safety: on the range loop.

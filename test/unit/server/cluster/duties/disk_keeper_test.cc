@@ -3,6 +3,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
 #include "test/support/node_harness.h"
 
@@ -54,13 +55,30 @@ class SmallDisks {
     return got;
   }
 
+  // The client of the first node goes on in a new keyspace of this protocol.
+  void select_keyspace(consensus::Protocol protocol) {
+    server::KeyspaceRecord record;
+    record.name = "other";
+    record.number = 1;
+    record.ranges = 4;
+    record.replication = {.protocol = protocol};
+    node(0).admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
+                            [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
+    h_.run_for(5 * kSecond);
+    REQUIRE(ask({"SELECT", "1"}) == "+OK\r\n");
+  }
+
   // Writes until the cluster has refused for some seconds. Returns the number of keys.
   size_t fill() {
+    // Without a leader, the first replica may still have room for a write that the others refuse.
+    const auto is_refusal = [](const std::string& reply) {
+      return reply.starts_with("-MISCONF") || reply.contains("too few replicas of the key");
+    };
     for (size_t keys = 0;; ++keys) {
       const auto write = [&] { return ask({"SET", key(keys), value()}); };
       std::string reply = write();
-      for (int tries = 0; tries < 10 && reply.starts_with("-MISCONF"); ++tries, reply = write()) h_.run_for(kSecond);
-      if (reply.starts_with("-MISCONF")) return keys;
+      for (int tries = 0; tries < 10 && is_refusal(reply); ++tries, reply = write()) h_.run_for(kSecond);
+      if (is_refusal(reply)) return keys;
       REQUIRE(reply == "+OK\r\n");
       if (keys % 20 == 0) h_.run_for(50 * kMillisecond);
     }
@@ -122,6 +140,16 @@ TEST_CASE("full disks serve reads and deletions, and take writes again when half
     CHECK(c.harness().run_until([&] { return c.is_well(); }, 90 * kSecond));
     for (size_t key = 1; key < keys; key += 2) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == ":2000\r\n");
   }
+}
+
+TEST_CASE("a keyspace without a leader leaves full disks by deletions too") {
+  const uint32_t nodes = GENERATE(1U, 3U);
+  SmallDisks c(nodes);
+  c.select_keyspace(consensus::Protocol::kQuorum);
+  const size_t keys = c.fill();
+  for (size_t key = 0; key < keys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  REQUIRE(c.takes_writes_within(30 * kSecond));
+  for (size_t key = 1; key < keys; key += 2) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == ":2000\r\n");
 }
 
 TEST_CASE("a node starts again and again without a free byte") {
