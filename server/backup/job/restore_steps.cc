@@ -285,7 +285,10 @@ class Restoration {
       largest = std::max(largest, bytes);
       if (is_mine(part)) backup_task_.bytes += bytes;
     }
-    CAIRN_TRY(const uint64_t room, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
+    CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
+    const auto ask_room = [](const NodeParts& node, auto done) { done(node.admin.disk_facts().room_bytes); };
+    CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
+    const uint64_t room = std::min(free, room_for_rows + largest);  // The files do not count for the disk's budget.
     if (needed + largest <= room) return end_of_share(backup_task_);
     return Error{ErrorCode::kNoSpace,
                  fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
