@@ -1,6 +1,7 @@
 #include "base/memory_budget.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "base/assert.h"
 
@@ -163,10 +164,26 @@ void MemoryBudget::admit_turns() {
 
 void MemoryBudget::fail_stalled_turns(Instant now) {
   if (std::exchange(turns_moved_, false) || turns_.empty()) turns_moved_at_ = now;
-  if (now < turns_moved_at_ + kTurnWaitMax) return;
-  turns_moved_at_ = now;
-  waiting_turns_ = 0;
-  for (Waiting& failed : std::exchange(turns_, {})) failed.start({});
+  // What fits need not share the fate of a command in front that waits to be alone.
+  constexpr Duration kPassedAfter = kSecond;
+  if (now < turns_moved_at_ + kPassedAfter) return;
+  std::vector<std::pair<Start, MemoryReservation>> passing;
+  for (Waiting& next : std::exchange(turns_, {})) {
+    MemoryReservation turn;
+    if (fits_beside_others(turn, next.bytes)) {
+      resize_turn(turn, next.bytes);
+      passing.emplace_back(std::move(next.start), std::move(turn));
+    } else {
+      turns_.push_back(std::move(next));
+    }
+  }
+  waiting_turns_ = turns_.size();
+  if (now >= turns_moved_at_ + kTurnWaitMax) {
+    turns_moved_at_ = now;
+    waiting_turns_ = 0;
+    for (Waiting& failed : std::exchange(turns_, {})) failed.start({});
+  }
+  for (auto& [start, turn] : passing) start(std::move(turn));
 }
 
 bool MemoryBudget::try_reserve_reply(MemoryReservation& reservation, uint64_t bytes) {

@@ -407,7 +407,7 @@ void ClientServer::tick() {
 // client that does not read.
 void ClientServer::keep_memory_budget(Instant now) {
   MemoryBudget& budget = router_.memory_budget();
-  uint64_t bytes = 0, reserved = 0;
+  uint64_t bytes = 0, reserved = 0, stalled_bytes = 0;
   const bool awaited = budget.has_waiting_turns();
   const uint64_t small_bytes = awaited ? WorkMemory::kUncountedBytes / 2 : MemoryBudget::kSmallBytes;
   std::multimap<uint64_t, std::shared_ptr<Connection>, std::greater<>> stalled;
@@ -422,11 +422,17 @@ void ClientServer::keep_memory_budget(Instant now) {
     const bool moves = std::exchange(connection->queued_in_kernel, queued) != queued;
     connection->stalled_since = moves ? now : std::min(connection->stalled_since, now);
     const Instant active = std::max(connection->stalled_since, connection->session.last_input());
-    if (now >= active + kStalledMax) stalled.emplace(held, connection);
+    if (now < active + kStalledMax) continue;
+    stalled.emplace(held, connection);
+    stalled_bytes += held;
   }
   budget.set_measured(MemoryConsumer::kConnections, bytes - reserved);
   for (const auto& [held, connection] : stalled) {
-    if (awaited ? bytes <= budget.total() / 8 : !budget.exhausted() || bytes <= budget.total() / 4) break;
+    // The replies of clients that read leave by themselves, so they are no reason to disconnect another one.
+    const bool blocks_turns = awaited && bytes > budget.total() / 8 && stalled_bytes > budget.total() / 16;
+    const bool exhausts = budget.exhausted() && bytes > budget.total() / 4 && held > MemoryBudget::kSmallBytes;
+    if (!blocks_turns && !exhausts) break;
+    stalled_bytes -= held;
     log_line(LogLevel::kWarn,
              fmt::format("client {} has not read {} bytes of replies, and is disconnected: memory.budget is used up",
                          connection->session.client().peer_address, held));

@@ -46,21 +46,30 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 
+// A free read is in no queue of its range, so CommandRunner::reassure_peers() does not see it.
+void reassure_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
+  host.loop().run_after(kSecond, [&host, target, waiting] {
+    if (waiting.expired()) return;
+    host.still_queued(target);
+    reassure_while(host, target, waiting);
+  });
+}
+
 // Evaluates a read in the background, and again whenever it has had to wait for memory. `done` gets the last run.
-void evaluate_in_turn(const Loop& loop, const std::shared_ptr<DetachedCommand>& command,
+void evaluate_in_turn(ReplicaHost& host, const ReplyTarget& target, const std::shared_ptr<DetachedCommand>& command,
                       const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
-  const auto evaluated = [&loop, command, done] {
+  const auto evaluated = [&host, target, command, done] {
     const WorkMemory& memory = command->counted_memory();
     if (!memory.must_wait()) return done(command);
-    memory.budget().await_turn(memory.wanted_bytes(),
-                               loop.unless_stopped([&loop, command, done](MemoryReservation turn) {
-                                 if (turn.bytes() != 0)
-                                   return evaluate_in_turn(loop, command->again(std::move(turn)), done);
-                                 command->reply() = error_reply(command->counted_memory().refuse());
-                                 done(command);
-                               }));
+    if (target.kind == ReplyTarget::Kind::kPeer) reassure_while(host, target, command);
+    const auto start = [&host, target, command, done](MemoryReservation turn) {
+      if (turn.bytes() != 0) return evaluate_in_turn(host, target, command->again(std::move(turn)), done);
+      command->reply() = error_reply(command->counted_memory().refuse());
+      done(command);
+    };
+    memory.budget().await_turn(memory.wanted_bytes(), host.loop().unless_stopped(start));
   };
-  loop.run_long_command([command] { command->step(); }, evaluated);
+  host.loop().run_long_command([command] { command->step(); }, evaluated);
 }
 }  // namespace
 
@@ -130,7 +139,7 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
     host.deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  evaluate_in_turn(replica_.host.loop(), std::exchange(waiting.detached, nullptr), done);
+  evaluate_in_turn(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
   runner_.finish(waiting);
 }
 

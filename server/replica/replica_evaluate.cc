@@ -271,7 +271,10 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   const bool script = (call.spec->flags & kRunsScripts) != 0;
   const KeyNames used = evaluator_.take_used_keys();
   if (!script) waiting->partners.insert(used.begin(), used.end());
-  if (!used.empty() && !claim_keys(*waiting, used)) return false;
+  if (!used.empty() && !claim_keys(*waiting, used)) {
+    waiting->state.turn = {};  // The holder of the key may wait for a turn.
+    return false;
+  }
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     replica_.trace_wait(call.target, "its long strings to enter the log");
     staged_rows_.add_chunks(*waiting);

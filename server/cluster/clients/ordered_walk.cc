@@ -102,6 +102,7 @@ bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
     Item& item = items_.emplace_back(std::string(key.text));
     if (left_.values && is_text(value)) item.value = value.text;
     item.long_value = left_.values && value.type == ':';
+    has_long_values_ = has_long_values_ || item.long_value;
     bytes_ += kOrderedItemBytes + key.bytes + value.bytes;
   }
   return true;
@@ -111,7 +112,8 @@ void OrderedWalk::ask_long_values() {
   if (bytes_ > kReplyMax)
     return fail(
         "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
-  if ((form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval) && !hold_reply(bytes_)) return;
+  const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
+  if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
   if (complete_ == items_.size()) return more();
   send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
@@ -153,9 +155,11 @@ void OrderedWalk::finish() {
     reply.bulk(std::to_string(cursor_));
   }
   reply.array(items_.size() * (left_.values ? 2 : 1));
-  for (const Item& item : items_) {
+  bytes.reserve(bytes.size() + bytes_);
+  for (Item& item : items_) {
     reply.bulk(item.key);
     if (left_.values) item.value ? reply.bulk(*item.value) : reply.null();
+    item.value.reset();
   }
   items_ = std::vector<Item>();
   done_(bytes);

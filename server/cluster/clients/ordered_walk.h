@@ -43,6 +43,7 @@ class OrderedWalk final : public RangeWalk {
   KeyInterval all_;      // What `left_` was at first.
   uint64_t passed_ = 0;  // The number of keys that CAIRN.RANGE has looked at and left out of its reply.
   bool ended_ = false;
+  bool has_long_values_ = false;
   bool from_first_ = true;  // RANDOMKEY has searched from the first key, so it need not wrap around.
   uint64_t cursor_ = 0;
   std::vector<Item> items_;

@@ -89,7 +89,9 @@ void SearchCommandRunner::close_unused_cursors() {
     const Index* index = node_.directory.indexes(owner.keyspace).record.find(owner.index);
     return index != nullptr && index->lasting_id() == owner.index_id;
   });
-  if (node_.memory->left() == 0 || node_.memory->has_waiting_turns()) cursors_.close_abandoned();
+  const MemoryBudget& budget = *node_.memory;
+  const bool worth_closing = budget.used(MemoryConsumer::kQueries) > budget.total() / 16;
+  if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_abandoned();
 }
 
 // A name is unknown only if group 0 says so.

@@ -44,6 +44,15 @@ bool RangeWalk::hold_reply(uint64_t bytes) {
   return false;
 }
 
+bool RangeWalk::hold_reply_without_turn(uint64_t bytes) {
+  memory_.turn() = {};
+  MemoryBudget& budget = memory_.budget();
+  if (budget.try_reserve(without_turn_, MemoryConsumer::kQueries, 2 * bytes)) return true;
+  rewind();
+  fail(budget.refuse(MemoryConsumer::kQueries));
+  return false;
+}
+
 void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
   CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
   call.target.trace = trace_;

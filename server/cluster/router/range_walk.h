@@ -36,6 +36,8 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   virtual void rewind() = 0;  // Drops all that KEYS or CAIRN.RANGE has gathered, and returns to its first key.
   // Takes the memory of a reply of this size. False: the walk has failed, or begins anew when it is its turn.
   bool hold_reply(uint64_t bytes);
+  // The same for a walk whose own commands may wait for a turn, so that it must not hold one. False: it has failed.
+  bool hold_reply_without_turn(uint64_t bytes);
   // Sends one command, whose reply goes to `next`. An error ends the walk instead, and after a change of the range
   // ask() is called again.
   void send(Argv argv, KeyPlace place, ReplyDone next);
@@ -62,6 +64,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   const Consistency consistency_;
   TraceId trace_;
   WorkMemory memory_;
+  MemoryReservation without_turn_;
   Instant scan_until_ = kNever, ask_until_ = kNever;
 };
 

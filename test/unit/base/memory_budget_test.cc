@@ -98,5 +98,18 @@ TEST_CASE("waiting turns fail only when none has begun for long") {
   CHECK(turns.back().bytes() == 0);
 }
 
+TEST_CASE("a turn that fits passes one that has stalled") {
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  MemoryReservation replies, large, small;
+  budget->reserve(replies, kConnections, 30 * kBudgetMiB);
+  budget->fail_stalled_turns(60 * kSecond);
+  budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { large = std::move(turn); });
+  budget->await_turn(5 * kBudgetMiB, [&](MemoryReservation turn) { small = std::move(turn); });
+  budget->admit_waiting();
+  CHECK(small.bytes() == 0);
+  budget->fail_stalled_turns(61 * kSecond);
+  CHECK((large.bytes() == 0 && small.bytes() == 5 * kBudgetMiB && budget->has_waiting_turns()));
+}
+
 }  // namespace
 }  // namespace cairn
