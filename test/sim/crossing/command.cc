@@ -73,7 +73,7 @@ bool alike(const Reply& a, const Reply& b, Likeness likeness) {
   }
   for (size_t i = 0; likeness == Likeness::kButForBlocks && i + 1 < a.items.size(); i += 2) {
     const std::string& name = a.items[i].text;
-    const bool of_blocks = name == "memoryUsage" || name == "chunkCount" || name == "Chunks";
+    const bool of_blocks = name == "memoryUsage" || name == "chunkCount" || name == "Chunks" || name == "sealedBlocks";
     if (!of_blocks && !alike(a.items[i + 1], b.items[i + 1], Likeness::kEqual)) return false;
   }
   if (likeness == Likeness::kButForBlocks && !a.items.empty()) return true;

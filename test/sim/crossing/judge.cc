@@ -73,6 +73,7 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
                          {'-', 0, failure.text.substr(at + kBeforeCause.size()) + "; the command was not applied"});
   const bool down = failure.text.starts_with("CLUSTERDOWN");
   if (failure.text == server::kClientClosed && (allowance_.withdrawal || saw_transfer())) return;
+  if (allowance_.session_ends && failure.text.contains("has served this session is gone")) return;
   if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
   // docs/operating/ranges.md lets a merge break a flush.
   if (trial_.is(kMeanwhile, "merge") && failure.text.contains("ranges have split or merged") &&

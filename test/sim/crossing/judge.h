@@ -24,6 +24,7 @@ struct Allowance {
   bool only_if_cut = false;             // that is so only for a client whose own connection broke
   bool needs_all = false;               // or for a write that did not get all its copies
   bool downtime = false;                // CLUSTERDOWN
+  bool session_ends = false;            // TRYAGAIN, because the replica of a session has gone
   bool withdrawal = false;              // a command is dropped, because its client has closed and it would have to wait
   bool stale_reads = false;             // reads show anything
   bool other_keys = false;              // commands on all keys show more keys than the plain cluster has, or fewer

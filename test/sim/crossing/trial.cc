@@ -87,6 +87,7 @@ Allowance Trial::allowance() const {
       .downtime = meanwhile_->has(Meanwhile::kOutage) ||
                   (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
+      .session_ends = choices_.is(kProtocol, "quorum") && level("SESSION") && other_origin,
       .withdrawal =
           form_.closes && (other_origin || (choices_.is(kMeanwhile, "slow but healthy") && stage_.any_slots())),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
