@@ -43,6 +43,10 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   const std::string without_load = newest.encode();
   newest.facts->load = LoadFacts{1, 2000, 3, 4, 5, 6, {0, 7}, {}};
   CHECK(newest.encode().starts_with(without_load));  // So an earlier build finds its fields where they were.
+  const std::string without_disk = newest.encode();
+  CHECK(HealthReport::decode(without_disk) == newest);
+  newest.facts->disk = DiskFacts{1000, 1 << 30, DiskFacts::Part::kLog, 5000};
+  CHECK(newest.encode().starts_with(without_disk));
   CHECK(HealthReport::decode(newest.encode() + "more") == newest);
   newest.facts->users = {};
   CHECK(HealthReport::decode(newest.encode()) == newest);
