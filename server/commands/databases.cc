@@ -27,7 +27,7 @@ namespace {
 // The writes that may run in a keyspace that follows an import or a restore. All others are refused there.
 bool passes_fence(const CommandSpec& spec, Argv argv, uint32_t level) {
   constexpr auto kPassing = std::to_array<std::string_view>({
-      "\001STEP",                                      // The coordinator of the convergent write has judged it.
+      "\001STEP", "\001FREE",                          // The coordinator of the convergent write has judged it.
       "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
       "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
       "\001PROBE",                                     // It changes no key.

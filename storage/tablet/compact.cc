@@ -151,10 +151,9 @@ TreeShape TabletImpl::shape() {
   return *shape_;
 }
 
-// A chain that cannot reach its end would leave the disk without room for any other.
-bool TabletImpl::chain_fits(const CompactionPlan& plan) const {
-  const uint64_t held = std::min(held_by_chain(*version_, plan), stats().amplification.live_bytes);
-  return try_claim(store_.env().claim, held, DiskUse::kFreeing).has_value();
+bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim) {
+  const uint64_t held = std::min(held_by_chain(*tablet.version(), plan), tablet.stats().amplification.live_bytes);
+  return try_claim(claim, held, DiskUse::kFreeing).has_value();
 }
 
 void TabletImpl::start_compaction(CompactionPlan plan) {
@@ -166,7 +165,7 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   // It would only fill the disk, and fail then.
   const uint64_t bytes_out =
       plan.swept_to_bytes.value_or(plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in);
-  const bool can_end = !plan.incremental || !plan.from.empty() || chain_fits(plan);
+  const bool can_end = !plan.incremental || !plan.from.empty() || chain_fits(*this, plan, store_.env().claim);
   auto claim = can_end ? store_.space()->claim_for(plan, bytes_out) : std::nullopt;
   if (!claim && store_.env().claim && plan.strategy != kFullCompaction) return compaction_failed(plan, std::nullopt);
   if (!claim) {

@@ -50,12 +50,12 @@ bool TabletImpl::start_full() {
     };
     auto plan = pick(*full.ids);
     // A merge of few runs needs less room. It comes first, and the request then begins anew with its output.
-    while (plan && plan->kind == CompactionPlan::Kind::kMerge && !chain_fits(*plan)) {
+    while (plan && plan->kind == CompactionPlan::Kind::kMerge && !chain_fits(*this, *plan, store_.env().claim)) {
       const std::vector<uint64_t> fewer = tables_of_newer_half(*version_, *plan);
       auto smaller = fewer.empty() ? std::nullopt : pick(fewer);
       if (!smaller) break;
       plan = std::move(smaller);
-      if (chain_fits(*plan)) full.ids.reset();
+      if (chain_fits(*this, *plan, store_.env().claim)) full.ids.reset();
     }
     if (plan) {
       start_compaction(std::move(*plan));

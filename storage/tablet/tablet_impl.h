@@ -173,7 +173,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void compaction_committed(Result<bool> result, CompactionPlan plan, const TabletEdit& edit, Tables output);
   bool install_compaction(const CompactionPlan& plan, const TabletEdit& edit, Tables output);
   bool start_full();
-  bool chain_fits(const CompactionPlan& plan) const;
   void end_full(const Result<void>& result);
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
@@ -239,5 +238,9 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::optional<Error> corruption_;
   uint64_t corrupt_since_ms_ = 0;  // wall clock
 };
+
+// Whether the disk has room for an incremental compaction up to its end. One that stops half way would leave the disk
+// without room for any other.
+bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim);
 
 }  // namespace cairn::storage
