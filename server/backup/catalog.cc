@@ -16,10 +16,6 @@ void fields(Io& io, Summary& s) {
   io(s.id, s.manifest_bytes, s.wall_ms, s.bytes, s.ranges, s.keyspaces, s.convergent, s.keys, s.lacking);
 }
 
-namespace {
-constexpr uint8_t kCatalogFormat = 1;
-constexpr std::string_view kCatalogName = "catalog", kManifestFolder = "backups/";
-
 struct StoredCatalog {
   std::vector<Summary> backups;
 };
@@ -28,6 +24,10 @@ void fields(Io& io, StoredCatalog& catalog) {
   io(catalog.backups);
   for (Summary& backup : catalog.backups) io.added_later(backup.notes);
 }
+
+namespace {
+constexpr uint8_t kCatalogFormat = 1;
+constexpr std::string_view kCatalogName = "catalog", kManifestFolder = "backups/";
 
 Summary summary_of(const Manifest& manifest) {
   Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
