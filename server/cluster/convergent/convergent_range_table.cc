@@ -215,8 +215,8 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   Quorum::Nodes well = 0;
   for (const NodeId node : range.replicas.all) {
     // If all disks are slow, no node is well, and the other ranks decide as usual.
-    const bool ails =
-        !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) || node_.is_slow(self, node);
+    const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
+                      node_.is_slow(self, node) || node_.network.keeps_restarting(node);
     well |= ails ? 0 : heard & bit_of(range.replicas, node);
   }
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
@@ -227,8 +227,11 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
+    Quorum::Nodes lost = 0;  // This node may reach replicas that the origin does not.
+    for (const NodeId other : range.replicas.all)
+      lost |= node_.network.of(node, other) == Ailment::kBroken ? bit_of(range.replicas, other) : 0;
     const auto has_quorum_among = [&](Quorum::Nodes nodes) {
-      return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes);
+      return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
     };
     const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), has_quorum_among(well),
                           (well & bit_of(range.replicas, node)) != 0, hinted, near);

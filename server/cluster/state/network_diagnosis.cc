@@ -8,8 +8,11 @@ namespace {
 constexpr Duration kSlowConfirmedAfter = 500 * kMillisecond;
 constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes have lost a dead one by then.
 constexpr Duration kSlowHolds = 3 * kSecond;
+constexpr Duration kSlowHoldsAlone = 10 * kSecond;        // A node that hears nobody has no news that it is well.
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
 constexpr Duration kProbationMin = 5 * kSecond, kProbationMax = 640 * kSecond;
+// A narrow link looks well as soon as it carries less, so only a new load can show whether it is.
+constexpr Duration kSlowProbationMin = 30 * kSecond;
 constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
 constexpr Duration kShortLife = 5 * kSecond;
 constexpr uint32_t kShortLivesOfCrashLoop = 2;
@@ -57,7 +60,10 @@ struct Found {
   std::map<NetworkDiagnosis::Link, Ailment> links;
 };
 
-Found examine(const LinkViews& views) {
+// Only a link with a load looks slow, so those of a narrow node do so one after the other. A link that is `known` as
+// slow therefore still counts against its ends, and a slow link of a `suspect` is blamed on that node.
+Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
+              const std::set<NodeId>& suspects) {
   if (all_reach_all(views)) return {views.size(), {}, {}};
   const std::set<NodeId> living = living_nodes(views);
   Found found{living.size(), {}, {}};
@@ -67,23 +73,33 @@ Found examine(const LinkViews& views) {
     for (const NodeId other : living) {
       if (other == node) continue;
       const Ailment ailment = ailment_of_link(views, node, other);
-      good += ailment == Ailment::kNone ? 1 : 0;
+      const auto before = known.find(NetworkDiagnosis::link(node, other));
+      good += ailment == Ailment::kNone && (before == known.end() || before->second != Ailment::kSlow) ? 1 : 0;
       worst = std::max(worst, ailment);
       if (ailment != Ailment::kNone && (views.contains(node) || views.contains(other)))
         found.links[NetworkDiagnosis::link(node, other)] = ailment;
     }
-    if (2 * good <= living.size()) found.nodes[node] = worst;
+    if (2 * good <= living.size() && worst != Ailment::kNone) found.nodes[node] = worst;
   }
   if (2 * found.nodes.size() >= living.size()) return {living.size(), {}, {}};
-  std::erase_if(found.links, [&](const auto& link) {
+  const auto has_ill_end = [&](const auto& link) {
     return found.nodes.contains(link.first.first) || found.nodes.contains(link.first.second);
-  });
+  };
+  for (const auto& link : found.links) {
+    const auto [a, b] = link.first;
+    const bool stays_minority = 2 * (found.nodes.size() + 1) < living.size();
+    if (link.second == Ailment::kSlow && !has_ill_end(link) && suspects.contains(a) != suspects.contains(b) &&
+        stays_minority)
+      found.nodes[suspects.contains(a) ? a : b] = Ailment::kSlow;
+  }
+  std::erase_if(found.links, has_ill_end);
   return found;
 }
 }  // namespace
 
 template <class Subject>
-void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
+void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found,
+                                                Duration slow_holds) {
   for (const auto& [subject, ailment] : found) {
     Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
     // A node that loses many packets seems cut off now and then, and stays slow meanwhile.
@@ -95,51 +111,64 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
       confirmed[subject] = ailment;
   }
   std::erase_if(seen, [&](const auto& entry) {
-    return now > entry.second.last + (of(entry.first) == Ailment::kSlow ? kSlowHolds : 0);
+    return now > entry.second.last + (of(entry.first) == Ailment::kSlow ? slow_holds : 0);
   });
   std::erase_if(confirmed, [&](const auto& entry) { return !seen.contains(entry.first); });
 }
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
-  Found found = examine(views);
-  nodes_.update(now, found.nodes);
+  Found found = examine(views, links_.confirmed, suspects());
+  nodes_.update(now, found.nodes, found.living == 1 ? kSlowHoldsAlone : kSlowHolds);
   // The links of an ill node go bad one after the other, and recover so too.
   const auto has_ill_end = [&](const auto& link) {
     return of(link.first.first) != Ailment::kNone || of(link.first.second) != Ailment::kNone;
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
-  links_.update(now, found.links);
+  links_.update(now, found.links, kSlowHolds);
   update_probations(now, unfit_to_lead(now, found.living), views);
   add_crash_loops(now, views);
 }
 
+std::set<NodeId> NetworkDiagnosis::suspects() const {
+  std::set<NodeId> nodes;
+  for (const auto& [node, probation] : probations_) {
+    if (probation.was_slow && on_probation(node)) nodes.insert(node);
+  }
+  return nodes;
+}
+
 // A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
 // node has no ill link.
-std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
-  std::set<NodeId> unfit;
+std::map<NodeId, Ailment> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
+  std::map<NodeId, Ailment> unfit;
   for (const auto& [link, ailment] : links_.confirmed) {
     const auto& seen = links_.seen.at(link);
-    if (seen.last == now && now >= seen.first + kLinkMovesLeadersAfter) unfit.insert({link.first, link.second});
+    if (seen.last != now || now < seen.first + kLinkMovesLeadersAfter) continue;
+    for (const NodeId end : {link.first, link.second}) unfit[end] = std::max(unfit[end], ailment);
   }
   if (unfit.size() + nodes_.confirmed.size() >= living) unfit.clear();
   for (const auto& [node, ailment] : nodes_.confirmed) {
-    if (ailment == Ailment::kSlow) unfit.insert(node);
+    if (ailment == Ailment::kSlow) unfit[node] = ailment;
   }
   return unfit;
 }
 
 // A restart ends a probation, since it may have mended the cause.
-void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& unfit,
+void NetworkDiagnosis::update_probations(Instant now, const std::map<NodeId, Ailment>& unfit,
                                          const std::map<NodeId, LinkView>& views) {
-  for (const NodeId node : unfit) probations_.try_emplace(node);
+  for (const NodeId node : unfit | std::views::keys) probations_.try_emplace(node);
   on_probation_.clear();
   for (auto& [node, probation] : probations_) {
     if (const auto view = views.find(node); view != views.end() && view->second.life != probation.life)
       probation = {.life = view->second.life};
     const bool was_ill = std::exchange(probation.ill, unfit.contains(node));
     if (probation.ill && !was_ill) probation.length = std::clamp(2 * probation.length, kProbationMin, kProbationMax);
-    if (probation.ill) probation.ill_at = now;
+    if (probation.ill) {
+      probation.ill_at = now;
+      if (unfit.at(node) == Ailment::kSlow) probation.length = std::max(probation.length, kSlowProbationMin);
+      probation.was_slow = probation.was_slow || of(node) == Ailment::kSlow;
+    }
     if (now < probation.ill_at + probation.length) on_probation_.insert(node);
   }
   std::erase_if(probations_,
@@ -147,12 +176,14 @@ void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& un
 }
 
 void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views) {
+  restarting_.clear();
   for (const auto& [node, view] : views) {
     Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
     if (life.incarnation != view.life)
       life = {view.life, now + kShortLife, now < life.short_until ? life.short_ones + 1 : 0};
-    if (life.short_ones >= kShortLivesOfCrashLoop && now < life.short_until) on_probation_.insert(node);
+    if (life.short_ones >= kShortLivesOfCrashLoop && now < life.short_until) restarting_.insert(node);
   }
+  on_probation_.insert(restarting_.begin(), restarting_.end());
 }
 
 }  // namespace cairn::server

@@ -43,6 +43,7 @@ class NetworkDiagnosis {
   // doubles that time, because a weak link often looks well as soon as it carries less. A node that keeps restarting is
   // on probation too, until one of its lives has lasted.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
+  bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
 
  private:
   // Nodes notice a change one after the other. So a finding counts only when it has lasted, and a slow one for a while
@@ -53,7 +54,7 @@ class NetworkDiagnosis {
       Ailment ailment = Ailment::kNone;
       Instant first = 0, last = 0;
     };
-    void update(Instant now, const std::map<Subject, Ailment>& found);
+    void update(Instant now, const std::map<Subject, Ailment>& found, Duration slow_holds);
     Ailment of(const Subject& subject) const {
       const auto found = confirmed.find(subject);
       return found == confirmed.end() ? Ailment::kNone : found->second;
@@ -66,6 +67,7 @@ class NetworkDiagnosis {
     Instant ill_at = 0;  // When the node was last found ill.
     Duration length = 0;
     bool ill = false;
+    bool was_slow = false;  // The node itself was found slow, and not only a link of it.
   };
   struct Life {
     Incarnation incarnation;
@@ -73,15 +75,16 @@ class NetworkDiagnosis {
     uint32_t short_ones = 0;  // So many lives in a row before this one were short.
   };
 
-  std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
-  void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views);
+  std::set<NodeId> suspects() const;
+  std::map<NodeId, Ailment> unfit_to_lead(Instant now, size_t living) const;
+  void update_probations(Instant now, const std::map<NodeId, Ailment>& unfit, const std::map<NodeId, LinkView>& views);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
 
   Lasting<NodeId> nodes_;
   Lasting<Link> links_;
   std::map<NodeId, Probation> probations_;
   std::map<NodeId, Life> lives_;
-  std::set<NodeId> on_probation_;
+  std::set<NodeId> on_probation_, restarting_;
 };
 
 }  // namespace cairn::server

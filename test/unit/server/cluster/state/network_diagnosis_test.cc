@@ -91,6 +91,25 @@ TEST_CASE("the ends of a link that stays broken lead nothing, unless every node 
   for (uint64_t id = 1; id <= 4; ++id) CHECK_FALSE(cluster.diagnosis.on_probation({id}));
 }
 
+TEST_CASE("a node whose links turn slow one after the other is blamed, also when one of them does so again") {
+  DiagnosedCluster cluster(3);
+  const auto only_slow_link_to = [&](uint64_t other) {
+    cluster.heal();
+    cluster.views[{other}].slow = {{3}};
+    cluster.run(kSecond);
+  };
+  only_slow_link_to(1);
+  CHECK(cluster.diagnosis.of({1}, {3}) == Ailment::kSlow);
+  only_slow_link_to(2);
+  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
+  cluster.heal();
+  cluster.run(5 * kSecond);
+  CHECK(cluster.blames_nobody());
+  only_slow_link_to(1);
+  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
+  CHECK(cluster.diagnosis.ill_links().empty());
+}
+
 TEST_CASE("each relapse doubles a probation, and a restart ends it") {
   DiagnosedCluster cluster(3);
   const auto fall_ill_and_recover = [&] {
@@ -99,7 +118,7 @@ TEST_CASE("each relapse doubles a probation, and a restart ends it") {
     cluster.heal();
     cluster.run(3 * kSecond);
   };
-  for (const Duration expected : {5, 10, 20}) {
+  for (const Duration expected : {30, 60, 120}) {
     fall_ill_and_recover();
     CHECK(cluster.rest_of_probation({3}) / kSecond == expected);
   }
