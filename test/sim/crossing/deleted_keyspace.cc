@@ -61,6 +61,7 @@ void delete_and_make_again(Stage& stage) {
   const auto fresh = stage.connect(stage.number());
   const std::string key = stage.commands().key("string1");
   fresh->require({"SET", key, "new"});
+  if (stage.convergent()) cluster.run_for(kSecond);  // Another site gets the write later.
   for (const auto& connection : old) expect_errors(stage, *connection);
   old.front()->require({"SELECT", std::to_string(stage.number())});
   if (fresh->require({"KEYS", "*"}).items.size() > 1 || old.front()->require({"GET", key}).text != "new")

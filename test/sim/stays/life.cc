@@ -16,6 +16,8 @@ constexpr std::string_view kNoFault = "none";
 constexpr Protocol kProtocols[] = {Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab, Protocol::kQuorum,
                                    Protocol::kSites};
 constexpr Duration kSettling = 10 * kSecond, kSettlingWhileResting = 15 * kSecond;
+// The queues of a narrow node fill one after the other, as the load moves to its other links.
+constexpr Duration kQueuesFill = 5 * kSecond;
 constexpr Duration kJudged = 10 * kSecond;
 constexpr Duration kMeasured = 3 * kSecond;  // The clients run so long to show their usual speed, or in an idle life.
 constexpr Duration kFallsIdle = 5 * kSecond;
@@ -95,6 +97,7 @@ class Life {
     plan_.faults.begin(cluster_);
     began_ = world_.now();
     pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
+    if (plan_.faults.any(FaultKind::kNeedsBytes)) pass(kQueuesFill);
     const Window judged = pass(kJudged);
     if (plan_.idle) load_.start();
     const Window served = plan_.idle ? pass(kMeasured) : judged;
