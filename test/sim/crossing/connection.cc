@@ -111,7 +111,9 @@ void Connection::close_sending_side() {
 }
 
 Reply Connection::receive() {
-  if (!cluster_.run_until([this] { return has_reply(); }, Cluster::kPatience))
+  // With tiny pages, a transaction across ranges fetches a large value in hundreds of round trips.
+  constexpr uint64_t kTripsMax = 2000;
+  if (!cluster_.run_until([this] { return has_reply(); }, Cluster::kPatience + kTripsMax * cluster_.network().distance))
     throw Violation(fmt::format("{} does not answer {}", machine_.address(), to_text(unanswered_.front())));
   unanswered_.pop_front();
   if (replies_.empty()) return {};
