@@ -74,8 +74,9 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
 // The names that the alert rules use are always there, so that a rule can ask for how much of the time one was present.
 void add_status_messages(MetricsText& page, const NodeAdmin& node) {
   std::map<std::string, bool> present;
-  for (const char* name : {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "commands_fail",
-                           "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low"})
+  for (const char* name :
+       {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "node_restarts", "commands_fail",
+        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low"})
     present[name] = false;
   for (const HealthMessage& message : node.health().messages) present[message.name] = true;
   for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;

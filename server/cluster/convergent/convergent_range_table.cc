@@ -227,13 +227,15 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
-    Quorum::Nodes lost = 0;  // This node may reach replicas that the origin does not.
-    for (const NodeId other : range.replicas.all)
-      lost |= node_.network.of(node, other) == Ailment::kBroken ? bit_of(range.replicas, other) : 0;
+    Quorum::Nodes lost = 0, late = 0;  // The origin may have worse links to the replicas than this node.
+    for (const NodeId other : range.replicas.all) {
+      const Ailment link = node_.network.of(node, other);
+      if (link != Ailment::kNone) (link == Ailment::kBroken ? lost : late) |= bit_of(range.replicas, other);
+    }
     const auto has_quorum_among = [&](Quorum::Nodes nodes) {
       return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
     };
-    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), has_quorum_among(well),
+    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), has_quorum_among(well & ~late),
                           (well & bit_of(range.replicas, node)) != 0, hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;

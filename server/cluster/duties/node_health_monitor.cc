@@ -434,6 +434,7 @@ HealthView NodeHealthMonitor::view() const {
     node.stands_still = link != state_.liveness.end() && link->second.stands_still;
     node.ailment = state_.network.of(id);
     node.on_probation = state_.on_probation(id);
+    node.keeps_restarting = state_.network.keeps_restarting(id);
     if (link != state_.liveness.end()) {
       node.contact = link->second.contact;
       if (link->second.heard() && link->second.findings) {

@@ -39,6 +39,7 @@ struct HealthView {
     PeerReport::Contact contact = PeerReport::Contact::kSilent;  // It says why a peer is not reachable.
     Ailment ailment = Ailment::kNone;
     bool on_probation = false;
+    bool keeps_restarting = false;
     Outcomes outcomes = {};
     std::vector<NodeId> bypasses = {};  // See Findings::bypassed.
   };

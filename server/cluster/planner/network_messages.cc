@@ -70,6 +70,12 @@ void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vec
                                                 "slow or loses packets",
                         "Look at its processor limit and its network. Other nodes lead its ranges until it is well.",
                         {node.id}});
+  } else if (node.keeps_restarting) {
+    messages.push_back({"node_restarts",
+                        false,
+                        view.name_of(node.id) + " keeps restarting",
+                        "Its log says why it ends. Other nodes lead its ranges until it has run for some seconds.",
+                        {node.id}});
   } else if (node.ailment == Ailment::kBroken && !hangs) {
     messages.push_back(
         {"node_cut_off",
@@ -161,15 +167,14 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
     const auto ends_here = [&](const auto& link) {
       return link.first.first == node.id || link.first.second == node.id;
     };
-    if (node.on_probation && node.reachable && node.ailment == Ailment::kNone &&
+    if (node.on_probation && node.reachable && node.ailment == Ailment::kNone && !node.keeps_restarting &&
         std::ranges::none_of(view.ill_links, ends_here))
       nodes.push_back(node.id);
   }
   if (nodes.empty()) return {};
   return {
       {"on_probation", false,
-       fmt::format("other nodes lead the ranges of {}, after slow or broken links or a series of restarts",
-                   view.names_of(nodes)),
+       fmt::format("other nodes lead the ranges of {}, after slow or broken links", view.names_of(nodes)),
        "It ends by itself, after eleven minutes at most. If it keeps coming back, look at that node's log and network.",
        nodes}};
 }
