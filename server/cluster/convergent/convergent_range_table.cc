@@ -18,6 +18,7 @@ using consensus::Quorum;
 using consensus::ReplicaSet;
 
 constexpr Duration kHintHolds = kSecond;
+constexpr Duration kSiteHolds = 60 * kSecond;
 
 uint64_t epoch_of(const sharding::RangeDescriptor& range) {
   return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
@@ -221,7 +222,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   }
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
   NodeId best;
-  std::tuple<bool, bool, bool, bool, bool, bool> best_rank;
+  std::tuple<bool, bool, bool, bool, bool, bool, bool> best_rank;
   for (size_t i = 0; i < present.size(); ++i) {
     const NodeId node = present[(range.id.value + i) % present.size()];
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
@@ -235,8 +236,9 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     const auto has_quorum_among = [&](Quorum::Nodes nodes) {
       return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
     };
-    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), has_quorum_among(well & ~late),
-                          (well & bit_of(range.replicas, node)) != 0, hinted, near);
+    const bool demanded = near && loop_.now() < range.in_site_until_ && loop_.now() >= range.hint_until_;
+    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), demanded,
+                          has_quorum_among(well & ~late), (well & bit_of(range.replicas, node)) != 0, hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;
     best_rank = rank;
@@ -249,6 +251,10 @@ NodeId ConvergentRangeTable::origin(ConvergentRange& range) {
   if (std::exchange(range.origin_version_, version_) != version_ || lost || range.origin_.value == 0)
     range.origin_ = choose_origin(range);
   return range.origin_;
+}
+
+void ConvergentRangeTable::keep_in_site(ConvergentRange& range) const {
+  if (std::exchange(range.in_site_until_, loop_.now() + kSiteHolds) <= loop_.now()) range.origin_version_ = 0;
 }
 
 NodeId ConvergentRangeTable::origin_after_this(const ConvergentRange& range) const {

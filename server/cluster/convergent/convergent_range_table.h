@@ -46,7 +46,7 @@ struct ConvergentRange {
   uint64_t rows_version_ = 0, own_serial_ = 0;
   NodeId origin_, hint_;
   uint64_t origin_version_ = 0;
-  Instant hint_until_ = 0;
+  Instant hint_until_ = 0, in_site_until_ = 0;
 };
 
 // Thread safety: on the range loop. A ConvergentRange keeps its address as long as the range has a row in the directory
@@ -68,6 +68,9 @@ class ConvergentRangeTable : ShardPart {
   // Returns the node that coordinates the commands of this node's clients in the range: this node if it can, or the
   // leader of its site (zone). 0: none.
   NodeId origin(ConvergentRange& range);
+  // A command with the level LOCAL has come, which another site would refuse. For a while the origin stays in this site
+  // as long as the site has a quorum, however slow that is.
+  void keep_in_site(ConvergentRange& range) const;
   // Returns the coordinator that this node suggests when it refuses the command of another node. 0: none.
   NodeId origin_after_this(const ConvergentRange& range) const;
   void refused(ConvergentRange& range, NodeId other);

@@ -162,9 +162,12 @@ void ConvergentRanges::step_done(uint64_t step, std::string_view reply) {
 
 std::string ConvergentRanges::admit(CommandCall& call, RangeId id) {
   std::string refusal = is_for_one_replica(*call.spec) ? "" : merge_refusal(*call.spec, call.argv);
-  if (!refusal.empty() || call.target.consistency != Consistency::kSession) return refusal;
+  const Consistency level = call.target.consistency;
+  if (!refusal.empty() || (level != Consistency::kSession && level != Consistency::kLocal)) return refusal;
   ConvergentRange* range = parts_->ranges.find(id);
   const bool sites = consensus::protocol_of(call.place.keyspace) == consensus::Protocol::kSites;
+  if (sites && range != nullptr) parts_->ranges.keep_in_site(*range);
+  if (level == Consistency::kLocal) return {};
   const uint64_t actor = !sites && range != nullptr && origin(id) == parts_->exchange.self() ? range->copy->actor() : 0;
   const auto [known, first] = parts_->sessions.try_emplace({call.target.id, id}, actor);
   if (known->second == 0) call.target.consistency = sites ? Consistency::kLocal : Consistency::kQuorum;
