@@ -6,6 +6,12 @@
 #include "base/assert.h"
 
 namespace cairn {
+namespace {
+void lower(std::atomic<uint64_t>& limit, uint64_t by) {
+  for (uint64_t old = limit; !limit.compare_exchange_weak(old, old - std::min(old, by));) {
+  }
+}
+}  // namespace
 
 MemoryReservation& MemoryReservation::operator=(MemoryReservation&& other) noexcept {
   release();
@@ -19,6 +25,8 @@ MemoryReservation& MemoryReservation::operator=(MemoryReservation&& other) noexc
 
 void MemoryReservation::release() {
   if (std::exchange(admitted_, false)) --budget_->admitted_;
+  if (bytes_ != 0 && (is_turn_ || consumer_ == MemoryConsumer::kConnections))
+    lower(budget_->turns_and_replies_max_, bytes_);
   if (std::exchange(is_turn_, false)) budget_->turn_bytes_ -= bytes_;
   if (bytes_ != 0) budget_->account(consumer_).reserved -= std::exchange(bytes_, 0);
 }
@@ -51,6 +59,8 @@ void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consum
     reservation.consumer_ = consumer;
   }
   CAIRN_ASSERT(reservation.budget_.get() == this && reservation.consumer_ == consumer);
+  if (consumer == MemoryConsumer::kConnections && bytes < reservation.bytes_)
+    lower(turns_and_replies_max_, reservation.bytes_ - bytes);
   account(consumer).reserved += bytes - std::exchange(reservation.bytes_, bytes);  // modulo 2^64
 }
 
@@ -101,12 +111,14 @@ void MemoryBudget::begin(Waiting work) {
   work.start(std::move(reservation));
 }
 
+// Replies are resident. A turn may not have touched its memory yet, so it does not count as a part of `bytes`.
 void MemoryBudget::set_resident(uint64_t bytes) {
   const uint64_t most = total_ + total_ / 16;
-  turns_and_replies_max_ = turns_and_replies() + most - std::min(most, bytes);
+  turns_and_replies_max_ = account(MemoryConsumer::kConnections).reserved + most - std::min(most, bytes);
 }
 
-// What the block cache yields and what commands have freed stays resident for a while, so it is not free at once.
+// What the block cache yields and what commands have freed stays resident for a while, so it is not free at once. So a
+// turn or reply that ends lowers the limit, and leaves no room before the next measurement.
 uint64_t MemoryBudget::left_at_once() const {
   const uint64_t most = turns_and_replies_max_;
   return std::min(left(), most - std::min(most, turns_and_replies()));

@@ -45,6 +45,8 @@ Footprint footprint(const Node& node) {
     for (const auto& [id, session] : shard->router().hub().sessions())
       f.memory(kConnections) += session->memory_bytes();
   }
+  // The budget also knows the replies that are on their way from and to other nodes.
+  f.memory(kConnections) = std::max(f.memory(kConnections), budget.used(kConnections));
   for (const auto& [id, replica] : node.replicas()) f.memory(kLogEntries) += log_memory(replica->core());
   return f;
 }

@@ -84,6 +84,19 @@ TEST_CASE("turns wait for each other and for unread replies, and one alone may e
   CHECK((second.bytes() == 50 * kBudgetMiB && !budget->has_waiting_turns()));
 }
 
+TEST_CASE("what a turn has freed is room only after the next measurement") {
+  using enum MemoryBudget::Growth;
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  MemoryReservation other, first, second;
+  budget->set_resident(20 * kBudgetMiB);
+  CHECK(budget->grow_turn(other, 2 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_turn(first, 30 * kBudgetMiB) == kGranted);
+  first = {};
+  CHECK(budget->grow_turn(second, 30 * kBudgetMiB) == kMustWait);
+  budget->set_resident(22 * kBudgetMiB);
+  CHECK(budget->grow_turn(second, 30 * kBudgetMiB) == kGranted);
+}
+
 TEST_CASE("waiting turns fail only when none has begun for long") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   std::vector<MemoryReservation> turns;
