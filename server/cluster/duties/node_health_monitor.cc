@@ -452,7 +452,7 @@ HealthView NodeHealthMonitor::view() const {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;
       node.unchanged_at = peer->second.unchanged_at;
-      node.clock_ms = clock_ms(id);
+      if (!state_.is_slow(view.self, id)) node.clock_ms = clock_ms(id);  // Late reports look like a clock behind.
     }
   }
   const auto add = [&](RangeId id) -> HealthView::Range& {
