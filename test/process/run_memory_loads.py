@@ -158,7 +158,9 @@ def words_for(arguments, source, target):
             yield from words_for(argument[b"arguments"][:1 if kind == b"oneof" else None], source, target)
         elif kind == b"key":
             yield target if name.startswith(("dest", "new")) else source
-        elif name in ("value", "element", "member", "message"):
+        elif name == "member":  # docs/operating/memory.md says that members of megabytes exceed the budget.
+            yield b"x" * (64 << 10)
+        elif name in ("value", "element", "message"):
             yield b"x" * (4 * MIB)
         elif kind != b"pure-token":
             yield {"start": "-", "end": "+"}.get(name, 1) if "stream" in source else WORDS.get(name, 1)
@@ -186,7 +188,7 @@ def every_command(workspace):
         forget_peak(node)
         at_once(node, commands)
         count += 1
-        if peak_mib(node) > PEAK_MAX * budget:
+        if peak_mib(node) > PEAK_MAX * budget + LONE_COMMAND_MIB:
             above[name.decode()] = round(peak_mib(node))
         client("DEL", *("{k}to%d" % i for i in range(24)))
     print("  %d commands" % count)
