@@ -16,6 +16,7 @@ namespace {
 // CAIRN.SETTLE stores this reply under this fingerprint for a token whose command has not run.
 constexpr std::string_view kAbortedReply = "-ABORTED the command of this token has not run, and will not run\r\n";
 constexpr uint64_t kAbortedFingerprint = 0;
+constexpr std::string_view kTokenOfAnotherUser = "NOPERM another user has used this token";
 
 EvalStatus refuse_misplaced(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: a token stands before the commands of a transaction");
@@ -62,6 +63,7 @@ std::string Token::encode() const {
   put_u8(details, bare ? 1 : 0);
   put_u8(details, kept ? 1 : 0);
   put_u64(details, owner);  // Older builds do not read so far.
+  put_u8(details, reads_any ? 1 : 0);
   append_words(command, std::array<std::string_view, 4>{kTokenCommand.name, key, name, details});
   return command;
 }
@@ -75,6 +77,7 @@ std::optional<Token> Token::decode(std::string_view command) {
   token.bare = details.u8() != 0;
   token.kept = details.u8() != 0;
   if (details.ok() && !details.at_end()) token.owner = details.u64();
+  if (details.ok() && !details.at_end()) token.reads_any = details.u8() != 0;
   return in.ok() && details.ok() ? std::optional(token) : std::nullopt;
 }
 
@@ -90,6 +93,7 @@ Answered recall(EvalContext ctx, const Token& token) {
   std::optional<TokenRow> row;
   if (const Answered answered = load_token(ctx, token, row_key, row)) return answered;
   if (!row) return std::nullopt;
+  if (row->owner != 0 && row->owner != token.owner && !token.reads_any) return fail(ctx, kTokenOfAnotherUser);
   if (row->fingerprint != token.fingerprint && row->fingerprint != kAbortedFingerprint)
     return fail(ctx, "ERR the token has been used for another command; nothing was changed");
   return answer_from_row(ctx, row_key, *row);
@@ -103,7 +107,7 @@ EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
   // The reply may tell of keys that a restricted user cannot read. Behind MULTI or a token the user is not known here.
   if (row && row->owner != 0 && argv.size() == 3) return fail(ctx, "ERR send CAIRN.SETTLE as a command of its own");
   if (row && row->owner != 0 && !argv[3].empty() && argv[3] != std::to_string(row->owner))
-    return fail(ctx, "NOPERM another user has used this token");
+    return fail(ctx, kTokenOfAnotherUser);
   const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
   return answer_from_row(ctx, row_key, row.value_or(aborted));
 }

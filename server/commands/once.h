@@ -51,6 +51,7 @@ struct Token {
   bool bare = false;         // The client has sent one command, and gets its reply without an array.
   bool kept = true;          // False: the token only looks for an earlier reply, and stores none.
   uint64_t owner = 0;        // See TokenRow::owner.
+  bool reads_any = false;    // The user has all rights, and so may get the stored reply of another user.
 
   std::string encode() const;  // Encodes the token as a command of an EXEC.
   static std::optional<Token> decode(std::string_view command);

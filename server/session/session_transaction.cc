@@ -247,6 +247,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     token->owner = token_owner(client_.login.user->name);
     argv.push_back(token_command = token->encode());
     flags = kTokenCommand.flags;
+    token->reads_any = !client_.login.restricted;
   }
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
@@ -300,6 +301,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   token.owner = token_owner(client_.login.user->name);
   const std::string token_command = token.encode();
   const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
+  token.reads_any = !client_.login.restricted;
   sender_.send(carrier, argv, *place, {command});
 }
 
