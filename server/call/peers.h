@@ -58,7 +58,7 @@ class Peers {
   // Runs `done` once all reachable nodes have received what this node has sent them so far, or after 200 ms. It may run
   // inside this call.
   virtual void when_heard(Task done) = 0;
-  // Has the other nodes run the CLIENT LIST or CLIENT KILL in `words`, and collects their answers. `done` may run
+  // Has the other nodes run the CLIENT LIST, KILL or UNBLOCK in `words`, and collects their answers. `done` may run
   // inside this call.
   virtual void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) = 0;
   // `done` gets the key counts of the whole cluster, 200 ms later at most, and perhaps in this call.

@@ -73,8 +73,7 @@ void answer_sentinel(const ConnectionCall& call);
 void answer_slowlog(const ConnectionCall& call);
 uint64_t info_number(const InfoSections& sections, std::string_view name);  // Returns 0 if INFO has no such field.
 
-// Runs the words of CLIENT LIST or CLIENT KILL for another node. Returns the lines, or the number of closed
-// connections.
+// Runs the words of CLIENT LIST, KILL or UNBLOCK for another node. Returns the lines, or the number of connections.
 std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now);
 
 // Returns false if it has written an error into the reply.

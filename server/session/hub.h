@@ -43,6 +43,7 @@ class AccessGuard;
 struct SentinelView;
 class Session;
 class Tracer;
+enum class Unblock : uint8_t;
 
 // The parameters of CONFIG GET and SET. Thread safety: on the range loop.
 class Parameters {
@@ -106,6 +107,7 @@ class SessionHub {
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
+  std::function<bool(uint64_t session, Unblock reason)> unblock;  // Does CommandSink::unblock() for another node.
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
   std::function<SentinelView(bool tls)> sentinel_view;  // The argument is the kind of the client's connection.
 

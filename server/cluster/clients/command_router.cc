@@ -57,6 +57,7 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
         found->room_granted(bytes);
         hub_.notify_owner(session);  // its owner reads on
       }) {
+  hub_.unblock = [this](uint64_t session, Unblock reason) { return blocked_.unblock(session, reason); };
   const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
   hub_.listeners.tracking.set_bytes_max(sixteenth);
   hub_.slow_upload_bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);

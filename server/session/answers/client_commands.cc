@@ -1,4 +1,4 @@
-// CLIENT: this connection and the others. LIST and KILL USER of a plain client reach all nodes.
+// CLIENT: this connection and the others. LIST, UNBLOCK, KILL USER and KILL ID of a plain client reach all nodes.
 #include <optional>
 
 #include "server/commands/acl/user_table.h"
@@ -154,6 +154,29 @@ void ask_other_nodes(const ConnectionCall& call, Duration limit,
   });
 }
 
+// Whether the id is that of a connection of another node, which CLIENT LIST may have shown.
+bool lies_elsewhere(const ConnectionCall& call, uint64_t id) {
+  return call.sees_all_nodes() && id != own_part_of(id) &&
+         id != full_session_id(call.hub.peers->self(), own_part_of(id));
+}
+
+// Answers with the sum of `own` and of the numbers that the other nodes answer to the same words.
+void count_on_all_nodes(const ConnectionCall& call, int64_t own, bool names_one, const std::string& what_was_done) {
+  if (call.late == nullptr) {  // A transaction cannot wait, so its reply counts only the connections of this node.
+    std::string words;
+    append_words(words, call.argv);
+    call.hub.peers->ask_about_clients(std::move(words), 0, [](const PeerAnswers& /*answers*/) {});
+    return call.reply.integer(own);
+  }
+  ask_other_nodes(call, kKillLimit, [=](const PeerAnswers& answers, RespWriter& reply) {
+    int64_t all = own;
+    for (const std::string& count : answers.texts) all += std::strtoll(count.c_str(), nullptr, 10);
+    if (answers.missing == 0 || (names_one && all > 0)) return reply.integer(all);
+    reply.error("INDETERMINATE " + std::to_string(all) + " connections were " + what_was_done +
+                ", but not every node has answered");
+  });
+}
+
 void list(const ConnectionCall& call) {
   std::optional<std::string> own = listed_clients(call.hub, call.argv, call.reply);
   if (!own) return;
@@ -193,19 +216,8 @@ void kill(const ConnectionCall& call) {
   }
   const int64_t killed = kill_clients(call.hub, filter, &call.client, call.sink.now());
   if (by_address) return killed == 0 ? call.reply.error("ERR No such client") : call.reply.ok();
-  if (!filter.user || !call.sees_all_nodes()) return call.reply.integer(killed);
-  if (call.late == nullptr) {  // A transaction cannot wait, so its reply counts only the connections of this node.
-    std::string words;
-    append_words(words, call.argv);
-    call.hub.peers->ask_about_clients(std::move(words), 0, [](const PeerAnswers& /*answers*/) {});
-    return call.reply.integer(killed);
-  }
-  ask_other_nodes(call, kKillLimit, [killed](const PeerAnswers& answers, RespWriter& reply) {
-    int64_t all = killed;
-    for (const std::string& count : answers.texts) all += std::strtoll(count.c_str(), nullptr, 10);
-    if (answers.missing == 0) return reply.integer(all);
-    reply.error("INDETERMINATE " + std::to_string(all) + " connections were closed, but not every node has answered");
-  });
+  const bool asks_others = filter.id ? lies_elsewhere(call, *filter.id) : filter.user && call.sees_all_nodes();
+  asks_others ? count_on_all_nodes(call, killed, filter.id.has_value(), "closed") : call.reply.integer(killed);
 }
 
 void pause(const ConnectionCall& call) {
@@ -234,6 +246,10 @@ void reply(const ConnectionCall& call) {
   call.reply.error(kSyntaxError);
 }
 
+Unblock unblock_reason(Argv argv) {
+  return argv.size() == 4 && equals_ignoring_case(argv[3], "ERROR") ? Unblock::kError : Unblock::kTimeout;
+}
+
 void unblock(const ConnectionCall& call) {
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
   if (call.argv.size() == 4 && !equals_ignoring_case(call.argv[3], "TIMEOUT") &&
@@ -242,8 +258,8 @@ void unblock(const ConnectionCall& call) {
   }
   int64_t id = 0;
   if (!parse_integer(call.argv[2], id)) return call.reply.error(kNotAnInteger);
-  const bool error = call.argv.size() == 4 && equals_ignoring_case(call.argv[3], "ERROR");
-  call.reply.integer(call.sink.unblock(static_cast<uint64_t>(id), error ? Unblock::kError : Unblock::kTimeout));
+  if (id > 0 && lies_elsewhere(call, static_cast<uint64_t>(id))) return count_on_all_nodes(call, 0, true, "unblocked");
+  call.reply.integer(call.sink.unblock(static_cast<uint64_t>(id), unblock_reason(call.argv)));
 }
 
 constexpr ConnectionCommand kClientAnswers[] = {
@@ -272,8 +288,13 @@ std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now
   RespWriter reply(errors, 2);
   if (!read_words(words, argv) || argv.size() < 2) return {};
   if (equals_ignoring_case(argv[1], "LIST")) return listed_clients(hub, argv, reply).value_or("");
+  if (equals_ignoring_case(argv[1], "UNBLOCK")) {
+    int64_t id = 0;
+    const bool named = argv.size() > 2 && parse_integer(argv[2], id) && hub.unblock;
+    return named && hub.unblock(static_cast<uint64_t>(id), unblock_reason(argv)) ? "1" : "0";
+  }
   KillFilter filter;
-  if (!parse_kill_filter(Argv(argv).subspan(2), nullptr, filter, reply) || !filter.user) return {};
+  if (!parse_kill_filter(Argv(argv).subspan(2), nullptr, filter, reply) || !(filter.user || filter.id)) return {};
   return std::to_string(kill_clients(hub, filter, nullptr, now));
 }
 
