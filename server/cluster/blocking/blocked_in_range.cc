@@ -85,9 +85,10 @@ void BlockedInRange::send() {
   call.spec = &kAttemptCommand;
   call.argv = argv;
   if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
-  range_router_.ask(call, range_, while_blocked([this, term = ticket.term](std::string_view reply) {
+  range_router_.ask(call, range_,
+                    while_blocked([this, term = ticket.term, attempt = ticket.attempt](std::string_view reply) {
                       const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
-                      harmless ? answered(verdict_text(Verdict::kAgain)) : answered(reply);
+                      harmless ? answered(attempt, verdict_text(Verdict::kAgain)) : answered(attempt, reply);
                     }));
 }
 
@@ -104,15 +105,16 @@ void BlockedInRange::hand_over() {
 
 // An element ends the command at once, for its receipt stops all other attempts. Everything else ends it only when no
 // attempt can take an element any more.
-void BlockedInRange::answered(std::string_view reply) {
+void BlockedInRange::answered(uint64_t attempt, std::string_view reply) {
   if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
-  take_note(reply);
+  take_note(attempt, reply);
   if (--under_way_ > 0) return;
   if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send();
   conclude();
 }
 
-void BlockedInRange::take_note(std::string_view reply) {
+void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
+  if (is_indeterminate(outcome_of(reply))) last_before_loss_ = shared_.last_attempt;
   const bool withdrawn = is_verdict(verdict_, Verdict::kNothing);
   if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // Another attempt would wait for the same copies.
     unsure_ = true;
@@ -134,6 +136,8 @@ void BlockedInRange::take_note(std::string_view reply) {
     ticket_.arrival_us = in.varint();
     ticket_.waited = true;
     losses_ = 0;
+    // The leader has queued this attempt. So it knows that no earlier one has taken an element, and lets none run.
+    if (attempt > last_before_loss_ && !CAIRN_PLANTED("doubt-outlasts-failover")) unsure_ = false;
   } else if (is_verdict(reply, Verdict::kTerm)) {
     shared_.terms[range_] = std::max(shared_.terms[range_], Decoder(reply.substr(1)).varint());
     if (const auto log = range_router_.known_log(range_); log && log->term.value == 0)

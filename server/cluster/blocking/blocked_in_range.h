@@ -38,8 +38,8 @@ class BlockedInRange final : public BlockedCommand {
   LogIndex committed() const;  // A lower bound of the commit index of the range's log.
   void send();
   void hand_over();
-  void answered(std::string_view reply);
-  void take_note(std::string_view reply);
+  void answered(uint64_t attempt, std::string_view reply);
+  void take_note(uint64_t attempt, std::string_view reply);
   void conclude();
 
   Shared& shared_;
@@ -48,10 +48,11 @@ class BlockedInRange final : public BlockedCommand {
   std::string key_;  // The key by which the command finds its range in an ordered keyspace. See ordering_key().
   RangeId range_;
   bool takes_;
-  size_t under_way_ = 0;  // So many attempts have not answered.
-  size_t losses_ = 0;     // The number of consecutive attempts whose outcome is unknown.
-  bool unsure_ = false;   // An attempt whose reply was lost may have popped an element.
-  std::string verdict_;   // The leader's latest answer. The command ends with it once no attempt is under way.
+  size_t under_way_ = 0;           // So many attempts have not answered.
+  size_t losses_ = 0;              // The number of consecutive attempts whose outcome is unknown.
+  bool unsure_ = false;            // An attempt whose reply was lost may have popped an element.
+  uint64_t last_before_loss_ = 0;  // The attempts up to this number were sent before the last loss of a reply.
+  std::string verdict_;            // The leader's latest answer. The command ends with it once no attempt is under way.
 };
 
 }  // namespace cairn::server
