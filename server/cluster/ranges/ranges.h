@@ -19,6 +19,7 @@
 #include "server/cluster/ranges/shard_storage.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
+#include "storage/census/row_class.h"
 
 namespace cairn::storage {
 struct LogRecovery;
@@ -100,6 +101,13 @@ class Ranges : ShardPart {
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   // Starts a replica whose tablet a split or merge has made.
   void add_born(const sharding::RangeDescriptor& range, Birth birth);
+  // A tablet that a split or merge has made does not know its number of keys at first. Until KeyCounter has counted
+  // them, its entry here has the keys of its parents. After a split the left half stands for both.
+  struct InheritedKeys {
+    uint64_t generation = 0;
+    storage::RowSum sum;
+  };
+  std::map<RangeId, InheritedKeys>& inherited_keys() { return inherited_keys_; }
   void destroy(RangeId range) { destroy_all({&range, 1}); }
 
  private:
@@ -146,6 +154,7 @@ class Ranges : ShardPart {
   std::map<RangeId, LogPosition> dropping_;
   std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.
   std::set<RangeId> newborn_;
+  std::map<RangeId, InheritedKeys> inherited_keys_;
   std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
   size_t hurried_ = 0;                // Periodic work makes so many more visits to idle replicas at the faster pace.
   RangeId visited_;                   // The last idle replica that periodic work has visited.

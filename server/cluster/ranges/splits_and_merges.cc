@@ -6,6 +6,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
+#include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -17,6 +18,13 @@ storage::Reshape::Child child_of(const sharding::RangeDescriptor& range) {
   storage::Reshape::Child child{range.id, {}};
   sharding::encode(child.state, range);
   return child;
+}
+
+storage::RowSum keys_of_parent(Ranges& ranges, Replica& parent) {
+  const auto inherited = ranges.inherited_keys().find(parent.range());
+  const bool is_uncounted =
+      inherited != ranges.inherited_keys().end() && inherited->second.generation == parent.shape().generation;
+  return is_uncounted ? inherited->second.sum : parent.tablet().row_sum();
 }
 
 Birth birth_of(const sharding::RangeDescriptor& right, const consensus::ReplicatedLog& parent) {
@@ -35,20 +43,24 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
     what.children.push_back(child_of(right));
     ranges_.record(right);
   }
-  auto done = loop_.unless_stopped(
-      [this, &parent, right = std::move(right), both, began = loop_.now()](const Result<void>& result) {
-        parent.applier().end_reshape();
-        if (!result) {
-          return loop_.note(LogLevel::kError, parent.range(),
-                            fmt::format("the split has failed: {}", to_string(result.error())));
-        }
-        if (both) ranges_.add_born(right, birth_of(right, parent.core()));
-        ranges_.shapes_changed();
-        host_.touch(parent);
-        loop_.note(LogLevel::kInfo, parent.range(),
-                   fmt::format("{} are range {} now, after {} us", sharding::bounds_text(right), right.id.value,
-                               (loop_.now() - began) / kMicrosecond));
-      });
+  auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
+                                    keys = keys_of_parent(ranges_, parent)](const Result<void>& result) {
+    parent.applier().end_reshape();
+    if (!result) {
+      return loop_.note(LogLevel::kError, parent.range(),
+                        fmt::format("the split has failed: {}", to_string(result.error())));
+    }
+    if (both) {
+      ranges_.inherited_keys()[parent.range()] = {right.generation, keys};
+      ranges_.inherited_keys()[right.id] = {right.generation, {}};
+      ranges_.add_born(right, birth_of(right, parent.core()));
+    }
+    ranges_.shapes_changed();
+    host_.touch(parent);
+    loop_.note(LogLevel::kInfo, parent.range(),
+               fmt::format("{} are range {} now, after {} us", sharding::bounds_text(right), right.id.value,
+                           (loop_.now() - began) / kMicrosecond));
+  });
   storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), done = std::move(done)]() mutable {
     storage_.store().reshape(std::move(what), std::move(done));
   }));
@@ -71,9 +83,12 @@ bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
   ranges_.record(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
-  storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row]() mutable {
-    storage_.store().reshape(std::move(what),
-                             loop_.unless_stopped([this, row](const Result<void>& result) { merged(row, result); }));
+  const storage::RowSum keys = keys_of_parent(ranges_, *parents[0]) + keys_of_parent(ranges_, *parents[1]);
+  storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
+    storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {
+      if (result) ranges_.inherited_keys()[row.id] = {row.generation, keys};
+      merged(row, result);
+    }));
   }));
   return true;
 }

@@ -13,12 +13,11 @@ namespace cairn::server {
 class Ranges;
 struct NodeState;
 
-// A tablet that a split or merge has just made does not know its number of keys. Until every range knows it again, the
-// last complete sum stands in, so that no monitor sees a database lose its keys.
+// A tablet that a split or merge has just made does not know its number of keys. Until it has counted them, the number
+// of its parents stands in (Ranges::inherited_keys()), so that no monitor sees a database lose its keys.
 class KeyCounter {
  public:
-  KeyCounter(const Loop& loop, const NodeState& node, const Ranges& ranges)
-      : loop_(loop), node_(node), ranges_(ranges) {}
+  KeyCounter(const Loop& loop, const NodeState& node, Ranges& ranges) : loop_(loop), node_(node), ranges_(ranges) {}
 
   void tick();                 // Makes the tablets that a split or merge has created count their keys.
   std::string report() const;  // Returns the counts of all replicas on this node, for sum() on any node.
@@ -32,9 +31,12 @@ class KeyCounter {
     bool done = false;
   };
 
+  bool has_counted(RangeId range, uint64_t generation) const;
+  void drop_inherited();
+
   const Loop& loop_;
   const NodeState& node_;
-  const Ranges& ranges_;
+  Ranges& ranges_;
   std::map<RangeId, Counting> countings_;
   Instant next_look_ = 0;
   mutable KeyCounts complete_;

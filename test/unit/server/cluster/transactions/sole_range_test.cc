@@ -128,15 +128,18 @@ TEST_CASE_METHOD(SoleRange, "of long scripts that take a place unless they list 
   CHECK(last_reply(first, {{"DBSIZE"}}) == ":1\r\n");
 }
 
-TEST_CASE_METHOD(SoleRange, "INFO keyspace keeps all keys while the range splits") {
+TEST_CASE_METHOD(SoleRange, "INFO keyspace keeps all keys while the range splits and merges") {
   Session& session = any_client();
-  last_reply(session, {{"MSET", "a", "1", "b", "1"}});
+  last_reply(session, {{"SET", "a", "1"}, {"INFO", "keyspace"}, {"SET", "b", "1"}});  // That sum is outdated.
   h.run_for(kSecond);
   begin_split();
-  for (int after = 0; after < 50; after += has_split() ? 1 : 0) {
+  REQUIRE(h.run_until([&] { return has_split(); }));
+  for (int look = 0; look < 100; ++look) {
+    if (look == 50) order({.kind = Request::Kind::kMerge, .range = range});
     REQUIRE_THAT(last_reply(session, {{"INFO", "keyspace"}}), Catch::Contains("db0:keys=2,"));
     h.run_for(10 * kMillisecond);
   }
+  CHECK_FALSE(has_split());
 }
 
 }  // namespace
