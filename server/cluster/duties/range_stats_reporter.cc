@@ -100,6 +100,7 @@ void RangeStatsReporter::sample_traffic(Instant now) {
   for (const auto& [id, row] : state_.directory.ranges()) {
     if (row.whole || consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kRaft) continue;
     WorkloadHistory::Second& second = seconds[row.keyspace_id];
+    ++second.ranges;
     const auto known = facts_.find(id);
     if (known == facts_.end() || !state_.reaches(known->second.leader)) continue;
     second.load += known->second.load;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <utility>
 
 namespace cairn::server {
 namespace {
@@ -12,6 +13,7 @@ constexpr uint64_t kCostlyPercent = 5;   // From this share on a split for load 
 constexpr uint64_t kMostlyPercent = 20;  // Above this share a second speaks for a merge.
 constexpr uint64_t kMostlyPerSecondMin = 5;
 constexpr ptrdiff_t kMostlySecondsMin = 3;
+constexpr Duration kMergeTakesAtMost = 15 * kSecond;  // A later merge has another reason than crossing commands.
 
 // Writes are steady if nearly each of the last thirty seconds had so many that they can share log entries.
 constexpr size_t kHistorySeconds = 30;
@@ -37,6 +39,21 @@ void WorkloadHistory::add(History& history, const Second& second, Instant now) {
   if (crossing > kCrossingSeconds && 100 * crossing >= kCostlyPercent * load) history.costly_at = now;
   if (second.mix.too_large) history.too_large_at = now;
   if (second.mix.crossing > 0 || second.mix.too_large) history.prefix = second.mix.prefix;
+
+  if (mostly_crosses(history)) history.mostly_crossed_at = now;
+  const size_t before = std::exchange(history.ranges, second.ranges);
+  history.has_split = history.has_split || (before != 0 && second.ranges > before);
+  if (second.ranges < before && history.has_split && history.mostly_crossed_at &&
+      now < *history.mostly_crossed_at + kMergeTakesAtMost)
+    history.split_undone_at = now;
+}
+
+bool WorkloadHistory::mostly_crosses(const History& history) {
+  const auto speaks_for_merge = [](const Counts& second) {
+    return second.crossing >= kMostlyPerSecondMin && 100 * second.crossing > kMostlyPercent * second.load;
+  };
+  return std::ranges::count_if(history.seconds | std::views::take(kCrossingSeconds), speaks_for_merge) >=
+         kMostlySecondsMin;
 }
 
 WorkloadHistory::Verdict WorkloadHistory::judge(KeyspaceId keyspace, bool recorded,
@@ -47,15 +64,12 @@ WorkloadHistory::Verdict WorkloadHistory::judge(KeyspaceId keyspace, bool record
   const auto within = [now](std::optional<Instant> at, Duration time) {
     return at && now < *at + std::max<Duration>(time, kCrossingSeconds * kSecond);
   };
-  const auto mostly_crosses = [](const Counts& second) {
-    return second.crossing >= kMostlyPerSecondMin && 100 * second.crossing > kMostlyPercent * second.load;
-  };
   const auto writes = [](const Counts& second) { return second.writes >= kSteadyWritesMin; };
-  const auto newest = history.seconds | std::views::take(kCrossingSeconds);
   return {.traffic = {.crosses = within(history.crossed_at, settings.settle_time) ||
                                  (recorded && within(history.began, settings.settle_time)),
-                      .split_is_costly = within(history.costly_at, settings.split_load_time),
-                      .mostly_crosses = std::ranges::count_if(newest, mostly_crosses) >= kMostlySecondsMin,
+                      .split_is_costly = within(history.costly_at, settings.split_load_time) ||
+                                         within(history.split_undone_at, settings.settle_time),
+                      .mostly_crosses = mostly_crosses(history),
                       .steady_writes = std::ranges::count_if(history.seconds, writes) >= kSteadySecondsMin,
                       .peak_load = std::ranges::max(history.seconds, {}, &Counts::load).load},
           .too_large = within(history.too_large_at, settings.settle_time),

@@ -20,6 +20,7 @@ class WorkloadHistory {
   struct Second {
     uint64_t load = 0;
     CommandMix mix = {};
+    size_t ranges = 0;
   };
   struct Verdict {
     sharding::Traffic traffic = {};
@@ -45,7 +46,12 @@ class WorkloadHistory {
     std::deque<Counts> seconds = {};  // The newest one is first.
     std::optional<Instant> crossed_at = {}, costly_at = {}, too_large_at = {};
     std::string prefix = {};
+    size_t ranges = 0;
+    bool has_split = false;
+    std::optional<Instant> mostly_crossed_at = {};
+    std::optional<Instant> split_undone_at = {};  // Ranges have last merged for crossing commands after a split.
   };
+  static bool mostly_crosses(const History& history);
   static void add(History& history, const Second& second, Instant now);
 
   std::map<KeyspaceId, History> histories_;

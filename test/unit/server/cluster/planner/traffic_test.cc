@@ -144,6 +144,22 @@ TEST_CASE("the watch judges crossing commands by the last five seconds, and reme
   CHECK(!after(3600, 1000, 0, true).crosses);
 }
 
+TEST_CASE("load splits nothing for the settle time after crossing commands have undone a split", "[traffic]") {
+  const bool has_split = GENERATE(false, true);
+  const config::NodeSettings settings;
+  WorkloadHistory watch;
+  Instant now = 0;
+  const auto run = [&](Duration time, size_t ranges, uint64_t crossing) {
+    for (const Instant end = now + time; now < end; now += kSecond)
+      watch.sample({{KeyspaceId{}, {1000, {0, crossing}, ranges}}}, now);
+    return watch.judge({}, false, settings, now).traffic.split_is_costly;
+  };
+  CHECK_FALSE(run(10 * kSecond, has_split ? 1 : 2, 0));
+  CHECK(run(5 * kSecond, 2, 500));
+  CHECK(run(settings.settle_time - 10 * kSecond, 1, 0) == has_split);
+  CHECK_FALSE(run(20 * kSecond, 1, 0));
+}
+
 TEST_CASE("a sample names the prefix that most crossing commands share", "[traffic]") {
   LoadSample sample;
   CHECK(sample.crossing_prefix().empty());
