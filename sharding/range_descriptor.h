@@ -20,13 +20,15 @@ using Members = std::vector<std::pair<NodeId, ReplicaId>>;  // sorted by node
 
 // What group 0 wants of a range (range_orders.h).
 struct RangeOrder {
-  enum class Kind : uint8_t { kNone, kMove, kSplit, kFreeze };
+  // kPrepareMerge: the range goes on serving, and its replicas flush, so that the freeze which follows is short.
+  enum class Kind : uint8_t { kNone, kMove, kSplit, kFreeze, kPrepareMerge };
   Kind kind = Kind::kNone;
   Members members;      // kMove: the voters afterwards
   uint32_t slot = 0;    // kSplit: the first one of the new range
   RangeId other;        // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
   std::string key;      // kSplit in an ordered keyspace: the first one of the new range
   bool fences = false;  // the range may not know RangeDescriptor::fenced or its indexes yet
+  bool merges() const { return kind == Kind::kFreeze || kind == Kind::kPrepareMerge; }
   friend bool operator==(const RangeOrder&, const RangeOrder&) = default;
 };
 

@@ -52,6 +52,11 @@ RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right,
   return range;
 }
 
+RangeDescriptor order_prepare_merge(RangeDescriptor range, RangeId neighbour) {
+  next_order(range, RangeOrder::Kind::kPrepareMerge).other = neighbour;
+  return range;
+}
+
 RangeDescriptor order_freeze(RangeDescriptor range, RangeId neighbour) {
   next_order(range, RangeOrder::Kind::kFreeze).other = neighbour;
   return range;

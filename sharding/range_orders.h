@@ -1,6 +1,6 @@
 // How an order changes the descriptor of a range: when group 0 gives it, and when it is carried out
-// (docs/operating/ranges.md). Pure. A range has one order at a time. Only a move or a freeze may be replaced, and only
-// by a move.
+// (docs/operating/ranges.md). Pure. A range has one order at a time. A split is never replaced. A freeze replaces the
+// preparation of a merge, and a move takes any other order back.
 #pragma once
 
 #include <span>
@@ -20,6 +20,7 @@ RangeDescriptor order_move(RangeDescriptor range, std::span<const NodeId> nodes)
 RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right, std::string key = {});
 // A move that changes no member, and brings the range other fences. Requires: it has no order.
 RangeDescriptor order_fences(RangeDescriptor range, std::vector<std::string> prefixes);
+RangeDescriptor order_prepare_merge(RangeDescriptor range, RangeId neighbour);
 RangeDescriptor order_freeze(RangeDescriptor range, RangeId neighbour);
 
 RangeDescriptor after_move(RangeDescriptor range);

@@ -10,9 +10,6 @@ namespace {
 using OrderKind = sharding::RangeOrder::Kind;
 
 constexpr Duration kTransferPutOffMax = 200 * kMillisecond;
-// Writes wait while the memtable is flushed for a split. Flushes before that make it small.
-constexpr uint64_t kSplitMemtableMax = 256u << 10;
-constexpr uint32_t kPreparationsMax = 3;
 constexpr Duration kAfterChange = 5 * kMillisecond;
 constexpr Duration kAfterTransfer = 2 * kSecond;  // writes wait during each
 }  // namespace
@@ -117,7 +114,7 @@ void Leadership::move_on() {
 void Leadership::prepare_split() {
   if (!closing_) {
     if (!runner_->can_store() || !applier_.shape_flushed()) return;
-    if (replica_.tablet.stats().memtable_bytes > kSplitMemtableMax && preparations_++ < kPreparationsMax)
+    if (replica_.tablet.stats().memtable_bytes > kPreparedMemtableBytes && preparations_++ < kPreparingFlushesMax)
       return propose_shape({ShapeEntry::Step::kTakeOrder, replica_.shape});
   }
   close_and_propose({ShapeEntry::Step::kSplit, replica_.shape});

@@ -145,6 +145,7 @@ bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::Appli
   if (!applied) return skip(applied.error());
   follow_state();
   shape_index_ = entry.index;
+  merge_flushes_ = 0;
   if (replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
   replica_.host.status_changed(replica_.self);
   return true;
@@ -231,6 +232,17 @@ void LogApplier::end_reshape() {
 }
 
 bool LogApplier::shape_flushed() const { return replica_.tablet.flushed().index >= shape_index_; }
+
+void LogApplier::prepare_merge() {
+  if (merge_flushes_ == kPreparingFlushesMax || !shape_flushed() || changes_tablet()) return;
+  if (replica_.tablet.stats().memtable_bytes <= kPreparedMemtableBytes) {
+    merge_flushes_ = kPreparingFlushesMax;
+    return;
+  }
+  ++merge_flushes_;
+  shape_index_ = replica_.tablet.applied().index;
+  replica_.tablet.flush();
+}
 
 // The flush that a split needs runs while its entry is being committed.
 void LogApplier::flush_for_split() {

@@ -9,6 +9,10 @@ namespace cairn::server {
 
 class Leadership;
 
+// Commands wait while the memtable is flushed for a split or a merge. So many flushes before that try to make it small.
+inline constexpr uint32_t kPreparingFlushesMax = 3;
+inline constexpr uint64_t kPreparedMemtableBytes = 256U << 10U;
+
 // Invariant: entries are applied in the order of the log, and an entry that the tablet already has is skipped. So the
 // applied index only rises.
 // Thread safety: on the range loop.
@@ -47,6 +51,9 @@ class LogApplier {
   // True: the newest change of the range's descriptor that this object has applied is flushed to disk.
   bool shape_flushed() const;
   void flush_for_split();  // Flushes the tablet ahead of time if the next entry is a split.
+  // While the range prepares a merge, this begins the next flush if one is due.
+  void prepare_merge();
+  bool is_prepared_for_merge() const { return merge_flushes_ == kPreparingFlushesMax && shape_flushed(); }
 
  private:
   void apply_deferred();
@@ -65,9 +72,11 @@ class LogApplier {
   bool applying_later_ = false;
   bool blank_, installing_ = false, reshaping_ = false;
   bool skipped_ = false;  // An entry could not be applied.
-  // The newest entry that changes the range's descriptor, among those that this object has applied.
+  // The newest entry that changes the range's descriptor, among those that this object has applied. A flush for a merge
+  // moves it on to the last entry of that flush.
   LogIndex shape_index_;
-  Instant reshape_at_ = 0;  // A split that has failed is not tried again before this time.
+  uint32_t merge_flushes_ = 0;  // So many of the flushes that a merge may ask for were begun, or are not needed.
+  Instant reshape_at_ = 0;      // A split that has failed is not tried again before this time.
 };
 
 }  // namespace cairn::server

@@ -176,6 +176,7 @@ void Replica::compact_log(bool force, uint64_t bytes_max) {
 
 void Replica::pursue(const sharding::RangeDescriptor& row) {
   if (shape().order.kind == sharding::RangeOrder::Kind::kSplit) applier_.flush_for_split();
+  if (shape().order.kind == sharding::RangeOrder::Kind::kPrepareMerge) applier_.prepare_merge();
   if (leadership_) leadership_->pursue(row);
 }
 
@@ -183,6 +184,7 @@ bool Replica::has_carried_out(const sharding::RangeDescriptor& row) const {
   using Kind = sharding::RangeOrder::Kind;
   if (!applier_.sound() || row.serial != shape().serial) return false;
   if (row.order.kind == Kind::kSplit) return shape().generation > row.generation;
+  if (row.order.kind == Kind::kPrepareMerge) return !core().suspect() && applier_.is_prepared_for_merge();
   if (row.order.kind == Kind::kFreeze)
     return !applier_.changes_tablet() && !core().suspect() && applier_.shape_flushed();
   return row.order.kind == Kind::kMove && leadership_ && leadership_->directs() &&

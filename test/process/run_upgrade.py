@@ -10,7 +10,7 @@ from operations import call, get, join, order, wait_whole
 from resp import Error
 from run_failover import check_history
 
-LEVEL = 21
+LEVEL = 22
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 

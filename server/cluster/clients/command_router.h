@@ -106,6 +106,8 @@ class CommandRouter final : ShardPart, public CommandSink {
   void flush_after_backup(const CommandCall& call);
   void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                      uint64_t import = 0);
+  void ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                         uint64_t import);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool asks_for_share(const CommandCall& call) const;

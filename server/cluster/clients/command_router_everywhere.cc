@@ -33,6 +33,13 @@ KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
   std::sort(slots.begin(), slots.end());
   return slots;
 }
+
+bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
+  return std::ranges::any_of(directory.with_orders(), [&](RangeId id) {
+    const sharding::RangeDescriptor& row = *directory.find_range(id);
+    return row.keyspace_id == keyspace && row.order.merges();
+  });
+}
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
@@ -136,6 +143,25 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
 // gone already. `import` is the number of the import or restore whose flush this is, or 0.
 void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                                   uint64_t import) {
+  const KeyspaceId keyspace = keyspaces.back();
+  if (call.spec->evaluate == nullptr || !has_merge_under_way(node_.directory, keyspace))
+    return ask_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
+  // A flush cannot go on if it has emptied only one of two ranges that merge. So it waits for the merges that it knows.
+  const auto is_given_up = [this, target = call.target, grace_end = loop_.now() + kClosedClientGrace] {
+    const bool closed = target.kind == ReplyTarget::Kind::kSession && range_router_.forwarding().closed(target.id);
+    return !range_router_.awaited(target) || (closed && loop_.now() >= grace_end);
+  };
+  const auto is_over = [=, this] { return is_given_up() || !has_merge_under_way(node_.directory, keyspace); };
+  loop_.run_later([=, this] {
+    loop_.poll_until(loop_.now() + node_.options.wait_for_leader, is_over, [=, this] {
+      if (!is_given_up()) return ask_last_keyspace(call, keyspaces, kNever, flushed, import);
+      range_router_.deliver(call.target, error_of_parts(error_reply(kClientClosed), flushed));
+    });
+  });
+}
+
+void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                      bool flushed, uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
   // The system range knows no fence, so this node checks it before it has indexes dropped.

@@ -139,10 +139,10 @@ class Rebuild {
     edits_.put(std::move(gap));
   }
 
-  // Nobody would end the freeze of a range whose neighbour has another row now.
+  // Nobody would end the merge of a range whose neighbour has another row now.
   void thaw_orphans() {
     for (const auto& [id, row] : backed_) {
-      if (row.order.kind == sharding::RangeOrder::Kind::kFreeze && !edits_.change.ranges.contains(id))
+      if (row.order.merges() && !edits_.change.ranges.contains(id))
         edits_.move(row, sharding::nodes_of(row.members), "nodes were given up");
     }
   }

@@ -71,17 +71,20 @@ void RangeChangeOrders::merge(const RangeDescriptor& left, const RangeDescriptor
   RangeDescriptor decided = right;
   decided.decision =
       decide(fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
-  if (nodes_of(right.members) == nodes) return freeze(left, decided);
+  if (nodes_of(right.members) == nodes) return advance_merge(left, decided);
   decided = sharding::order_move(std::move(decided), nodes);
   decided.order.other = left.id;
   put(std::move(decided));
 }
 
-void RangeChangeOrders::freeze(const RangeDescriptor& left, const RangeDescriptor& right) {
-  RangeDescriptor frozen = sharding::order_freeze(left, right.id);
-  frozen.decision = right.decision;
-  put(std::move(frozen));
-  put(sharding::order_freeze(right, left.id));
+void RangeChangeOrders::advance_merge(const RangeDescriptor& left, const RangeDescriptor& right) {
+  const bool freezes =
+      left.order.kind == sharding::RangeOrder::Kind::kPrepareMerge || facts_.directory->level() < kPreparedMergesLevel;
+  const auto order = freezes ? &sharding::order_freeze : &sharding::order_prepare_merge;
+  RangeDescriptor next_left = order(left, right.id);
+  next_left.decision = right.decision;
+  put(std::move(next_left));
+  put(order(right, left.id));
 }
 
 void RangeChangeOrders::prefer(const RangeDescriptor& row, NodeId node, const std::string& why) {

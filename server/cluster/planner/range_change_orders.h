@@ -21,8 +21,9 @@ class RangeChangeOrders {
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
   void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
-  // Tells both ranges to stop taking commands for their merge. Both keep the reason that is recorded for `right`.
-  void freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
+  // Gives two neighbours on the same nodes the next order of their merge: first to prepare while they serve, and then
+  // to freeze. Below kPreparedMergesLevel they freeze at once. Both keep the reason that is recorded for `right`.
+  void advance_merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
   void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
   RangeId new_id();  // Returns a range id that was never used before.
 

@@ -20,7 +20,9 @@ using OrderKind = sharding::RangeOrder::Kind;
 using NodeRole = sharding::NodeCondition::Role;
 
 constexpr uint32_t kSplitsAtOnce = 4;
-constexpr Duration kFrozenAtMost = kSecond;
+constexpr Duration kFrozenAtMost = kSecond, kPreparesAtMost = 10 * kSecond;
+// In this time the nodes learn of a merge, and the flushes of clients that they have begun before reach both ranges.
+constexpr Duration kPreparesAtLeast = 100 * kMillisecond;
 constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
 constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
@@ -225,7 +227,7 @@ bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
 
 void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
-  if (row.order.kind == OrderKind::kFreeze) {
+  if (row.order.merges()) {
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
     return;
   }
@@ -239,19 +241,20 @@ void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& r
   const bool merges = other != nullptr && other->order.kind == OrderKind::kNone &&
                       !edits.change.ranges.contains(other->id) && other->end_key == row.start_key &&
                       sharding::nodes_of(other->members) == sharding::nodes_of(moved.members);
-  merges ? edits.freeze(*other, moved) : edits.put(std::move(moved));
+  merges ? edits.advance_merge(*other, moved) : edits.put(std::move(moved));
 }
 
-// The log of group 0 alone decides whether two frozen ranges merge or thaw.
+// The log of group 0 alone decides whether two prepared ranges freeze, and whether two frozen ones merge or thaw.
 void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& left, const RangeDescriptor& right,
                                    RangeChangeOrders& edits) {
   Progress &first = progress_of(left.id, left.serial), &second = progress_of(right.id, right.serial);
   first.since = std::min(first.since, facts.now);
+  const bool prepares = left.order.kind == OrderKind::kPrepareMerge;
   std::string hindrance;
   storage::AppliedPosition last;
   for (const auto& [node, replica] : left.members) {
     if (!first.done.contains(node) || !second.done.contains(node)) {
-      if (facts.now < first.since + kFrozenAtMost) return;
+      if (facts.now < first.since + (prepares && facts.reaches(node) ? kPreparesAtMost : kFrozenAtMost)) return;
       hindrance = fmt::format("node {} was not ready for the merge in time", node.value);
       break;
     }
@@ -267,6 +270,10 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
     pause.length = std::clamp(2 * pause.length, kFirstMergePause, kLongestMergePause);
     pause.until = facts.now + pause.length;
     for (const RangeDescriptor* row : {&left, &right}) edits.move(*row, sharding::nodes_of(row->members), hindrance);
+    return;
+  }
+  if (prepares) {
+    if (facts.now >= first.since + kPreparesAtLeast) edits.advance_merge(left, right);
     return;
   }
   edits.put(sharding::after_merge(left, right, edits.new_id(), last.index.next(), last.term));

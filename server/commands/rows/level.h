@@ -32,6 +32,8 @@ inline constexpr uint32_t kPlainIndexesLevel = 19;
 inline constexpr uint32_t kDocumentsLevel = 20;
 // Flushes may wait for a backup, restores may replace keyspaces, and manifests say what the retention must keep.
 inline constexpr uint32_t kUndoLevel = 21;
-inline constexpr uint32_t kBuildLevel = kUndoLevel;
+// Two ranges prepare before they freeze for a merge, and the leader of a sole range runs an EXEC with a SORT.
+inline constexpr uint32_t kPreparedMergesLevel = 22;
+inline constexpr uint32_t kBuildLevel = kPreparedMergesLevel;
 
 }  // namespace cairn::server
