@@ -55,6 +55,8 @@ constexpr size_t kReadReceiptBytesMax = 16U << 10U;
 // A write that lies further behind a read waits for its reply. So many commands share that round trip.
 constexpr size_t kWriteLookAhead = 32;
 
+constexpr Duration kFirstElectionWithin = kSecond;
+
 constexpr size_t kSpareStreamsMax = 1024;
 constexpr size_t kArgumentsKept = 1024;
 
@@ -143,7 +145,7 @@ void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall&
 }
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
-  if (closed(session)) return host_.deliver(call.target, kWithdrawn);
+  if (closed(session) && !keeps_unrouted(session)) return host_.deliver(call.target, kWithdrawn);
   if (call.target.trace != 0) loop_.traces().add_wait(call.target.trace, {}, "the range of its key to be known");
   unrouted_.add(session, call, loop_.now() + wait_for_leader_);
   pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
@@ -169,12 +171,18 @@ void Forwarding::script_answered(uint64_t session) {
 }
 
 void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
+  if (!ranges.empty()) newborn_until_ = loop_.now() + kFirstElectionWithin;
   for (const auto& [key, stream] : streams_) {
     if (std::ranges::binary_search(ranges, key.second)) outdated_.insert(key);
   }
 }
 
 void Forwarding::route_all() {
+  std::vector<uint64_t> overdue;
+  for (const auto& [session, until] : unrouted_until_) {
+    if (loop_.now() >= until) overdue.push_back(session);
+  }
+  for (const uint64_t session : overdue) withdraw_unrouted(session);
   std::erase_if(outdated_,
                 [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
   const auto is_held = [this](uint64_t session) {
@@ -242,13 +250,35 @@ void Forwarding::pump(Streams::iterator at) {
     end_stream(at);
     if (outdated_.contains(key)) pump_later(0);
   } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
-    // A leader takes no commands while it logs a change of its range, such as a new index. It is not missing for that.
-    if (host_.is_elected(key.second) && loop_.now() < stream.items.front()->arrived + kClosedClientGrace) return;
+    if (is_in_grace(stream, *stream.items.front(), key.second)) return;
     stream.lacks_leader = true;
     const ReplyTarget& first = stream.items.front()->command.target();
     note_leader_search(first);
     if (first.trace != 0) loop_.traces().add_wait(first.trace, key.second, "a node that serves the range");
     if (closed(key.first)) withdraw(key);
+  }
+}
+
+// True: the item does not count as lacking a leader yet, so it goes on even if its client has closed the connection. A
+// leader takes no commands while it logs a change of its range, such as a new index or a merge, and a prompt refusal
+// that names the leader only corrects what this node has known. The time behind promptly answered commands is no wait.
+bool Forwarding::is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named) const {
+  const Instant now = loop_.now();
+  return now < std::max(item.arrived, stream.flowed_until) + kClosedClientGrace &&
+         (leader_is_named || now < newborn_until_ || host_.counts_as_led(range));
+}
+
+// True: the unrouted commands of a closed connection may wait for a moment, because ranges have just split or merged.
+bool Forwarding::keeps_unrouted(uint64_t session) {
+  const Instant now = loop_.now();
+  return now < newborn_until_ && now < unrouted_until_.try_emplace(session, now + kClosedClientGrace).first->second;
+}
+
+void Forwarding::withdraw_unrouted(uint64_t session) {
+  unrouted_until_.erase(session);
+  for (const ReplyTarget& target : unrouted_.take(session)) {
+    metrics_.withdrawn.add_owned();
+    host_.deliver(target, kWithdrawn);
   }
 }
 
@@ -261,6 +291,7 @@ void Forwarding::withdraw(const Key& key) {
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
   for (const auto& item : items) host_.deliver(item->command.target(), kWithdrawn);
+  withdraw_unrouted(key.first);
 }
 
 bool Forwarding::follows_script(const Item& item) const {
@@ -294,8 +325,9 @@ bool Forwarding::precedes_write(Stream& stream, Item& read) {
   return false;
 }
 
-// False: no leader is known, or it is another one than what was sent before went to.
+// False: no leader is known, it is another one than what was sent before went to, or it has to set a fence first.
 bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
+  if (!unfenced_.empty() && unfenced_.contains(range) && item.command.spec() != &kOutcomeCommand) return false;
   const NodeId leader = host_.leader_of(range);
   if (leader.value == 0) {
     pump_later(kRetry);
@@ -382,9 +414,8 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   credit_time_at_leader(stream, *item);
   const bool lacked_leader = stream.lacks_leader;
   take_back(stream, *item);
-  // A prompt refusal that names the leader only corrects what this node has known of the range.
+  if (is_in_grace(stream, *item, item->range, frame.leader.value != 0)) stream.lacks_leader = lacked_leader;
   const Duration age = loop_.now() - item->arrived;
-  if (frame.leader.value != 0 && age < kClosedClientGrace) stream.lacks_leader = lacked_leader;
   host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first) && stream.lacks_leader) return pump(key);
@@ -452,7 +483,30 @@ void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view 
   }
   if (!is_write(asked.item->command)) return answered(asked, kNoAnswer);
   metrics_.lost.add_owned();
+  fence(*asked.item);
   answered(asked, kNobodyTells);
+}
+
+// The write may still be on its way, and its client is about to hear that nobody knows its outcome. The question for
+// that outcome makes a leader refuse it, and all earlier requests of this node.
+void Forwarding::fence(const Item& given_up) {
+  // No leader has the term 0, so a write that names it never runs.
+  if (!given_up.log || given_up.log->term.value == 0 || !is_write(given_up.command)) return;
+  if (CAIRN_PLANTED("given-up-write-unfenced")) return;
+  const auto [at, is_first] = unfenced_.try_emplace(given_up.range);
+  InDoubtWrite& last = at->second;
+  if (given_up.request > last.request) last = {given_up.log->term, given_up.log->commit, given_up.request};
+  if (is_first) ask_for_fence(given_up.range);
+}
+
+void Forwarding::ask_for_fence(RangeId range) {
+  const InDoubtWrite write = unfenced_.at(range);
+  auto done = [this, range, request = write.request](WriteStatus /*finding*/, std::string_view /*reply*/) {
+    if (unfenced_.at(range).request != request) return ask_for_fence(range);
+    unfenced_.erase(range);
+    pump_later(0);
+  };
+  host_.inquire({range, write, Consistency::kQuorum, kNever, std::move(done), true});
 }
 
 // The item may have been applied. A write before it that has left no receipt must not run behind it.
@@ -507,6 +561,8 @@ void Forwarding::answered(Request request, std::string_view reply) {
   requests_.erase(item.request);
   --stream.sent;
   target.replied_at = stream.heard = loop_.now();
+  if (stream.heard < std::max(item.arrived, stream.flowed_until) + kClosedClientGrace)
+    stream.flowed_until = stream.heard;
   if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
   if (outcome_of(reply) == Outcome::kDone) note_progress(key, stream);
   if (reply.size() > kReadReceiptBytesMax && !is_write(item.command)) stream.long_reads = true;
@@ -563,8 +619,9 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
         ++at;
         continue;
       }
-      take_back(stream, *item);
       const bool may_have_run = sent && is_write(item->command);
+      if (may_have_run) fence(*item);
+      take_back(stream, *item);
       if (!may_have_run && !too_often && loop_.now() < std::max(item->deadline, stream.patient_until)) {
         ++at;
         continue;
@@ -589,10 +646,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
 
 void Forwarding::client_closed(uint64_t session) {
   if (!closed_.insert(session).second) return;
-  for (const ReplyTarget& target : unrouted_.take(session)) {
-    metrics_.withdrawn.add_owned();
-    host_.deliver(target, kWithdrawn);
-  }
+  if (unrouted_.has(session) && !keeps_unrouted(session)) withdraw_unrouted(session);
   std::vector<Key> keys;
   std::set<ForwardWay> ways;
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;
@@ -608,6 +662,7 @@ void Forwarding::client_closed(uint64_t session) {
 
 void Forwarding::session_closed(uint64_t session) {
   closed_.erase(session);
+  unrouted_until_.erase(session);
   scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
   std::vector<ReplyTarget> dropped = unrouted_.take(session);
   const auto drop = [&](const Item& item) {
@@ -707,6 +762,7 @@ void Forwarding::expire(const Key& key) {
     const bool writes = is_write(item->command);
     expired.emplace_back(item->command.target(), !sent ? kNoLeader : writes ? kNoOutcome : kNoAnswer);
     if (sent) {
+      fence(*item);
       note_overtaking(stream, *item);
       requests_.erase(item->request);
       --stream.sent;

@@ -6,8 +6,9 @@
 // has sent has come back.
 // Invariant: a write is sent again only when it is known not to be applied. A write whose reply is lost is in doubt,
 // and its stream waits until a leader has said what became of it.
-// Invariant: the floor, which tells leaders whose receipts they may drop, never passes a request that still needs its
-// receipt. So the floor never falls.
+// Invariant: a write that was given up never runs behind a later command of this node. Nothing is forwarded to its
+// range until a leader has set a fence against it. Invariant: the floor, which tells leaders whose receipts they may
+// drop, never passes a request that still needs its receipt. So the floor never falls.
 //
 // Example: a client of node 2 pipelines INCR a and INCR b. Both keys lie in range 5, which node 1 leads.
 // 1. The commands leave as requests 41 and 42. The client then sends GET c, also for range 5, which leaves as 43.
@@ -82,8 +83,9 @@ class ForwardingHost {
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
   virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
-  // This node is the leader of the range, even if it takes no commands just now.
-  virtual bool is_elected(RangeId /*range*/) const { return false; }
+  // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
+  // splits, merges or has just been replaced.
+  virtual bool counts_as_led(RangeId /*range*/) const { return false; }
   // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
@@ -200,6 +202,7 @@ class Forwarding {
     bool sent_back = false;      // A leader has sent a command back (leaving.h), which explains its refusals.
     uint8_t credits = 0;         // Leaders have held commands so often since the last answer, and not run them.
     Instant heard = 0;           // when the last answer, or a piece of one, has come
+    Instant flowed_until = 0;    // Up to this time each answer has come within kClosedClientGrace of the one before.
     Instant patient_until = 0;   // No item that waits is given up before this time.
   };
   struct Stream : StreamState {
@@ -229,7 +232,12 @@ class Forwarding {
   void pump(Streams::iterator at);
   bool has_outdated(uint64_t session) const;
   bool has_script(uint64_t session) const;
+  bool is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named = false) const;
+  bool keeps_unrouted(uint64_t session);
   void withdraw(const Key& key);
+  void withdraw_unrouted(uint64_t session);
+  void fence(const Item& given_up);
+  void ask_for_fence(RangeId range);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
   bool waits_behind_work(const Stream& stream) const;
@@ -256,6 +264,11 @@ class Forwarding {
   std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
   std::set<uint64_t> closed_;                        // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others
+  // For a closed connection, until when its unrouted commands may wait for the ranges that a split or merge has made.
+  std::map<uint64_t, Instant> unrouted_until_;
+  Instant newborn_until_ =
+      0;  // Up to this time a range that a split or merge has made may be electing its first leader.
+  std::map<RangeId, InDoubtWrite> unfenced_;  // The last write that was given up in each range that lacks its fence.
   uint64_t next_request_ = 1;
   uint64_t floor_ = 1;  // no write with a lower request is without an answer
   // Of all streams: other nodes remember what they refused of one that has ended, and another may follow it.

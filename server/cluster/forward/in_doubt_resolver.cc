@@ -34,7 +34,8 @@ void InDoubtResolver::answered(const Shared& query, std::string_view reply) {
   const ReplyHead head = take_head(reply);
   if (head.type == '$') return query->done(WriteStatus::kApplied, head.text);
   if (says(head, WriteStatus::kNotApplied)) return query->done(WriteStatus::kNotApplied, {});
-  if (says(head, WriteStatus::kNotYet)) {  // Forwarding limits the time that the write itself may take
+  if (says(head, WriteStatus::kNotYet) &&
+      !query->only_fences) {  // Forwarding limits the time that the write itself may take
     InDoubtQuery longer = *query;
     longer.deadline = std::max(longer.deadline, loop_.now() + kPatienceWhileItRuns);
     return void(

@@ -20,6 +20,8 @@ struct InDoubtQuery {
   // Called once, in a later iteration of the event loop, and never with WriteStatus::kNotYet. The reply is empty for a
   // write that ran on the asking node, which has kept the reply itself.
   std::function<void(WriteStatus, std::string_view reply)> done;
+  // Any answer of a leader ends the query, because only its fence is wanted. A write that still runs gives kCannotTell.
+  bool only_fences = false;
 };
 
 // Thread safety: on the range loop.

@@ -163,6 +163,13 @@ bool RangeRouter::is_elected(RangeId range) const {
   return replica != nullptr && !replica->convergent() && replica->is_elected();
 }
 
+bool RangeRouter::counts_as_led(RangeId range) const {
+  if (is_elected(range)) return true;
+  if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  return row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges();
+}
+
 bool RangeRouter::leads(RangeId range) {
   Replica* replica = ranges_.find(range);
   if (replica != nullptr && replica->convergent()) return convergent_.origin(range) == node_.identity.node;

@@ -86,7 +86,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   // ForwardingHost
   Destination destination(const OwnedCommand& command, RangeId range) override;
   bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
-  bool is_elected(RangeId range) const override;
+  bool counts_as_led(RangeId range) const override;
   bool leads(RangeId range) override;
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
@@ -102,6 +102,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
   bool is_convergent(RangeId range) const;
+  bool is_elected(RangeId range) const;  // This node is the leader of the range, even if it takes no commands just now.
 
   Ranges& ranges_;
   ConvergentRanges& convergent_;

@@ -19,6 +19,8 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   bool here = false;  // this node leads
   bool elected = false;
   NodeId leader;
+  std::optional<KnownLog> log;
+  std::vector<InDoubtQuery> inquiries;
   std::vector<std::string> ran;        // keys, in order
   std::vector<std::string> delivered;  // "SEQUENCE REPLY"
   std::vector<std::string> frames;
@@ -51,7 +53,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   void flush() override {}
   uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
   void call(const std::string&, std::string, CallDone) override {}
-  bool is_elected(RangeId) const override { return elected; }
+  bool counts_as_led(RangeId) const override { return elected; }
   bool leads(RangeId) override { return here; }
   bool execute_here(RangeId, const CommandCall& call, std::string& reply) override {
     ran.emplace_back(call.argv[1]);
@@ -60,7 +62,11 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   }
   NodeId leader_of(RangeId) override { return leader; }
   void learn_leader(RangeId, NodeId) override {}
-  void inquire(InDoubtQuery) override { FAIL("these ranges keep no receipts"); }
+  std::optional<KnownLog> known_log(RangeId) override { return log; }
+  void inquire(InDoubtQuery query) override {
+    if (!log) FAIL("these ranges keep no receipts");
+    inquiries.push_back(std::move(query));
+  }
   void send(NodeId to, Channel channel, std::string frame) override {
     if (const auto withdraw = WithdrawFrame::decode(frame)) {
       withdrawn.push_back(std::to_string(to.value) + " " + std::to_string(withdraw->session) +
@@ -366,6 +372,68 @@ TEST_CASE("a client that has closed its side waits for a short pause of the lead
   forwarding.pump_all();
   CHECK(host.delivered == std::vector<std::string>{"1 +OK", "2 -ERR"});
   CHECK(host.ran == std::vector<std::string>{"a"});
+}
+
+TEST_CASE("the grace of a closed client does not run out behind prompt answers, but behind a standstill") {
+  const bool stands_still = GENERATE(false, true);
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  for (uint64_t i = 0; i < 3; ++i) add(forwarding, "a", i);
+  add_write(forwarding, "a", 3);
+  forwarding.client_closed(7);
+  for (size_t i = 0; i < 3; ++i) {
+    host.clock += stands_still && i == 0 ? 2 * kClosedClientGrace : kClosedClientGrace / 2;
+    answer(forwarding, host.frames.at(i), kOkFrame);
+  }
+  answer(forwarding, host.frames.at(3), {0, ForwardReplyFrame::Status::kRefused, {2}, {}});
+  forwarding.pump_all();
+  CHECK(host.frames.size() == (stands_still ? 4 : 5));
+  CHECK(host.delivered.back() == (stands_still ? "3 -ERR" : "2 +ok"));
+}
+
+TEST_CASE("a closed client waits for the ranges that a merge has made, but only for its grace") {
+  Host host;
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  forwarding.ranges_changed({kRange});
+  forwarding.client_closed(7);
+  const std::string_view argv[] = {"DEL", "b"};
+  add_write(forwarding, "a", 1);
+  forwarding.add_unrouted(7, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 2}});
+  host.clock += kClosedClientGrace - 1;
+  forwarding.pump_all();
+  CHECK(host.delivered.empty());
+  host.clock += 1;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 -ERR", "2 -ERR"});
+}
+
+TEST_CASE("nothing follows a write that was given up before a leader has its fence", "[given-up-write-unfenced]") {
+  Host host;
+  host.leader = {2};
+  host.log = KnownLog{Term{1}, LogIndex{1}};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  for (uint64_t round = 0; round < 2; ++round) {
+    host.frames.clear();
+    add_write(forwarding, "a", 2 * round);
+    if (round == 0) {
+      host.clock += 1000 * kSecond;
+    } else {
+      forwarding.peer_lost({2});
+      InDoubtQuery(host.inquiries.back()).done(WriteStatus::kCannotTell, {});
+    }
+    forwarding.pump_all();
+    REQUIRE(host.delivered.back() == std::to_string(2 * round) + " -INDETERMINATE");
+    add(forwarding, "a", 2 * round + 1);
+    REQUIRE(host.frames.size() == 1);
+    const InDoubtQuery fence = host.inquiries.back();
+    CHECK(fence.only_fences);
+    CHECK(fence.doubt.request == ForwardFrame::decode(host.frames[0])->request);
+    fence.done(WriteStatus::kNotApplied, {});
+    forwarding.pump_all();
+    REQUIRE(host.frames.size() == 2);
+    answer(forwarding, host.frames[1], kOkFrame);
+  }
 }
 
 TEST_CASE("what is behind a command under way goes on when the client closes its side") {
