@@ -298,6 +298,10 @@ void add_transactions(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_transaction_lock_waits_total",
                "Commands and transactions that waited here for a transaction across ranges.",
                shard.own.replica.lock_waits);
+  page.counter("cairn_transaction_script_runs_total", "Runs of long scripts in the ranges led here.",
+               shard.own.replica.script_runs);
+  page.counter("cairn_transaction_write_holds_total",
+               "Such runs for which all other writes of their range had to wait.", shard.own.replica.write_holds);
 }
 
 void add_intents(MetricsText& page, const TransactionFacts& facts) {

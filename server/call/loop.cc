@@ -1,13 +1,22 @@
 #include "server/call/loop.h"
 
+#include <deque>
 #include <utility>
 
 #include "server/call/trace/trace_recorder.h"
 
 namespace cairn::server {
 
+struct Loop::ScriptThreadQueue {
+  size_t taken = 0;
+  std::deque<std::function<void(ScriptThread)>> waiting;
+};
+
 Loop::Loop(const LoopEnvironment& env, const ClusterWallClock& time)
-    : env_(env), time_(time), traces_(std::make_unique<TraceRecorder>(*env.clock)) {}
+    : env_(env),
+      time_(time),
+      traces_(std::make_unique<TraceRecorder>(*env.clock)),
+      script_threads_(std::make_unique<ScriptThreadQueue>()) {}
 
 Loop::~Loop() { stop(); }
 
@@ -32,7 +41,30 @@ void Loop::run_long_command(Task work, Task done) const {
   run_on(env_.long_commands, std::move(work), std::move(done));
 }
 
-void Loop::run_long_script(Task work, Task done) const { run_on(env_.long_scripts, std::move(work), std::move(done)); }
+void Loop::await_script_thread(std::function<void(ScriptThread)> granted) const {
+  script_threads_->waiting.push_back(std::move(granted));
+  grant_script_threads();
+}
+
+void Loop::grant_script_threads() const {
+  ScriptThreadQueue& queue = *script_threads_;
+  while (queue.taken < kScriptThreads && !queue.waiting.empty()) {
+    const auto granted = std::move(queue.waiting.front());
+    queue.waiting.pop_front();
+    ++queue.taken;
+    granted(ScriptThread(&queue, unless_stopped([this](void* /*queue*/) {
+      --script_threads_->taken;
+      if (!script_threads_->waiting.empty()) run_later([this] { grant_script_threads(); });
+    })));
+  }
+}
+
+void Loop::run_long_script(ScriptThread thread, Task work, Task done) const {
+  run_on(env_.long_scripts, std::move(work), [thread = std::move(thread), done = std::move(done)]() mutable {
+    thread.reset();
+    done();
+  });
+}
 
 void Loop::run_on(BackgroundExecutor* threads, Task work, Task done) const {
   if (threads == nullptr) threads = env_.background;

@@ -19,6 +19,10 @@ namespace cairn::server {
 
 class TraceRecorder;
 
+inline constexpr size_t kScriptThreads = 2;  // So many long scripts run on a node at a time.
+// While a copy of this exists, one of the threads for long scripts is kept for its owner.
+using ScriptThread = std::shared_ptr<void>;
+
 // What a Loop is made of. The daemon gives the real things, and the simulator its own. All outlive the loop.
 struct LoopEnvironment {
   const Clock* clock = nullptr;
@@ -59,9 +63,11 @@ class Loop {
   void poll_until(Instant deadline, std::function<bool()> over, Task done) const;
   // A background thread runs `work`. Then `done` runs in a later iteration of the event loop.
   void run_long_command(Task work, Task done) const;
-  // Scripts have threads of their own, so that one that never ends holds up no command.
-  void run_long_script(Task work, Task done) const;
-  Coroutines* coroutines() const { return env_.coroutines; }  // Returns null if the environment has none.
+  // Scripts have threads of their own, so that one that never ends holds up no command. `granted` gets one in the order
+  // of the calls, perhaps inside this call.
+  void await_script_thread(std::function<void(ScriptThread)> granted) const;
+  void run_long_script(ScriptThread thread, Task work, Task done) const;  // The thread is free again before `done`.
+  Coroutines* coroutines() const { return env_.coroutines; }              // Returns null if the environment has none.
 
   void stop() { *running_ = false; }
   bool stopped() const { return !*running_; }
@@ -75,11 +81,14 @@ class Loop {
   }
 
  private:
+  struct ScriptThreadQueue;
   void run_on(BackgroundExecutor* threads, Task work, Task done) const;
+  void grant_script_threads() const;
 
   const LoopEnvironment& env_;
   const ClusterWallClock& time_;
   const std::unique_ptr<TraceRecorder> traces_;
+  const std::unique_ptr<ScriptThreadQueue> script_threads_;
   const std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
 };
 

@@ -56,7 +56,7 @@ EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv ar
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups) {
   EvalContext ctx{rows, reply, place.keyspace, place.slot, &lookups, asks_for_keys(spec)};
-  rows.importing = rows.crossed_slots = false;
+  rows.importing = rows.crossed_slots = rows.listed_keys = false;
   rows.has_all_keys = place.needs_all_keys;
   if (rows.range->whole || !rows.range->fenced.empty()) {
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;

@@ -27,6 +27,16 @@ std::vector<std::string_view> pattern_heads(const CommandSpec& spec, Argv argv) 
   return heads;
 }
 
+bool has_key_patterns(const CommandSpec& spec, Argv argv) {
+  if (!is_exec(spec) || argv.size() < 2) return !pattern_heads(spec, argv).empty();
+  std::vector<std::string_view> words;
+  return std::ranges::any_of(argv.subspan(2), [&](std::string_view command) {
+    const CommandSpec* queued = find_command(Decoder(command).bytes());
+    return queued != nullptr && reads_by_pattern(*queued) && read_words(command, words) &&
+           has_key_patterns(*queued, words);
+  });
+}
+
 bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
   bool stay = true;
   for_each_naming_option(spec.movable_keys, argv, [&](bool stores, Argv name) {

@@ -197,7 +197,7 @@ struct Signals {
 };
 
 struct ScriptThreads {
-  BackgroundPool long_runs{2, 0};
+  BackgroundPool long_runs{kScriptThreads, 0};
   ThreadCoroutines waiting_runs;
 };
 

@@ -5,7 +5,6 @@
 #include <ranges>
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
@@ -24,11 +23,7 @@ constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pin
 constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
 constexpr Duration kNamedAfter = 5 * kSecond;
 constexpr uint64_t kWarningLevel = 3;
-constexpr size_t kKeyPlaces = 1u << 16;
-
-// Keys share the places of a table. So a key may seem written although it was not: its script then runs once more, and
-// holds the key meanwhile.
-size_t place_of(std::string_view key_prefix) { return hash64(sharding::in_first_database(key_prefix)) % kKeyPlaces; }
+constexpr uint32_t kRunsWithoutHold = 3;
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
@@ -81,17 +76,72 @@ bool BackgroundCommands::takes(const CommandCall& call) const {
                               [&](std::string_view a) { return a.size() > replica_.options.whole_bytes_max; });
 }
 
+bool BackgroundCommands::may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const {
+  return unapplied_ == 0 && !runner_.participant().has_intents() && queues_.last_before(waiting, &sender) == nullptr;
+}
+
+BackgroundCommands::Validated* BackgroundCommands::find_validated(const WaitingCommand& waiting) {
+  const auto found = validated_.find(waiting.id);
+  return found != validated_.end() ? &found->second : nullptr;
+}
+
 void BackgroundCommands::detach(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(), "a background thread to evaluate the command");
   waiting.waits_for = WaitsFor::kRows;
-  if (runs_scripts(waiting)) {
-    written_.resize(kKeyPlaces);
-    Script& script = scripts_.try_emplace(waiting.id, Script{.began = replica_.loop.now()}).first->second;
-    script.run_began = replica_.loop.now();
-    script.moment = ++moment_;
+  std::vector<std::string_view> argv;
+  if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
+    // What was written to its keys before is read from the tablet.
+    return batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
   }
-  // What was written to its keys before is read from the tablet.
+  Validated& validated = validated_[waiting.id];
+  validated.is_script = runs_scripts(waiting);
+  const ReplyAddress* only_of = validated.wants_hold ? nullptr : &waiting.command.target();
+  if (const WaitingCommand* earlier =
+          validated.wants_hold || waiting.lists_keys ? queues_.last_before(&waiting, only_of) : nullptr) {
+    waiting.state.turn = {};  // The earlier command may wait for a turn.
+    return queues_.wait_behind(waiting, *earlier);
+  }
+  if (!validated.is_script) return begin_run(waiting);
+  waiting.awaits_turn = true;
+  replica_.loop.await_script_thread([this, alive = life_.watch(), id = waiting.id](ScriptThread thread) {
+    WaitingCommand* admitted = alive.expired() ? nullptr : queues_.find(id);
+    if (admitted == nullptr) return;
+    admitted->awaits_turn = false;
+    validated_.at(id).thread = std::move(thread);
+    replica_.touch();
+    begin_run(*admitted);
+  });
+}
+
+// The rows that start() pins are those that the range has after all effects evaluated up to now, and no others.
+void BackgroundCommands::begin_run(WaitingCommand& waiting) {
+  Validated& validated = validated_.at(waiting.id);
+  CAIRN_ASSERT(validated.run == 0);
+  validated.run = written_.begin_run();
+  validated.run_began = replica_.loop.now();
+  validated.pin_is_complete =
+      !runner_.participant().has_intents() && queues_.last_before(&waiting, &waiting.command.target()) == nullptr;
+  if (validated.wants_hold && !CAIRN_PLANTED("long-script-starves")) {
+    CAIRN_ASSERT_MSG(queues_.last_before(&waiting) == nullptr, "the write hold would stop an earlier command");
+    runner_.participant().set_write_holder(waiting.id);
+    replica_.metrics.write_holds.add_owned();
+  }
   batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
+}
+
+void BackgroundCommands::end_run(const WaitingCommand& waiting) {
+  Validated* validated = find_validated(waiting);
+  if (validated == nullptr || validated->run == 0) return;
+  validated->earlier_runs = validated->run_time(replica_.loop.now());
+  written_.end_run(std::exchange(validated->run, 0));
+  validated->thread.reset();
+  end_write_hold(waiting);
+}
+
+void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
+  if (runner_.participant().write_holder() != waiting.id) return;
+  runner_.participant().set_write_holder(0);
+  for (const uint64_t id : std::exchange(behind_hold_, {})) ready_.push_back(id);
 }
 
 void BackgroundCommands::start(WaitingCommand& waiting) {
@@ -99,7 +149,9 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
   runner_.begin_turn();
   std::vector<std::string_view> argv;
-  const uint64_t versions = runner_.evaluator().version_counter(), seed = replica_.loop.random() | 1;
+  // With the same seed a script mostly comes to the keys that it holds from its last run.
+  if (waiting.state.seed == 0) waiting.state.seed = replica_.loop.random() | 1;
+  const uint64_t versions = runner_.evaluator().version_counter(), seed = waiting.state.seed;
   const DetachedCommand::Facts facts{batches_.turn_ms(),
                                      versions,
                                      seed,
@@ -119,7 +171,9 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
       replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call, waiting.partners)),
       std::move(waiting.state.turn));
   replica_.metrics.evaluations.add_owned();
-  if (waiting.only_reads && replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
+  const Validated* validated = find_validated(waiting);
+  if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
+      replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
     return read_freely(waiting);
   step(waiting);
 }
@@ -144,9 +198,13 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
 }
 
 void BackgroundCommands::step(WaitingCommand& waiting) {
-  const auto run = runs_scripts(waiting) ? &Loop::run_long_script : &Loop::run_long_command;
-  (replica_.loop.*run)([command = waiting.detached] { command->step(); },
-                       runner_.with_waiting(waiting.id, this, &BackgroundCommands::stepped));
+  Task work = [command = waiting.detached] { command->step(); };
+  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::stepped);
+  Validated* validated = find_validated(waiting);
+  if (validated == nullptr || !validated->thread)
+    return replica_.loop.run_long_command(std::move(work), std::move(done));
+  replica_.metrics.script_runs.add_owned();
+  replica_.loop.run_long_script(std::move(validated->thread), std::move(work), std::move(done));
 }
 
 void BackgroundCommands::stepped(WaitingCommand& waiting) {
@@ -155,10 +213,15 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
     replica_.tablet.report(command.pinned());
     return runner_.fetch_failed(waiting, *error);
   }
-  if (command.counted_memory().must_wait()) return runner_.await_turn(waiting, command.counted_memory().wanted_bytes());
+  Validated* validated = find_validated(waiting);
+  if (command.counted_memory().must_wait()) {
+    const uint64_t bytes = command.counted_memory().wanted_bytes();
+    if (validated != nullptr) discard(waiting);  // It must keep neither a thread nor the write hold while it waits.
+    return runner_.await_turn(waiting, bytes);
+  }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (!(runs_scripts(waiting) ? validate_script(waiting) : holds_partners(waiting))) return;
+  if (!(validated != nullptr ? validate(waiting, *validated) : holds_partners(waiting))) return;
   const bool blocks =
       is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
   if (command.leader_wanted() || blocks) {
@@ -170,6 +233,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
 }
 
 void BackgroundCommands::discard(WaitingCommand& waiting) {
+  end_run(waiting);
   if (!waiting.detached) return;
   waiting.maps_databases = false;
   runner_.staged_rows().abandon(waiting);
@@ -180,13 +244,12 @@ void BackgroundCommands::discard(WaitingCommand& waiting) {
 
 void BackgroundCommands::end(WaitingCommand& waiting) {
   discard(waiting);
-  if (scripts_.erase(waiting.id) != 0 && scripts_.empty()) written_ = std::vector<uint64_t>();
+  validated_.erase(waiting.id);
 }
 
 void BackgroundCommands::note_effects(std::string_view operations) {
-  CAIRN_ASSERT(written_.size() == kKeyPlaces);
   storage::BatchReader reader(operations);
-  for (storage::Op op; reader.next(op);) written_[place_of(sharding::key_prefix_of(op.key))] = moment_;
+  for (storage::Op op; reader.next(op);) written_.note(sharding::key_prefix_of(op.key));
 }
 
 void BackgroundCommands::propose_ready() {
@@ -217,11 +280,16 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
   }
+  if (const uint64_t holder = runner_.participant().write_holder(); holder != 0 && holder != waiting.id) {
+    behind_hold_.push_back(waiting.id);
+    return true;
+  }
   if (runner_.participant().is_cut()) return false;
   batches_.propose_open();  // what was evaluated before comes first
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
   if (batches_.has_open() || batches_.awaits_commits(size + 4 * BlockingReceipts::kReplyMax)) return false;
+  if (!validate_listing(waiting)) return true;
 
   runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
@@ -241,22 +309,45 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
     replica_.receipts.add(attempt->ticket, command.reply(), batch);
   ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
+  end_write_hold(waiting);
+  ++unapplied_;
+  batches_.after(batch, [this] { --unapplied_; });
   batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
   batches_.propose(call, command.effects().take(), std::move(reply), waiting.proposed);
   return true;
 }
 
-// False: a key that it did not hold was written meanwhile, so it runs again.
-bool BackgroundCommands::validate_script(WaitingCommand& waiting) {
-  const KeyNames keys = waiting.detached->take_used_keys();
+// False: the command runs again, because a key that it did not hold was written meanwhile, or others have that key.
+bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated) {
+  DetachedCommand& command = *waiting.detached;
+  const KeyNames keys = command.take_used_keys();
+  waiting.lists_keys = waiting.lists_keys || command.listed_keys;
+  // A run that changes nothing has its place in the order of all commands where its rows were pinned.
+  if (validated.pin_is_complete && command.effects().empty() && !command.sends_messages()) return true;
+  if (!validate_listing(waiting)) return false;
   std::string prefix;
   const bool stale = std::ranges::any_of(keys, [&](const std::string& key) {
     prefix.clear();
     sharding::append_key_prefix(prefix, replica_.shape.keyspace_id, sharding::key_slot(key), key);
-    return !queues_.holds(waiting, key) && written_[place_of(prefix)] >= scripts_.at(waiting.id).moment;
+    return !queues_.holds(waiting, key) && written_.was_written(prefix, validated.run);
   });
-  if (!runner_.claim_keys(waiting, keys)) return false;
-  if (!stale || CAIRN_PLANTED("long-script-unchecked")) return true;
+  if (!stale && runner_.participant().write_holder() == waiting.id) {
+    for (const std::string& key : keys) runner_.participant().break_shared_locks(key);
+  }
+  const bool claimed = runner_.claim_keys(waiting, keys, true);
+  if (claimed && (!stale || CAIRN_PLANTED("long-script-unchecked"))) return true;
+  if (++validated.failed_runs >= kRunsWithoutHold) validated.wants_hold = true;
+  if (claimed) runner_.start_again_later(waiting);
+  return false;
+}
+
+// No key stands for what a listing has seen. So this is asked again at the moment when the effects enter the log.
+// False: the command runs again.
+bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
+  Validated* validated = find_validated(waiting);
+  if (validated == nullptr || !waiting.detached->listed_keys || CAIRN_PLANTED("listing-unchecked")) return true;
+  if (validated->pin_is_complete && !written_.any_was_written(validated->run)) return true;
+  if (++validated->failed_runs >= kRunsWithoutHold || validated->pin_is_complete) validated->wants_hold = true;
   runner_.start_again_later(waiting);
   return false;
 }
@@ -270,11 +361,16 @@ bool BackgroundCommands::holds_partners(WaitingCommand& waiting) {
   return false;
 }
 
+size_t BackgroundCommands::script_count() const {
+  return static_cast<size_t>(std::ranges::count_if(validated_ | std::views::values, &Validated::is_script));
+}
+
 // Those whose effects are in the log end by themselves.
-size_t BackgroundCommands::end_scripts(Instant begun_by, std::string_view reply) {
+size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
   std::vector<uint64_t> ids;
-  for (const auto& [id, script] : scripts_) {
-    if (script.began <= begun_by && !queues_.find(id)->proposed) ids.push_back(id);
+  for (const auto& [id, script] : validated_) {
+    if (script.is_script && script.run_time(replica_.loop.now()) >= least && !queues_.find(id)->proposed)
+      ids.push_back(id);
   }
   // The last ones first: none of them shall begin again because one in front of it is gone.
   for (const uint64_t id : std::views::reverse(ids)) {
@@ -285,15 +381,15 @@ size_t BackgroundCommands::end_scripts(Instant begun_by, std::string_view reply)
 
 void BackgroundCommands::watch_scripts() {
   const Instant now = replica_.loop.now();
-  for (auto& [id, script] : scripts_) {
+  for (auto& [id, script] : validated_) {
+    if (!script.is_script) continue;
     if (const auto& detached = queues_.find(id)->detached) detached->time_passed(now - script.run_began);
-    if (now < script.began + kNamedAfter || std::exchange(script.named, true)) continue;
+    if (script.run_time(now) < kNamedAfter || std::exchange(script.named, true)) continue;
     const std::string text = fmt::format("has run for 5 s in range {}; SCRIPT KILL ends it", replica_.range.value);
     replica_.host.send_notices(replica_.range, {},
                                {{.kind = Notice::Kind::kLogLine, .data = text, .number = kWarningLevel}});
   }
-  if (now < kScriptTimeMax) return;
-  end_scripts(now - kScriptTimeMax, kScriptTimedOut);
+  end_scripts(kScriptTimeMax, kScriptTimedOut);
 }
 
 }  // namespace cairn::server

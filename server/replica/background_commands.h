@@ -1,17 +1,21 @@
 // Runs the commands and scripts of a leader that are too much work for the loop. Each is evaluated in the background
-// (detached_command.h), and proposed as a log entry of its own. A script that has to wait holds every key that it has
-// used so far, like a command that names them.
+// (detached_command.h), and proposed as a log entry of its own. A script, or a SORT with a pattern, finds its keys only
+// while it runs. So its run is validated at its end, and from then on it holds these keys like a command that names
+// them (docs/internals/decisions/scripts.md).
 #pragma once
 
 #include "server/replica/commit/proposal_batcher.h"
 #include "server/replica/waiting/command_queues.h"
+#include "server/replica/waiting/written_keys.h"
 
 namespace cairn::server {
 
 class CommandRunner;
 
-// Invariant: the effects of a script are proposed only if no key that it used was written during its run. Otherwise the
-// script runs again.
+// Invariant: the effects of a run are proposed only if no key that it used was written since its rows were pinned. A
+// listing uses all keys. Otherwise the command runs again.
+// Invariant: the write hold belongs to the first command in the queues, and only while that has a run. So its holder
+// waits for no other command. The hold brings progress, and no result depends on it.
 // Thread safety: on the range loop.
 class BackgroundCommands {
  public:
@@ -27,26 +31,41 @@ class BackgroundCommands {
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
 
-  // Notes which keys a command has written. Requires: script_count() > 0.
-  void note_effects(std::string_view operations);
-  size_t script_count() const { return scripts_.size(); }
-  // Answers with `reply` the scripts that began by `begun_by` and have no effects in the log. Returns their number.
-  size_t end_scripts(Instant begun_by, std::string_view reply);
+  // Whether a script on the loop sees all that its listing has to see. `waiting` is null if it has not had to wait.
+  bool may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
+  bool validates_any() const { return written_.has_runs(); }
+  void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
+  size_t script_count() const;
+  // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
+  size_t end_scripts(Duration least, std::string_view reply);
   void watch_scripts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
-  struct Script {
-    Instant began = 0;      // When the script first ran in the background.
-    Instant run_began = 0;  // When the script's present run began.
-    // The value of the counter moment_ when the script's present run began. Later writes may conflict with it.
-    uint64_t moment = 0;
+  // What is kept of a command whose runs are validated, from its first run in the background to its end.
+  struct Validated {
+    WrittenKeys::Run run = 0;  // 0: the command has no run just now.
+    Instant run_began = 0;
+    Duration earlier_runs = 0;  // The runs before the present one have taken so long together.
+    ScriptThread thread = {};   // The present run of a script has this until its evaluation is handed over.
+    uint32_t failed_runs = 0;
+    // The pinned rows have every write that was acknowledged, or was sent by the same connection, before the run.
+    bool pin_is_complete = false;
+    bool wants_hold = false;  // Further runs take the write hold.
+    bool is_script = false;
     bool named = false;  // The server's log has a warning about this script.
+
+    Duration run_time(Instant now) const { return earlier_runs + (run != 0 ? now - run_began : 0); }
   };
 
+  Validated* find_validated(const WaitingCommand& waiting);
+  void begin_run(WaitingCommand& waiting);
+  void end_run(const WaitingCommand& waiting);
+  void end_write_hold(const WaitingCommand& waiting);
   void start(WaitingCommand& waiting);
   void read_freely(WaitingCommand& waiting);
   void stepped(WaitingCommand& waiting);
-  bool validate_script(WaitingCommand& waiting);
+  bool validate(WaitingCommand& waiting, Validated& validated);
+  bool validate_listing(WaitingCommand& waiting);
   bool holds_partners(WaitingCommand& waiting);
   bool propose(WaitingCommand& waiting);
 
@@ -54,12 +73,12 @@ class BackgroundCommands {
   CommandRunner& runner_;
   ProposalBatcher& batches_;
   CommandQueues& queues_;
-  LazyQueue<uint64_t> ready_;           // The ids of the commands whose effects are to be proposed.
-  std::map<uint64_t, Script> scripts_;  // The map's key is the id of the waiting command.
-  // For each hash of a key, the value of the counter moment_ at its last write. It reveals conflicts with running
-  // scripts.
-  std::vector<uint64_t> written_;
-  uint64_t moment_ = 0;  // Rises whenever a script begins a run.
+  LazyQueue<uint64_t> ready_;                // The ids of the commands whose effects are to be proposed.
+  std::vector<uint64_t> behind_hold_;        // These become ready again when the write hold ends.
+  std::map<uint64_t, Validated> validated_;  // The map's key is the id of the waiting command.
+  WrittenKeys written_;
+  size_t unapplied_ = 0;  // So many commands have effects in the log that neither the tablet nor the overlay has.
+  Lifetime life_;
 };
 
 }  // namespace cairn::server

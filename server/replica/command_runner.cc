@@ -38,7 +38,7 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
                  {leadership.term(), ++replica.leaderships, replica.audience.get(),
                   replica.convergent() ? &replica.host.row_steps() : nullptr,
                   [this](std::string_view key) { return is_free(key, evaluating_); },
-                  [this] { return queues_.all().empty() && participant_.holds_nothing(); }, replica.script_us,
+                  [this] { return long_commands_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
                   replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
@@ -136,10 +136,12 @@ bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
 }
 
 // False: other commands have the keys, or had them. The script runs again when it is its turn.
-bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys) {
+bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated) {
   if (CAIRN_PLANTED("script-ignores-queues")) return true;
   const bool locked = std::ranges::any_of(keys, [&](const std::string& key) { return participant_.locks(key); });
-  if (queues_.claim(waiting, keys) && !locked) return true;
+  const CommandQueues::Claim claim = queues_.claim(waiting, keys);
+  if (!locked && (claim == CommandQueues::Claim::kFree || (validated && claim == CommandQueues::Claim::kOvertook)))
+    return true;
   if (locked) waiting.data_epoch = 0;
   start_again_later(waiting);
   return false;
@@ -296,10 +298,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (broken_off) staged_rows_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
-  if (participant_.holds_back(call, &waiting)) {
-    waiting.state.turn = {};  // The holder of the lock may need the memory.
-    return participant_.hold(waiting);
-  }
+  if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
   if (counts_keys(call)) {
     count_keys(call);
     return ended() ? void() : finish(waiting);

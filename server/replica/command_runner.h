@@ -74,8 +74,9 @@ class CommandRunner {
     return queues_.may_use(waiting, key) && !participant_.locks(key);
   }
   // Adds keys to those that a waiting command holds. False: other commands had or have some of them, so the command
-  // must run again when it is next in their queues.
-  bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);
+  // must run again when it is next in their queues. `validated`: the caller has checked that none of the keys was
+  // written since the command read it, so only earlier commands count.
+  bool claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated = false);
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
   // Makes the command wait for so much memory. It then runs again where it has run, on the loop or in the background.
@@ -127,6 +128,7 @@ class CommandRunner {
   std::array<uint64_t, 3>
       maintained_{};  // What index_state() returned when the host was last told to maintain indexes.
   const WaitingCommand* evaluating_ = nullptr;  // The command that is being evaluated. Null if it has not had to wait.
+  const ReplyAddress* evaluating_for_ = nullptr;  // The sender of that command, also if it has not had to wait.
   // The commands that wait for the tablet to count its keys, by their order of arrival.
   std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;

@@ -12,6 +12,7 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
+#include "server/replica/undeclared_reads.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
@@ -103,8 +104,7 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     return report(ReadIndex{index, batches_.turn_ms()}.encode());
   }
   if (call.spec == &kKillScriptsCommand) {
-    reply.integer(
-        static_cast<int64_t>(long_commands_.end_scripts(kNever, kScriptKilled) + participant_.kill_scripts()));
+    reply.integer(static_cast<int64_t>(long_commands_.end_scripts(0, kScriptKilled) + participant_.kill_scripts()));
     return true;
   }
   if (call.spec == &kPublishCommand && !replica_.host.takes_messages()) {
@@ -206,10 +206,17 @@ bool CommandRunner::evaluate(const CommandCall& call, RespWriter& reply, Waiting
 
 Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   evaluating_ = waiting;
+  evaluating_for_ = &call.target;
   if (call.target.trace != 0) [[unlikely]]
     evaluator_.traced_reads().begin(replica_.traces, replica_.range, call);
-  const Evaluation result =
-      evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr);
+  const auto evaluate_call = [&] {
+    const bool may_write = participant_.write_holder() == 0 || is_transaction_step(*call.spec);
+    return evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr,
+                               may_write);
+  };
+  const Evaluation result = replica_.options.checks_declared_keys
+                                ? evaluate_checked(replica_, evaluator_, call, evaluate_call)
+                                : evaluate_call();
   replica_.metrics.evaluations.add_owned();
   if (replica_.uses.active() && counts_as_use(result)) [[unlikely]]
     replica_.uses.note(call, result.effect_bytes > 0, evaluator_.take_used_keys());
@@ -236,7 +243,7 @@ void CommandRunner::count_if_crossing(const CommandCall& call, bool crossed_slot
 // The operations are in the open batch, or become the next one.
 void CommandRunner::note_effects(const CommandCall& call, std::string_view operations, Notices notices) {
   if (BlockedClientQueues& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
-  if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
+  if (long_commands_.validates_any()) long_commands_.note_effects(operations);
   if (!participant_.idle()) participant_.note_effects(call, operations);
   batches_.announce(call, operations, std::move(notices));
 }
@@ -268,6 +275,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   if (waiting == nullptr) return true;
   if (result.has_turn) waiting->state.turn = std::move(turn);
   waiting->databases |= result.databases;
+  waiting->lists_keys = waiting->lists_keys || evaluator_.listed_keys;
   const bool script = (call.spec->flags & kRunsScripts) != 0;
   const KeyNames used = evaluator_.take_used_keys();
   if (!script) waiting->partners.insert(used.begin(), used.end());
@@ -280,6 +288,8 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     start_fetch(*waiting);
+  } else if (result.outcome == Evaluation::Outcome::kWouldWrite) {
+    participant_.await_release(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsMemory) {
     waiting->state.forget_rows();
     waiting->fetched_memory = {};
@@ -356,7 +366,7 @@ bool CommandRunner::expire_due(size_t keys_max) {
   if (!leads()) return false;
   begin_turn();
   staged_rows_.sweep();
-  if (replica_.retention.import != 0) return false;
+  if (replica_.retention.import != 0 || participant_.write_holder() != 0) return false;
   std::vector<std::string>& due = replica_.due_keys;
   const bool more = due.empty() && replica_.tablet.take_due(batches_.turn_ms(), keys_max, due);
   if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
@@ -399,6 +409,7 @@ void CommandRunner::expire_overdue(WaitingCommand& waiting, std::string_view met
   std::string unused;
   RespWriter reply(unused, 2);
   const Evaluation result = run_evaluator({&kExpireDueCommand, argv, {key.keyspace, 0}, 2, {}}, reply, &waiting);
+  if (result.outcome == Evaluation::Outcome::kWouldWrite) return participant_.await_release(waiting);
   if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
   waiting.state.overdue.reset();
   waiting.state.forget_rows();

@@ -48,12 +48,8 @@ bool only_reads(const CommandCall& call) {
   return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
 }
 
-bool sorts_by_pattern(const CommandCall& call) {
-  if (!is_exec(*call.spec) || call.argv.size() < 2) return reads_by_pattern(*call.spec);
-  return std::ranges::any_of(call.argv.subspan(2), [](std::string_view command) {
-    const CommandSpec* queued = find_command(Decoder(command).bytes());
-    return queued != nullptr && reads_by_pattern(*queued);
-  });
+bool wants_to_write(const CommandCall& call) {
+  return is_lock_step(call) ? !only_reads(call) : (call.spec->flags & kWrite) != 0;
 }
 
 // A step may lock the whole range if it is the first in line, and nobody else has begun anything there.
@@ -110,6 +106,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
   if (is_cut() && spec.place != CommandPlace::kHome)
     return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
+  if (write_holder_ != 0 && spec.place != CommandPlace::kHome && wants_to_write(call)) return Obstacle{};
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
     if (CAIRN_PLANTED("clear-drops-intent") || drain()) return std::nullopt;
     Instant since = oldest_intent(UINT64_MAX);
@@ -144,20 +141,10 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_k
   if (is_lock_step(call)) (void)redeem_reservations(call);
   for_each_key(spec, call.argv, look_at);
   if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
-  if (!found && sorts_by_pattern(call)) return intent_in_slot(call.place.slot);
   const bool walks = !names_keys && reads && !is_exec(spec);
   if (found || !walks || CAIRN_PLANTED("scan-ignores-intent")) return found;
   const Instant since = oldest_intent(waiting != nullptr ? waiting->order : UINT64_MAX);
   return since == kNever ? std::nullopt : std::optional(Obstacle{since});
-}
-
-// The patterns of a SORT that runs here name keys of its own slot.
-std::optional<TransactionParticipant::Obstacle> TransactionParticipant::intent_in_slot(uint16_t slot) {
-  for (const auto& [id, holder] : locks_.holders()) {
-    const auto in_slot = [&](const std::string& key) { return sharding::key_slot(key) == slot; };
-    if (holder.intent_order != 0 && std::ranges::any_of(holder.keys, in_slot)) return Obstacle{holder.intent_since};
-  }
-  return std::nullopt;
 }
 
 Instant TransactionParticipant::oldest_intent(uint64_t before_order) {
@@ -185,8 +172,14 @@ void TransactionParticipant::hold(WaitingCommand& waiting) {
     replica_.metrics.lock_waits.add_owned();
     if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
   }
-  replica_.trace_wait(waiting.command.target(), "the locks of another transaction");
-  waiting.data_epoch = 0;  // the holder may change what it has read
+  await_release(waiting);
+}
+
+void TransactionParticipant::await_release(WaitingCommand& waiting) {
+  replica_.trace_wait(waiting.command.target(),
+                      write_holder_ != 0 ? "a long script" : "the locks of another transaction");
+  waiting.state.turn = {};  // The holder may need the memory.
+  waiting.data_epoch = 0;   // the holder may change what it has read
   queues_.hold(waiting, WaitsFor::kLock);
 }
 
@@ -211,7 +204,8 @@ void TransactionParticipant::tick() {
   change_waiters_.expire(now);
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
   look_after_lock_steps(now);
-  released_ = released_ || queues_.held(WaitsFor::kLock) > 0;
+  std::erase_if(killed_, [now](const auto& transaction) { return now >= transaction.second; });
+  released_ = released_ || (queues_.held(WaitsFor::kLock) > 0 && write_holder_ == 0);
   if (released_ || change_waiters_.any_woken()) replica_.touch();
 }
 
@@ -304,6 +298,7 @@ bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& 
   if (in_memory) replica_.trace(call.target, {TraceStepKind::kUnlocked});
   if (spec == &kAskAnchorStep)
     return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
+  if (killed_.contains(step.id)) return say(reply, kScriptKilled);
   if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
   return confirm(call, reply, kStepDone, seen_batch);
 }
@@ -356,6 +351,7 @@ bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, co
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
   const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
   if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
+  if (holder == nullptr && write_holder_ != 0 && mode != LockMode::kShared) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
     if (holder != nullptr && locks_.has(*holder, key)) return true;
     const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
@@ -396,6 +392,7 @@ bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, Wa
 bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const auto request = PrepareRequest::decode(step.body);
+  if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits")) return say(reply, kScriptKilled);
   Holder* holder = holder_of(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || misses_index(step))
@@ -443,6 +440,7 @@ bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply,
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
+    if (killed_.contains(TransactionStep::of(call.argv).id)) return say(reply, kScriptKilled);  // It has not prepared.
     return confirm(call, reply, kStepDone, runner_.batches().newest());
   }
   const size_t start = reply.size();
@@ -465,6 +463,7 @@ bool TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) 
 }
 
 std::string_view TransactionParticipant::renew(const TransactionStep& step) {
+  if (killed_.contains(step.id)) return kScriptKilled;
   Holder* holder = locks_.find(step.id);
   if (holder == nullptr && step.token == kAwaitsLocks && !CAIRN_PLANTED("waiter-loses-its-place")) {
     awaiting_.insert_or_assign(std::string(step.id), replica_.loop.now());
@@ -473,7 +472,7 @@ std::string_view TransactionParticipant::renew(const TransactionStep& step) {
   if (holder == nullptr) return kLocksLost;
   holder->lease_end = replica_.loop.now() + kLockLease;
   holder->runs_script = !step.body.empty();
-  return holder->killed ? kScriptKilled : kStepDone;
+  return kStepDone;
 }
 
 // ---- cuts ----
@@ -566,12 +565,20 @@ void TransactionParticipant::note_effects(const CommandCall& call, std::string_v
     change_waiters_.changed(operations,
                             replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
   if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
-  if (!locks_.has_shared()) return;
-  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
-    for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
-         holder = locks_.in_the_way(key, false))
-      release(*holder);
-  });
+  if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
+}
+
+void TransactionParticipant::break_shared_locks(std::string_view key) {
+  for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
+       holder = locks_.in_the_way(key, false))
+    release(*holder);
+}
+
+void TransactionParticipant::set_write_holder(uint64_t id) {
+  CAIRN_ASSERT_MSG((id == 0) != (write_holder_ == 0), "a range has one write hold at a time");
+  write_holder_ = id;
+  released_ = released_ || id == 0;
+  replica_.touch();
 }
 
 void TransactionParticipant::drop_origin(NodeId node) {
@@ -595,9 +602,10 @@ bool TransactionParticipant::holds_up_others(NodeId node) const {
 
 size_t TransactionParticipant::kill_scripts() {
   size_t killed = 0;
-  for (auto& [id, holder] : locks_.holders()) {
-    holder.killed = holder.runs_script;
-    killed += holder.killed ? 1 : 0;
+  for (const auto& [id, holder] : locks_.holders()) {
+    if (!holder.runs_script || holder.intent_order != 0) continue;
+    killed_[id] = replica_.loop.now() + 2 * kLockLease;
+    ++killed;
   }
   return killed;
 }

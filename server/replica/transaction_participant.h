@@ -47,25 +47,35 @@ class TransactionParticipant {
   // Hands the requests of blocked clients that wait for a key to change on to the next leader.
   void end(ReplyGate::Leftovers& left);
   bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
-  bool idle() const { return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken(); }
+  bool idle() const {
+    return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken() && killed_.empty();
+  }
+  bool has_intents() { return oldest_intent(UINT64_MAX) != kNever; }
 
   // True: the command has to wait for a transaction. `waiting` is null for a command that has not had to wait yet.
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
-    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && !change_waiters_.any_reserved();
+    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && write_holder_ == 0 &&
+                       !change_waiters_.any_reserved();
     return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
   }
   // True: a transaction has locked the key, or it is reserved for a blocked client.
   bool locks(std::string_view key) const {
-    return (!locks_.empty() && locks_.in_the_way(key, false) != nullptr) ||
+    return (!locks_.empty() && !is_cut() && locks_.in_the_way(key, false) != nullptr) ||
            (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
   // True: a cluster-wide snapshot (a cut) has locked the range, so writes wait.
   bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
   // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
   void note_write();
+  // While a long command has the write hold, all other writes wait, and reads pass. Transactions that have locks here
+  // already go on, so validation alone keeps the holder's run right. The holder is the id of the command, or 0.
+  uint64_t write_holder() const { return write_holder_; }
+  void set_write_holder(uint64_t id);
+  void break_shared_locks(std::string_view key);  // The readers that lose their locks begin again.
   // Makes the command wait for a lock. It gets an error instead if a prepared or decided transaction has blocked it for
   // as long as the setting cluster.wait_for_leader.
   void hold(WaitingCommand& waiting);
+  void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
   // Runs one step of a transaction or of a cluster-wide snapshot. True: the reply was appended. False: it is delivered
   // later.
@@ -84,7 +94,9 @@ class TransactionParticipant {
   void drop_origin(NodeId node);
   // Whether a transaction that `node` coordinates has a lock for which a command of another node waits.
   bool holds_up_others(NodeId node) const;
-  size_t kill_scripts();  // Marks the transactions that run a long script as killed, and returns their number.
+  // Marks the transactions that run a long script and have not prepared, and returns their number. None of them
+  // commits.
+  size_t kill_scripts();
   // Returns the transactions whose coordinator is silent. Each is returned again every second until it is finished.
   std::vector<Overdue> take_overdue();
 
@@ -105,7 +117,6 @@ class TransactionParticipant {
 
   std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
   std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
-  std::optional<Obstacle> intent_in_slot(uint16_t slot);
   Instant oldest_intent(uint64_t before_order);
   bool whole_is_wanted_before(const WaitingCommand* waiting);
 
@@ -146,6 +157,9 @@ class TransactionParticipant {
   // For each transaction that waits for its first locks here, when its coordinating node last said that it still wants
   // them.
   std::map<std::string, Instant, std::less<>> awaiting_;
+  // For each transaction that SCRIPT KILL has counted, until when its steps are refused. That outlasts its locks.
+  std::map<std::string, Instant, std::less<>> killed_;
+  uint64_t write_holder_ = 0;
   uint64_t tokens_ = 0;  // The number of tokens that were given out.
   // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.
   uint64_t whole_waiter_ = 0;

@@ -211,9 +211,11 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   KeyPlace place = client_.transaction.place().value_or(sender_.places().of({}));
   if (!client_.transaction.place() && first_script != queued.end() && !CAIRN_PLANTED("exec-ignores-select"))
     place.keyspace = first_script->selected.keyspace;
-  // Only the locks of a transaction protect what a command has read without naming it.
-  const auto reads_unnamed = [](const QueuedCommand& one) { return reads_by_pattern(*one.spec); };
-  if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, reads_unnamed))
+  // The leader of an older build does not hold the keys that a SORT reads by a pattern.
+  const auto needs_locks = [this](const QueuedCommand& one) {
+    return reads_by_pattern(*one.spec) && sink_.level() < kPreparedMergesLevel;
+  };
+  if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, needs_locks))
     sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
@@ -245,9 +247,9 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     if (!token) return sender_.answer_error("EXECABORT a transaction without a key cannot have a token");
     if (consensus::is_convergent(place.keyspace)) return sender_.answer_error(kTokenWithoutLeader);
     token->owner = token_owner(client_.login.user->name);
+    token->reads_any = !client_.login.restricted;
     argv.push_back(token_command = token->encode());
     flags = kTokenCommand.flags;
-    token->reads_any = !client_.login.restricted;
   }
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
@@ -299,9 +301,9 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   const std::string resolved = script ? sender_.queued_script(queued, *place) : "";
   token.kept = !script || !is_failed_script(resolved);  // after NOSCRIPT it is free for the EVAL that follows
   token.owner = token_owner(client_.login.user->name);
+  token.reads_any = !client_.login.restricted;
   const std::string token_command = token.encode();
   const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
-  token.reads_any = !client_.login.restricted;
   sender_.send(carrier, argv, *place, {command});
 }
 

@@ -231,6 +231,7 @@ bool TransactionAttempt::begin_run() {
 
 void TransactionAttempt::evaluate() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
+  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
   if (!evaluation().is_paused() && !begin_run()) return gather();
   const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
@@ -243,20 +244,31 @@ void TransactionAttempt::evaluate() {
   if (is_group_of_scripts)
     return ++overruns_ < kOverrunsOfGroupMax ? go_on_later(&TransactionAttempt::evaluate) : end(End::kApart);
   if (shares_.empty()) return take_any_range();
-  run_began_ = loop_.now();
-  script_began_ = std::min(script_began_, run_began_);
+  script_began_ = std::min(script_began_, loop_.now());
   if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew();
   if (over_) return;
+  if (!plan_.runs_scripts) return run_in_background(time, nullptr);
+  awaits_thread_ = true;
+  loop_.await_script_thread([self = shared_from_this(), time, since = loop_.now()](ScriptThread thread) {
+    self->awaits_thread_ = false;
+    self->script_began_ += self->loop_.now() - since;
+    if (!self->over_ && self->owner_.ended) self->run_in_background(time, std::move(thread));
+  });
+}
+
+void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, ScriptThread thread) {
+  run_began_ = loop_.now();
   lent_ = true;
   const auto result = std::make_shared<Evaluated>();
-  const auto run = plan_.runs_scripts ? &Loop::run_long_script : &Loop::run_long_command;
-  (loop_.*run)([evaluation = evaluation_, result, time] { *result = evaluation->run(time, nullptr); },
-               [self = shared_from_this(), result] {
-                 self->run_began_ = kNever;
-                 self->lent_ = false;
-                 self->keys_in_turn_ = 0;
-                 self->over_ ? self->free_rows() : self->evaluated(*result);
-               });
+  Task work = [evaluation = evaluation_, result, time] { *result = evaluation->run(time, nullptr); };
+  Task done = [self = shared_from_this(), result] {
+    self->run_began_ = kNever;
+    self->lent_ = false;
+    self->keys_in_turn_ = 0;
+    self->over_ ? self->free_rows() : self->evaluated(*result);
+  };
+  thread ? loop_.run_long_script(std::move(thread), std::move(work), std::move(done))
+         : loop_.run_long_command(std::move(work), std::move(done));
 }
 
 // Messages and SCRIPT KILL pass through a leader. No client has this key.
@@ -266,6 +278,7 @@ void TransactionAttempt::take_any_range() {
 }
 
 void TransactionAttempt::evaluated(Evaluated result) {
+  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
   if (result == Evaluated::kNeedsRows) return gather();
   if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
   std::vector<TransactionEvaluator::Part>& parts = evaluation().parts();
@@ -406,7 +419,12 @@ void TransactionAttempt::let_go() {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
     const std::string body = preparing_ ? resolution(false) : "";
-    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}});
+    // The answer comes before that leader gives its locks to the next attempt.
+    ReplyDone note_kill;
+    if (plan_.killed)
+      note_kill = [killed = plan_.killed](std::string_view reply) { *killed |= reply == kScriptKilled; };
+    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}},
+                 std::move(note_kill));
   }
 }
 
@@ -499,7 +517,8 @@ void TransactionAttempt::tick() {
   const Instant now = loop_.now();
   if (over_) return;
   if (run_began_ != kNever) evaluation_->time_passed(now - run_began_);
-  if (plan_.runs_scripts && !preparing_ && script_began_ != kNever && now >= script_began_ + kScriptTimeMax)
+  if (plan_.runs_scripts && !preparing_ && !awaits_thread_ && script_began_ != kNever &&
+      now >= script_began_ + kScriptTimeMax)
     return end(End::kFailed, kScriptTimedOut);
   const Instant asked =
       shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
@@ -527,7 +546,8 @@ void TransactionAttempt::renew() {
                    renewed.renewing = false;
                    if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
                    if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
-                   if (reply == kLocksLost && (self->lent_ || self->evaluation().is_paused())) self->end(End::kAgain);
+                   if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluation().is_paused()))
+                     self->end(End::kAgain);
                  });
   }
 }

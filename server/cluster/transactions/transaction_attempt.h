@@ -16,9 +16,6 @@
 
 namespace cairn::server {
 
-// The most keys that one transaction may use, and the most bytes that their names may have together.
-inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
-
 // After running for so long, a transaction is not retried, and an attempt stops waiting in a leader's queue for locks.
 inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
@@ -42,6 +39,8 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     // since.
     std::map<std::string, std::string, std::less<>> marks = {};
     uint64_t script_time_us = 0;  // The last TIME that a script on this node has seen.
+    // All attempts of a script share this. It becomes true when a leader says that SCRIPT KILL has counted one of them.
+    std::shared_ptr<bool> killed = {};
   };
   // How an attempt has ended. Data may have changed only after kDone and kUnknown.
   enum class End : uint8_t {
@@ -110,6 +109,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
   bool begin_run();
   void evaluate();
+  void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
   void take_any_range();
   void evaluated(TransactionEvaluator::Result result);
   void confirm();
@@ -160,8 +160,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.
   const Instant began_;
   Instant renew_at_ = 0;
-  Instant script_began_ = kNever;  // When a script first ran in the background, or in a run that may wait for rows.
-  Instant run_began_ = kNever;     // When the present run in the background began.
+  // When a script first ran in the background, or in a run that may wait for rows. Each wait for a thread moves it on.
+  Instant script_began_ = kNever;
+  bool awaits_thread_ = false;
+  Instant run_began_ = kNever;  // When the present run in the background began.
   bool was_in_background_ = false;
   uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
   size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.

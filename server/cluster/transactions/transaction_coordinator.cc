@@ -276,7 +276,7 @@ void TransactionCoordinator::add_all_ranges(Group& group, KeyspaceId keyspace) c
   }
 }
 
-TransactionAttempt::Plan TransactionCoordinator::plan_for(const Group& group) {
+TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
   TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = group.members.size() > 1};
   for (const uint64_t part :
        {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
@@ -290,6 +290,8 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(const Group& group) {
     plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
     plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
   }
+  if (plan.runs_scripts && !plan.is_group && !group.killed) group.killed = std::make_shared<bool>(false);
+  plan.killed = group.killed;
   // A time that is far ahead has come from a wrong clock, and is not passed on.
   if (script_time_us_ / 1000 <= loop_.wall_ms() + RangeClock::kFarAheadMs) plan.script_time_us = script_time_us_;
   const bool whole = group.collisions >= kCollisionsMax || group.listings > 0;

@@ -66,6 +66,7 @@ class TransactionCoordinator : ShardPart {
     uint32_t listings = 0;
     Instant began = 0;
     std::shared_ptr<TransactionAttempt> attempt = {};
+    std::shared_ptr<bool> killed = {};  // See TransactionAttempt::Plan::killed.
   };
 
   // The queue of one connection's transactions. The waiting ones start when none runs, as one batch if they can.
@@ -86,7 +87,7 @@ class TransactionCoordinator : ShardPart {
   void start(uint64_t number);
   void add_all_ranges(Group& group, KeyspaceId keyspace) const;
   void learn_from_scripts(const Group& group, TransactionAttempt& attempt);
-  TransactionAttempt::Plan plan_for(const Group& group);
+  TransactionAttempt::Plan plan_for(Group& group);
   TransactionEvaluator::Facts facts_of(KeyspaceId keyspace) const;
   void ended(uint64_t number, End how);
   void try_again(Group& group, End how);

@@ -24,6 +24,7 @@ constexpr Duration kScriptTimeHere = 2 * kMillisecond;
 // A script that runs on with keys that only seem absent may never end.
 constexpr size_t kGuessedKeysMax = 4096;
 constexpr uint64_t kGuessesMax = 50'000;
+constexpr size_t kGuessedPerKnownKey = 3;
 constexpr uint64_t kFirstPatience = 8, kPatienceGrowth = 4, kPatienceMax = uint64_t{1} << 32;
 constexpr uint64_t kCommandsLikeTrip = 16;  // So many commands of a script cost about as much as one trip.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about so many units between two calls of script_may_go_on().
@@ -258,8 +259,13 @@ TransactionEvaluator::Part* TransactionEvaluator::part_of(std::string_view row_k
   return key != nullptr && key->locked ? &parts_[key->share] : nullptr;
 }
 
+// The limits grow with the keys that are known, so that all runs together cost a few times as much as the last one. But
+// wrong guesses never use up the keys that a transaction may have.
 bool TransactionEvaluator::guesses_too_long() const {
-  return rows_.misses() > kGuessedKeysMax || guesses_ > kGuessesMax;
+  const size_t known =
+      std::min(rows_.keys().size() - std::min(rows_.misses(), rows_.keys().size()), kTransactionKeysMax);
+  const size_t keys_max = kGuessedKeysMax + std::min(kGuessedPerKnownKey * known, (kTransactionKeysMax - known) / 2);
+  return rows_.misses() > keys_max || guesses_ * kGuessedKeysMax > kGuessesMax * keys_max;
 }
 
 RowResult TransactionEvaluator::get(std::string_view row_key) {

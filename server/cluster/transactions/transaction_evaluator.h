@@ -16,6 +16,9 @@
 
 namespace cairn::server {
 
+// The most keys that one transaction may use, and the most bytes that their names may have together.
+inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
+
 // A run that misses a row either guesses or waits. A run that guesses takes a key that is not locked yet for absent,
 // and goes on in order to name more of what is missing. A run that waits pauses in a coroutine until the row has come.
 //

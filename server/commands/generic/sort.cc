@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cmath>
 
+#include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/field_expiries.h"
 #include "server/commands/generic/value_commands.h"
@@ -10,6 +11,7 @@
 #include "server/commands/list/list_rows.h"
 #include "server/commands/set/set_rows.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
@@ -132,10 +134,16 @@ class Sort {
       call_.refuse("ERR a pattern of SORT names a key of another keyspace; nothing was changed");
       return std::nullopt;
     }
+    RowView& rows = call_.ctx.rows;
+    if (rows.has_all_keys && !rows.crossed_slots) rows.crossed_slots = sharding::key_slot(name) != call_.ctx.slot;
+    if (!CAIRN_PLANTED("sort-declares-nothing") && !rows.use_key(name)) {
+      call_.rows_missing();
+      return std::nullopt;
+    }
     const bool was_ok = call_.ok();
     const auto text = read_value(name, field);
-    lacks_rows_ = lacks_rows_ || (call_.ctx.rows.across_ranges && was_ok && !call_.ok());
-    // A leader does not hold these keys, so they may change between two fetches. Pinned rows do not.
+    lacks_rows_ = lacks_rows_ || (rows.across_ranges && was_ok && !call_.ok());
+    // On the loop a leader would fetch one key after another, and begin again each time.
     if (!call_.ok() && !lacks_rows_) call_.expect(WorkBudget::kBackground);
     return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
   }

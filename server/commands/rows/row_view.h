@@ -187,12 +187,12 @@ class RowView : public RowLimits {
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
-  // Scripts and rules of time series call use_key() before they use a key that the command may not have named. False:
-  // another command holds it, so they give up.
+  // Scripts, patterns of SORT and rules of time series call use_key() before they use a key that the command may not
+  // have named. False: another command holds it, so they give up.
   virtual bool use_key(std::string_view /*key*/) { return true; }
-  // A script in a sole range asks this before it reads keys that nobody can name beforehand. True: no other command
-  // can come between its reads and its writes, and none that came earlier still waits.
-  virtual bool use_all_keys() { return false; }
+  // A script calls use_all_keys() before it first lists keys. False: this view may lack a write that the listing has to
+  // see, so the script gives up and runs in the background.
+  virtual bool use_all_keys() { return true; }
   // A script has called use_key() for all keys of its next command. The view may fetch them together.
   virtual void await_used_keys() {}
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
@@ -221,6 +221,7 @@ class RowView : public RowLimits {
   bool has_all_keys = false;
   // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
   bool crossed_slots = false;
+  bool listed_keys = false;                    // A script of this evaluation has called use_all_keys().
   uint32_t level = kBuildLevel;                // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
   ConvergentRowSteps* steps = nullptr;         // in a convergent range

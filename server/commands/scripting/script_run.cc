@@ -78,9 +78,8 @@ class ScriptRun final : private lua::Host {
     }
     if ((command.flags() & kDenyOom) != 0 && !take_room()) return false;
     if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
-    const bool reads_unnamed = lists_keys(*spec) || !pattern_heads(*spec, argv).empty();
-    if (reads_unnamed && ctx_.rows.has_all_keys && has(ScriptCall::kMayLeave) && !ctx_.rows.use_all_keys())
-      return leave();
+    if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && !ctx_.rows.use_all_keys())
+      return ctx_.rows.work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // No budget is so large.
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
     inner.scripted = true;
@@ -205,8 +204,6 @@ class ScriptRun final : private lua::Host {
     });
     for (const std::string_view head : pattern_heads(spec, argv)) foreign = foreign || !call_.may_use(head);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
-    // The leader would not see a lock on a key of a pattern.
-    if (has(ScriptCall::kMayLeave) && !any_slot && !pattern_heads(spec, argv).empty()) return leave();
     elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
     if (any_slot || !elsewhere) {
       placed_ = placed_ || !first;

@@ -43,6 +43,8 @@ struct ReplicaMetrics {
   Counter writes_held;    // Writes that had to wait because flushes lagged.
   Counter writes_behind;  // Writes that had to wait because too much was proposed and not committed.
   Counter chunk_bytes;    // Bytes of long strings that were proposed in chunks.
+  Counter script_runs;    // Runs of scripts in the background.
+  Counter write_holds;    // Background runs for which all other writes of a range had to wait.
   Counter leader_changes;
   Counter indeterminate;
   Counter lock_waits;             // Commands and transactions that have waited for a transaction across ranges.

@@ -1,5 +1,6 @@
 #include "server/replica/evaluation/detached_command.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -84,6 +85,10 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
 bool DetachedCommand::use_key(std::string_view key) {
   if (!used_keys_.contains(key)) used_keys_.emplace(key);
   return true;
+}
+
+bool DetachedCommand::sends_messages() const {
+  return std::ranges::any_of(notices, [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; });
 }
 
 void DetachedCommand::step() {

@@ -97,7 +97,10 @@ class DetachedCommand final : private ReplicaView {
   const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
   std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
-  // The keys that scripts and compaction rules of time series have used.
+  using ReplicaView::listed_keys;
+  // Whether the command tells subscribers something, which has to come in the order of the writes.
+  bool sends_messages() const;
+  // The keys that the evaluation has declared with use_key().
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }

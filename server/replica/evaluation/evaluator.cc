@@ -141,6 +141,10 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (status == EvalStatus::kRefused) return result;
   reply.give_back(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  if (status == EvalStatus::kDone && !may_write && result.wrote) {
+    result.outcome = Evaluation::Outcome::kWouldWrite;
+    return result;
+  }
   if (state != nullptr && state->rounds >= kRoundsOnLoop) work.expect(WorkBudget::kBackground);
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (memory_.lacks()) result.outcome = Evaluation::Outcome::kNeedsMemory;

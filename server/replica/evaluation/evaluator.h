@@ -56,6 +56,7 @@ struct Evaluation {
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
     kNeedsMemory,  // The command must wait for a turn of Evaluator::memory().wanted_bytes().
+    kWouldWrite,   // The command may not write, but has to, as a read of an expired key does.
   };
   Outcome outcome = Outcome::kReplied;
   size_t effect_bytes = 0;    // The bytes that the command has added to the open batch.
@@ -77,8 +78,8 @@ class Evaluator final : private ReplicaView {
     uint64_t leadership = 0;  // Tells the evaluators of one term apart.
     const SubscriberCounts* audience = nullptr;
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
-    std::function<bool(std::string_view key)> may_use;  // Says whether the running script may use a key.
-    std::function<bool()> is_alone;    // Says whether no command waits in the range, and no transaction holds a key.
+    std::function<bool(std::string_view key)> may_use;  // Says whether the running command may use a key.
+    std::function<bool()> may_list;                     // Says whether a listing sees all writes that it has to see.
     uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
     const KeyUses* uses = nullptr;
   };
@@ -93,9 +94,10 @@ class Evaluator final : private ReplicaView {
   }
 
   // `state` comes from the command's earlier evaluations, and is null in the first one. `now_ms` judges expiry.
-  Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
+  Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
+                      bool may_write = true) {
     ++evaluation_;
-    return run(call, reply, now_ms, state);
+    return run(call, reply, now_ms, state, may_write);
   }
   // Evaluates a command that neither writes nor watches. It leaves no trace, and has no reply if it meets an expired
   // key.
@@ -111,10 +113,11 @@ class Evaluator final : private ReplicaView {
   uint64_t take_chunks(EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
-  // The keys that scripts and compaction rules of time series have used in the last evaluation.
+  // The keys that the last evaluation has declared with use_key().
   KeyNames take_used_keys();
   // True: the last command, which had a reply, has used keys of several slots.
   bool has_crossed_slots() const { return crossed_slots; }
+  using ReplicaView::listed_keys;
   Notices take_notices() { return std::exchange(notices, {}); }
 
   // Adds effects that belong to no command. False: `effects` has written nothing.
@@ -180,15 +183,14 @@ class Evaluator final : private ReplicaView {
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
   bool use_key(std::string_view key) override;
-  bool use_all_keys() override { return setting_.is_alone(); }
+  bool use_all_keys() override { return setting_.may_list(); }
   std::optional<KeyUse> use_of(std::string_view key) override {
     return setting_.uses != nullptr && setting_.uses->active() ? std::optional(setting_.uses->of(key)) : std::nullopt;
   }
   bool script_may_go_on() override;
   uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
-  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
-                 bool may_write = true);
+  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state, bool may_write);
   void begin(EvaluationState* state);
   EvalStatus keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void note_changes(std::string_view operations);

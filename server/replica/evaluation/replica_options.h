@@ -32,6 +32,8 @@ struct ReplicaOptions : RowLimits {
   uint32_t origin_rows_max = UINT32_MAX;
   // A script across ranges runs so many times with guesses for missing rows. Its later runs wait for them.
   uint32_t guessing_runs = 3;
+  // The simulator sets this. A leader then logs each command that reads a key without naming or declaring it.
+  bool checks_declared_keys = false;
 };
 
 }  // namespace cairn::server

@@ -42,6 +42,7 @@ void TracedReads::begin(TraceRecorder& recorder, RangeId range, const CommandCal
   range_ = range;
   trace_ = call.target.trace;
   reads_left_ = kReadsMax;
+  explains_ = true;
   const bool on_copy = call.target.kind == ReplyTarget::Kind::kStep;
   recorder.add(
       trace_, range,
@@ -49,7 +50,8 @@ void TracedReads::begin(TraceRecorder& recorder, RangeId range, const CommandCal
 }
 
 storage::Lookup TracedReads::get(storage::Tablet& tablet, std::string_view row_key, uint64_t hash, bool fetched) {
-  if (fetched || row_key.starts_with(kRowsOfTheRange)) return tablet.get_hashed(row_key, hash);
+  if (looked_up_ != nullptr) looked_up_->emplace_back(row_key);
+  if (reads_left_ == 0 || fetched || row_key.starts_with(kRowsOfTheRange)) return tablet.get_hashed(row_key, hash);
   --reads_left_;
   std::vector<storage::ReadStep> steps;
   storage::Lookup found = storage::explained_get(tablet, row_key, hash, steps);
@@ -62,6 +64,7 @@ storage::Lookup TracedReads::get(storage::Tablet& tablet, std::string_view row_k
 }
 
 void TracedReads::scan(const storage::Tablet& tablet) {
+  if (reads_left_ == 0) return;
   --reads_left_;
   recorder_->add(trace_, range_, {.kind = TraceStepKind::kScan, .first = tablet.tables().size()});
 }

@@ -26,11 +26,27 @@ WaitingCommand* CommandQueues::add(const CommandCall& call) {
   return &waiting;
 }
 
-bool CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
+CommandQueues::Claim CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
   std::vector<uint64_t> overtaken;
   const bool first = keys_.claim(waiting.id, keys, overtaken);
   for (const uint64_t id : overtaken) commands_.at(id).data_epoch = 0;
-  return first && overtaken.empty();
+  if (!first) return Claim::kBehind;
+  return overtaken.empty() ? Claim::kFree : Claim::kOvertook;
+}
+
+const WaitingCommand* CommandQueues::last_before(const WaitingCommand* waiting, const ReplyAddress* connection) const {
+  if (connection != nullptr && connection->session() == 0) return nullptr;
+  for (auto at = waiting != nullptr ? commands_.find(waiting->id) : commands_.end(); at != commands_.begin();) {
+    const ReplyTarget& target = (--at)->second.command.target();
+    if (connection == nullptr || (target.node == connection->node && target.session() == connection->session()))
+      return &at->second;
+  }
+  return nullptr;
+}
+
+void CommandQueues::wait_behind(WaitingCommand& waiting, const WaitingCommand& earlier) {
+  waiting.waits_for = WaitsFor::kNothing;
+  keys_.wait_behind(waiting.id, earlier.id);
 }
 
 bool CommandQueues::is_in_use(std::string_view key) const {

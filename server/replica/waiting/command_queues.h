@@ -24,7 +24,7 @@ enum class WaitsFor : uint8_t {
   kMemory,  // Flushes lag, so memory is short.
   kLog,     // Too much is proposed and not committed.
   kChunks,  // The command's long strings are on their way into the log.
-  kLock,    // A transaction across ranges or a cluster-wide snapshot holds a key of the command.
+  kLock,    // A transaction across ranges holds a key of the command, or a cut or a long script holds all writes.
 };
 
 struct WaitingCommand {
@@ -42,10 +42,11 @@ struct WaitingCommand {
   bool proposed = false;                      // The effects of the background evaluation are in the log.
   bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.
   bool only_reads = false;      // The evaluation on the loop has written nothing, not even for an expired key.
-  bool awaits_turn = false;     // The command waits for room in the node's MemoryBudget.
+  bool awaits_turn = false;     // The command waits for room in the node's MemoryBudget, or for a thread.
+  bool lists_keys = false;      // A run of the command has listed keys.
   bool met_lock = false;        // The command is already counted in the metric of lock waits.
-  // Further keys that the command needs because of compaction rules of time series. It holds them beside the keys that
-  // it names.
+  // Further keys that the command needs because of compaction rules of time series, or of the patterns of SORT. It
+  // holds them beside the keys that it names.
   KeyNames partners;
   uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
   MemoryReservation fetched_memory;  // Counts the rows that were fetched for the command, if they are many.
@@ -79,9 +80,19 @@ class CommandQueues {
   bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
   // Returns the keys that the command names or has claimed. A command with very many keys has only the claimed ones.
   const std::vector<std::string>& keys_of(const WaitingCommand& waiting) const { return keys_.keys(waiting.id); }
+  enum class Claim : uint8_t {
+    kFree,      // No other command had any of the keys.
+    kOvertook,  // Only later commands had some.
+    kBehind,    // The command now waits for an earlier one.
+  };
   // Gives a command its place in the queues of further keys. What later commands have read of these keys no longer
-  // counts. True: no other command had any of them.
-  bool claim(const WaitingCommand& waiting, const KeyNames& keys);
+  // counts.
+  Claim claim(const WaitingCommand& waiting, const KeyNames& keys);
+  // Returns the last command that came before `waiting`, or before now if that is null. With a `connection` only the
+  // commands of that one count. Null: there is none.
+  const WaitingCommand* last_before(const WaitingCommand* waiting, const ReplyAddress* connection = nullptr) const;
+  // Makes the command ready only when an earlier one has left.
+  void wait_behind(WaitingCommand& waiting, const WaitingCommand& earlier);
   WaitingCommand* find(uint64_t id);  // Null: the command has left.
   const Commands& all() const { return commands_; }
   void set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes);

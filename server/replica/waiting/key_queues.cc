@@ -109,6 +109,12 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
   places_.emplace(id, std::move(place));
 }
 
+void KeyQueues::wait_behind(uint64_t id, uint64_t earlier) {
+  CAIRN_ASSERT(earlier < id);
+  places_.at(earlier).successors.push_back(id);
+  ++places_.at(id).before;
+}
+
 bool KeyQueues::is_next(uint64_t id) const {
   const auto found = places_.find(id);
   return found != places_.end() && found->second.before == 0;

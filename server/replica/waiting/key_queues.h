@@ -59,7 +59,8 @@ class KeyQueues {
   // Adds keys to a command, which takes its place in their queues by its id. `overtaken` gets the later commands that
   // may have begun with one of these keys. False: the command now waits for an earlier one.
   bool claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken);
-  bool is_next(uint64_t id) const;  // True: the command waits for no other command.
+  void wait_behind(uint64_t id, uint64_t earlier);  // Makes a command wait for another one. Requires: earlier < id.
+  bool is_next(uint64_t id) const;                  // True: the command waits for no other command.
   // Removes a command that is done or given up. Appends to `next` the ids of the commands that now wait for no other
   // one, in rising order.
   void remove(uint64_t id, std::vector<uint64_t>& next);

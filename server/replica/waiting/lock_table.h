@@ -36,8 +36,8 @@ class LockTable {
     // its outcome.
     Instant lease_end = 0;
     std::vector<std::string> keys = {};
-    uint64_t seen_batch = 0;                   // The newest batch whose uncommitted effects the transaction has read.
-    bool runs_script = false, killed = false;  // `killed`: SCRIPT KILL came while the coordinator ran a long script.
+    uint64_t seen_batch = 0;   // The newest batch whose uncommitted effects the transaction has read.
+    bool runs_script = false;  // The coordinator runs a long script.
     // The holder is a cluster-wide snapshot. It locks the whole range against writes, and lets reads pass.
     bool of_cut = false;
     // When the transaction prepared its writes, as a number in this leader's order of arrival. 0: it has not prepared.

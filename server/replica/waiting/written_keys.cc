@@ -1,0 +1,46 @@
+#include "server/replica/waiting/written_keys.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/plant.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+namespace {
+uint64_t hash_of_written(std::string_view key_prefix) {
+  const uint64_t hash = hash64(sharding::in_first_database(key_prefix));
+  return CAIRN_PLANTED("unrelated-writes-conflict") ? hash % 64 : hash;
+}
+}  // namespace
+
+WrittenKeys::Run WrittenKeys::begin_run() {
+  runs_.insert(++newest_);
+  return newest_;
+}
+
+void WrittenKeys::end_run(Run run) {
+  runs_.erase(run);
+  if (runs_.empty()) written_ = decltype(written_)();
+}
+
+void WrittenKeys::note(std::string_view key_prefix) {
+  CAIRN_ASSERT(has_runs());
+  if (written_.size() >= keys_max_) make_room();
+  last_write_ = written_[hash_of_written(key_prefix)] = newest_;
+}
+
+bool WrittenKeys::was_written(std::string_view key_prefix, Run run) const {
+  if (run <= forgotten_) return true;
+  const auto found = written_.find(hash_of_written(key_prefix));
+  return found != written_.end() && found->second >= run;
+}
+
+// Runs that overlap keep the table from ever being dropped, so the writes before the oldest of them go first.
+void WrittenKeys::make_room() {
+  boost::unordered::erase_if(written_, [oldest = *runs_.begin()](const auto& key) { return key.second < oldest; });
+  if (2 * written_.size() <= keys_max_) return;
+  written_.clear();
+  forgotten_ = newest_;
+}
+
+}  // namespace cairn::server

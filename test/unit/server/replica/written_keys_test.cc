@@ -1,0 +1,39 @@
+// Which writes count as a conflict for a run on pinned rows.
+#include "server/replica/waiting/written_keys.h"
+
+#include <catch2/catch.hpp>
+#include <string>
+
+namespace cairn::server {
+namespace {
+
+TEST_CASE("only the keys that were written during a run conflict with it") {
+  WrittenKeys written;
+  const WrittenKeys::Run first = written.begin_run();
+  CHECK_FALSE(written.any_was_written(first));
+  for (int i = 0; i < 100'000; ++i) written.note("visit:" + std::to_string(i));
+  const WrittenKeys::Run second = written.begin_run();
+  CHECK(written.was_written("visit:7", first));
+  CHECK_FALSE(written.was_written("visit:7", second));
+  CHECK((written.any_was_written(first) && !written.any_was_written(second)));
+  int conflicts = 0;
+  for (int i = 0; i < 3000; ++i) conflicts += written.was_written("job:" + std::to_string(i), first) ? 1 : 0;
+  CHECK(conflicts == 0);
+}
+
+TEST_CASE("a full table of written keys forgets no conflict") {
+  WrittenKeys written(100);
+  WrittenKeys::Run run = written.begin_run();
+  for (int i = 0; i < 1000; ++i) {  // Short runs that overlap never fill it.
+    written.note("visit:" + std::to_string(i));
+    REQUIRE((written.was_written("visit:" + std::to_string(i), run) && !written.was_written("other", run)));
+    if (i % 10 == 0) written.end_run(std::exchange(run, written.begin_run()));
+  }
+  written.note("early");
+  for (int i = 0; i < 200; ++i) written.note("late:" + std::to_string(i));
+  CHECK(written.was_written("early", run));
+  CHECK_FALSE(written.was_written("early", written.begin_run()));
+}
+
+}  // namespace
+}  // namespace cairn::server
