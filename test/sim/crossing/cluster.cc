@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/replica/replica.h"
+#include "server/replica/undeclared_reads.h"
 #include "storage/compaction/output_job.h"
 #include "storage/tablet.h"
 #include "test/sim/crossing/command.h"
@@ -18,6 +19,7 @@ server::NodeOptions Cluster::quiet_options() {
   options.balance = false;
   options.scrub_interval = 0;
   options.reserve_bytes = 0;
+  options.replica.checks_declared_keys = true;
   options.log.first_segment_bytes = 64 << 10;
   options.log.segment_bytes = 1 << 20;
   options.link.heartbeat = 50 * kMillisecond;  // fewer heartbeats take less time to simulate
@@ -46,6 +48,7 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
     };
     machine.on_log = [this](std::string_view text) {
       if (text.contains(".sst is missing")) death_ = text;  // the node would write the SSTable again, and hide its loss
+      if (text.contains(server::kUndeclaredRead)) death_ = text;
       if (text.contains("transfer of the lead")) last_transfer_ = world_.now();
     };
     machine.session_output = [this, &machine](uint64_t session) {

@@ -4,6 +4,7 @@
 
 #include "test/sim/crossing/deleted_keyspace.h"
 #include "test/sim/crossing/revocation.h"
+#include "test/sim/crossing/rival_clients.h"
 #include "test/sim/crossing/tiny_limit.h"
 #include "test/sim/crossing/trial.h"
 
@@ -26,6 +27,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       report.operations += trial.commands();
       ++report.faults[fmt::format("({})", trial.choices().name(kMeanwhile))];
     }
+    if (!stage.convergent()) meet_rival_clients(stage);
     stage.subject().run_for(200 * kMillisecond);  // leaders delete the rows that commands have left unfinished
     stage.subject().settle();
     stage.subject().audit_rows();

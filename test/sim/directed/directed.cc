@@ -6,6 +6,7 @@
 #include <array>
 
 #include "server/cluster/router/range_router.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/replica.h"
 #include "sharding/slot.h"
@@ -254,6 +255,220 @@ void script_without_keys_behind_select(SpreadCluster& nodes) {
     throw Violation(fmt::format("EXEC answers {}, and the selected keyspace has {}", to_text(done), to_text(got)));
 }
 
+// ---- merges ----
+
+size_t count_ranges(Cluster& cluster) { return cluster.directory().range_map().spans({}).size(); }
+
+// Returns the request that merges the two ranges of `default`, or splits its only one between the keys `b` and `a`.
+server::Request next_reshape(Cluster& cluster) {
+  const RangeId first = cluster.directory().range_map().find({});
+  if (count_ranges(cluster) > 1) return {.kind = server::Request::Kind::kMerge, .range = first};
+  return {.kind = server::Request::Kind::kSplit, .range = first, .slot = sharding::kSlots / 2};
+}
+
+void reshape(Cluster& cluster) {
+  const size_t before = count_ranges(cluster);
+  cluster.have_granted(next_reshape(cluster));
+  require_situation(count_ranges(cluster) != before, "the ranges split or merge");
+}
+
+// The answer to an attempt is lost with its leader. The next leader takes that doubt away, so later changes of the
+// ranges give no error.
+void worker_outlives_failover_and_merge(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  Connection worker(cluster, *nodes.system_leader), producer(cluster, *nodes.bystander);
+  worker.send({{"BLPOP", nodes.low.key, "0"}});
+  cluster.run_for(kSecond);
+  nodes.low.leader->kill(false);
+  cluster.run_for(2 * kSecond);
+  cluster.settle();
+  require_situation(!worker.has_reply(), "the worker outlives the failover");
+  reshape(cluster);
+  reshape(cluster);
+  producer.require({"RPUSH", nodes.low.key, "job"});
+  if (const Reply got = worker.receive(); got.items.empty() || got.items.back().text != "job")
+    throw Violation("after a failover, a merge and a split, a worker gets " + to_text(got));
+}
+
+// Through every node, one client flushes, and another closes its side behind each write.
+void flushes_and_closed_clients_beside_merges(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  for (int round = 0; round < 4; ++round) {
+    const size_t before = count_ranges(cluster);
+    require_situation(cluster.would_grant(next_reshape(cluster)), "the ranges may change");
+    cluster.ask(next_reshape(cluster));
+    std::vector<std::unique_ptr<Connection>> flushers;
+    for (const auto& machine : cluster.machines())
+      flushers.emplace_back(std::make_unique<Connection>(cluster, *machine))->send({{"FLUSHDB"}});
+    const auto expect_ok = [](Connection& connection, std::string_view what) {
+      if (const Reply got = connection.receive(); got.text != "OK")
+        throw Violation(fmt::format("while ranges change, {} gets {}", what, to_text(got)));
+    };
+    const Instant end = cluster.world().now() + Cluster::kPatience;
+    for (int after = 0; after < 20; after += count_ranges(cluster) != before ? 1 : 0) {
+      require_situation(cluster.world().now() < end, "the ranges change");
+      std::vector<std::unique_ptr<Connection>> writers;
+      for (const auto& flusher : flushers) {
+        Connection& writer = *writers.emplace_back(std::make_unique<Connection>(cluster, flusher->machine()));
+        writer.send({{"SET", nodes.low.key, "1"}, {"SET", nodes.high.key, "1"}});
+        writer.close_sending_side();
+        if (!flusher->has_reply()) continue;
+        expect_ok(*flusher, "FLUSHDB");
+        flusher->send({{"FLUSHDB"}});
+      }
+      for (size_t i = 0; i < 2 * writers.size(); ++i) expect_ok(*writers[i / 2], "the SET of a closed client");
+    }
+    for (const auto& flusher : flushers) expect_ok(*flusher, "FLUSHDB");
+    cluster.settle();
+  }
+}
+
+// At each stage of a merge the operator cancels it, or a node loses its power. Ranges that prepare go on serving.
+void merge_is_interrupted_at_each_stage(SpreadCluster& nodes) {
+  using Stage = sharding::RangeOrder::Kind;
+  Cluster& cluster = nodes.cluster;
+  int64_t count = 0;
+  const auto count_both = [&] {
+    Connection client(cluster, cluster.any_running(cluster.world().random));
+    ++count;
+    for (const std::string& key : {nodes.low.key, nodes.high.key}) {
+      if (const Reply got = client.require({"INCR", key}); got.number != count)
+        throw Violation(fmt::format("around a merge INCR number {} gets {}", count, to_text(got)));
+    }
+  };
+  for (int round = 0; round < 6; ++round) {
+    if (count_ranges(cluster) == 1) reshape(cluster);
+    const Stage stage = round % 2 == 0 ? Stage::kPrepareMerge : Stage::kFreeze;
+    const server::Request merge = next_reshape(cluster);
+    const auto row = [&] { return cluster.directory().find_range(merge.range); };
+    require_situation(cluster.would_grant(merge), "the ranges may merge");
+    cluster.ask(merge);
+    require_situation(cluster.run_until([&] { return row() != nullptr && row()->order.kind == stage; }, 5 * kSecond),
+                      "the merge comes to its stage");
+    if (stage == Stage::kPrepareMerge) {
+      cluster.run_for(10 * kMillisecond);
+      count_both();
+      require_situation(row()->order.kind == stage, "the ranges serve while they prepare");
+    }
+    SimMachine* victim = round < 4 ? cluster.leader_of(server::kSystemRange) : cluster.machine_of(row()->preferred);
+    if (round < 2) {
+      cluster.ask({.kind = server::Request::Kind::kMove, .range = merge.range, .serial = row()->serial});
+    } else {
+      require_situation(victim != nullptr, "the victim runs");
+      victim->kill(true);
+    }
+    cluster.run_for(kSecond);
+    cluster.settle();
+    count_both();
+  }
+}
+
+// ---- long scripts ----
+
+Words long_script(const std::string& body, const Words& keys) {
+  Words words{"EVAL", "for i = 1, 340000 do end " + body, std::to_string(keys.size())};
+  words.insert(words.end(), keys.begin(), keys.end());
+  return words;
+}
+
+void set_script_time(Cluster& cluster, Duration time) {
+  for (const auto& machine : cluster.machines()) machine->script_time = time;
+}
+
+// The script ends before its origin next renews its locks, so only the leaders know of the kill.
+void script_across_ranges_is_killed(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  set_script_time(cluster, 300 * kMillisecond);
+  Connection client(cluster, *nodes.bystander), admin(cluster, *nodes.system_leader);
+  const Words keys{nodes.low.key, nodes.high.key};
+  for (const char* command : {"INCR", "GET"}) {
+    client.send({long_script(fmt::format("redis.call('{0}', KEYS[1]) redis.call('{0}', KEYS[2])", command), keys)});
+    cluster.run_for(100 * kMillisecond);
+    require_situation(admin.ask({"SCRIPT", "KILL"}).text == "OK", "SCRIPT KILL finds the script");
+    const Reply got = client.receive();
+    if (!got.text.contains("killed") || admin.require({"EXISTS", keys.front(), keys.back()}).number != 0)
+      throw Violation("after the OK of SCRIPT KILL the script gets " + to_text(got));
+  }
+}
+
+// Three scripts share the two threads of one node, in a leader and in the origin of a transaction.
+void scripts_wait_for_a_thread(SpreadCluster& nodes) {
+  constexpr Duration kRunTime = 35 * kSecond;  // Two such runs take longer than a script may.
+  Cluster& cluster = nodes.cluster;
+  set_script_time(cluster, kRunTime);
+  std::vector<std::unique_ptr<Connection>> clients;
+  for (int i = 0; i < 4; ++i) {
+    Words keys{fmt::format("{{{}}}{}", nodes.low.key, i)};
+    if (i == 3) keys.push_back(nodes.high.key);
+    clients.emplace_back(std::make_unique<Connection>(cluster, *nodes.low.leader))
+        ->send({long_script("return redis.call('INCR', KEYS[1])", keys)});
+    cluster.run_for(10 * kMillisecond);
+  }
+  cluster.run_for(kRunTime + kSecond);
+  require_situation(clients[1]->has_reply() && !clients[2]->has_reply() && !clients[3]->has_reply(),
+                    "two scripts wait");
+  cluster.run_for(kRunTime);
+  for (const auto& client : clients) {
+    if (const Reply got = client->receive(); got.number != 1)
+      throw Violation("a script that has waited for its thread gets " + to_text(got));
+  }
+}
+
+// A script deletes the keys that it lists. A write spoils its first run, so the second one has the write hold. Reads
+// pass then, unless they meet an expired key. Whatever else happens, the script counts once.
+void commands_during_a_write_hold(SpreadCluster& nodes) {
+  enum Event : uint8_t { kNothing, kCut, kSplit, kFailover, kKill };
+  constexpr Duration kRunTime = 400 * kMillisecond, kPrompt = 20 * kMillisecond;
+  Cluster& cluster = nodes.cluster;
+  const Words purge = long_script(
+      "for _, key in ipairs(redis.call('KEYS', 'cache:*')) do redis.call('DEL', key) end return redis.call('INCR', "
+      "'n')",
+      {});
+  for (const Event event : {kNothing, kCut, kSplit, kFailover, kKill}) {
+    if (count_ranges(cluster) > 1) reshape(cluster);
+    set_script_time(cluster, kRunTime);
+    SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
+    SimMachine& door = **std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
+      return machine.get() != &leader && cluster.replica(*machine, cluster.directory().range_map().find({})) != nullptr;
+    });
+    Connection client(cluster, door), writer(cluster, door), reader(cluster, door), late_reader(cluster, door);
+    writer.require({"MSET", "cache:1", "1", "cache:2", "1", "n", "0", "other", "0"});
+    const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
+    const uint64_t holds_before = holds.get();
+    client.send({purge});
+    cluster.run_for(kPrompt);
+    writer.require({"SET", "brief", "1", "PX", std::to_string((kRunTime + 2 * kPrompt) / kMillisecond)});
+    require_situation(cluster.run_until([&] { return holds.get() > holds_before; }, kSecond),
+                      "the script holds writes");
+    cluster.run_for(5 * kPrompt);
+    writer.send({{"INCR", "other"}});
+    late_reader.send({{"GET", "brief"}});
+    reader.send({{"MGET", "cache:1", "n"}});
+    cluster.run_for(kPrompt);
+    if (!reader.has_reply() || writer.has_reply() || late_reader.has_reply() ||
+        reader.receive().items.at(0).text != "1")
+      throw Violation("during a write hold a read waits, or a write does not");
+
+    if (event == kCut) {
+      door.run_on_loop([&cuts = door.node()->shard(0).cuts()] {
+        cuts.take([&cuts](const Result<server::Cut>& cut) { cut ? cuts.release(cut->id) : void(); });
+      });
+    }
+    if (event == kSplit) cluster.ask(next_reshape(cluster));
+    if (event == kFailover) leader.kill(false);
+    if (event == kKill) reader.require({"SCRIPT", "KILL"});
+    const Reply purged = client.receive(), counted = writer.receive(), expired = late_reader.receive();
+    const int64_t runs = event == kKill ? 0 : 1;
+    if (purged.number != runs || counted.number != 1 || !expired.nil() ||
+        reader.require({"EXISTS", "cache:1", "cache:2"}).number != 2 - 2 * runs ||
+        reader.require({"GET", "n"}).text != std::to_string(runs)) {
+      throw Violation(fmt::format("with event {} in a write hold the script gets {}, INCR {} and GET {}",
+                                  std::to_underlying(event), to_text(purged), to_text(counted), to_text(expired)));
+    }
+    cluster.settle();
+  }
+}
+
 struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
@@ -266,6 +481,12 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a flush while a range is lost", &flush_while_a_range_is_lost},
     {"concurrent SETs with and without expiry", &concurrent_sets_with_and_without_expiry},
     {"a script without keys behind SELECT", &script_without_keys_behind_select},
+    {"a worker outlives a failover and a merge", &worker_outlives_failover_and_merge},
+    {"flushes and closed clients beside merges", &flushes_and_closed_clients_beside_merges},
+    {"a merge is interrupted at each stage", &merge_is_interrupted_at_each_stage},
+    {"a script across ranges is killed", &script_across_ranges_is_killed},
+    {"scripts wait for a thread", &scripts_wait_for_a_thread},
+    {"commands during a write hold", &commands_during_a_write_hold},
 });
 }  // namespace
 
