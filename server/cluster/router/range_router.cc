@@ -54,7 +54,11 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
     return run_here(*replica, call, reply);
   }
   if (replica != nullptr) {
-    const auto taken = follower_reads_.offer(call, execution_of(call), replica->range(), reply);
+    // A leader that takes no commands just now may still have earlier ones of this connection in its queues. A read
+    // beside them would miss their writes.
+    Execution execution = execution_of(call);
+    if (replica->is_elected() && execution != Execution::kAsItIs) execution = Execution::kOnLeader;
+    const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
   const std::optional<RangeId> range = range_at(call);
