@@ -87,7 +87,8 @@ std::vector<Reply> run_beside_writer(Stage& stage, const std::vector<Words>& com
   const auto rival = stage.connect(stage.number());
   while (clients.size() < commands.size()) clients.push_back(stage.connect(stage.number()));
   for (size_t i = 0; i < commands.size(); ++i) clients[i]->send({commands[i]});
-  const Instant end = stage.subject().world().now() + 100 * kRivalScriptTime;
+  // Across ranges, a script may collide eight times, and each of its attempts has several runs.
+  const Instant end = stage.subject().world().now() + 400 * kRivalScriptTime;
   for (uint64_t i = 0; !std::ranges::all_of(clients, &Connection::has_all_replies); ++i) {
     if (stage.subject().world().now() > end)
       throw Violation(fmt::format("{} does not end beside a writer", to_text(commands.front())));
