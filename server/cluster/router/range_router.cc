@@ -54,7 +54,11 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
     return run_here(*replica, call, reply);
   }
   if (replica != nullptr) {
-    const auto taken = follower_reads_.offer(call, execution_of(call), replica->range(), reply);
+    // A leader that takes no commands just now may still have earlier ones of this connection in its queues. A read
+    // beside them would miss their writes.
+    Execution execution = execution_of(call);
+    if (replica->is_elected() && execution != Execution::kAsItIs) execution = Execution::kOnLeader;
+    const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
   const std::optional<RangeId> range = range_at(call);
@@ -161,6 +165,13 @@ Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
 bool RangeRouter::is_elected(RangeId range) const {
   const Replica* replica = ranges_.find(range);
   return replica != nullptr && !replica->convergent() && replica->is_elected();
+}
+
+bool RangeRouter::counts_as_led(RangeId range) const {
+  if (is_elected(range)) return true;
+  if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  return row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges();
 }
 
 bool RangeRouter::leads(RangeId range) {
