@@ -32,6 +32,8 @@ inline constexpr uint32_t kPlainIndexesLevel = 19;
 inline constexpr uint32_t kDocumentsLevel = 20;
 // Flushes may wait for a backup, restores may replace keyspaces, and manifests say what the retention must keep.
 inline constexpr uint32_t kUndoLevel = 21;
-inline constexpr uint32_t kBuildLevel = kUndoLevel;
+// Indexes keep all options of FT.CREATE, and outlive a failed FT.ALTER. KNN takes WITHSCORES, and JSON.NUMPOWBY runs.
+inline constexpr uint32_t kIndexOptionsLevel = 22;
+inline constexpr uint32_t kBuildLevel = kIndexOptionsLevel;
 
 }  // namespace cairn::server
