@@ -65,13 +65,15 @@ class Buckets:
             if low <= time <= high:
                 inside.setdefault(self.bounds(time), []).append(value)
         order = list(inside)
-        if empty and seen and max(low, seen[0][0]) <= min(high, seen[-1][0]):
-            first = self.bounds(max(low, seen[0][0]))
-            order = [first] + [self.bounds(time) for time in range(first[1], min(high, seen[-1][0]) + 1, self.ms)]
+        if empty and samples and max(low, samples[0][0]) <= min(high, samples[-1][0]):
+            first = self.bounds(max(low, samples[0][0]))
+            order = [first] + [self.bounds(time) for time in range(first[1], min(high, samples[-1][0]) + 1, self.ms)]
         results, before = [], next((value for time, value in reversed(seen) if time < low), NAN)
         for start, end in order:
             values = inside.get((start, end))
-            if self.aggregator == "twa":
+            if self.aggregator == "twa" and not values and not (seen and seen[0][0] < max(start, low) < seen[-1][0]):
+                before = NAN
+            elif self.aggregator == "twa":
                 mean = mean_of_line(seen, max(start, low), min(end, high))
                 before = mean if mean is not None else values[0] if values else on_line(seen, max(start, low))
             elif values:

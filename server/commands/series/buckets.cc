@@ -126,7 +126,7 @@ bool SampleDownsampler::add(std::span<const Sample> samples) {
 
 void SampleDownsampler::finish(const std::optional<Sample>& behind) {
   close(behind);
-  if (query_.empty && behind) fill(query_.to_ms + 1, *behind);
+  if (filled_) fill(filled_->last_ms + 1, behind);
 }
 
 void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
@@ -141,7 +141,7 @@ void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t 
 void SampleDownsampler::begin(Sample first) {
   const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
   close(first);
-  if (query_.empty) fill(next.start_ms, first);
+  fill(next.start_ms, first);
   bucket_ = next;
   values_ = Accumulator(aggregator_);
   line_from_ms_ = previous_ ? std::max(next.start_ms, query_.from_ms) : first.ms;
@@ -161,10 +161,10 @@ void SampleDownsampler::close(const std::optional<Sample>& next) {
 
 // Gives the empty buckets between `previous_` and `next` that start before `until_ms`. They are counted before they are
 // made.
-void SampleDownsampler::fill(uint64_t until_ms, Sample next) {
-  if (!previous_) return;
+void SampleDownsampler::fill(uint64_t until_ms, const std::optional<Sample>& next) {
+  if (!filled_) return;
   const auto bucket_at = [&](uint64_t ms) { return bucket_of(ms, query_.bucket_ms, query_.align_ms); };
-  uint64_t start_ms = std::max(bucket_ ? bucket_->end_ms : bucket_at(query_.from_ms).start_ms, wanted_from_ms_);
+  uint64_t start_ms = std::max(bucket_ ? bucket_->end_ms : bucket_at(filled_->first_ms).start_ms, wanted_from_ms_);
   if (start_ms >= until_ms) return;
   const uint64_t buckets = std::min((until_ms - start_ms - 1) / query_.bucket_ms + 1, left_);
   if (buckets > empty_left_) {
@@ -173,15 +173,15 @@ void SampleDownsampler::fill(uint64_t until_ms, Sample next) {
     return;
   }
   empty_left_ -= buckets;
-  double value = aggregator_ == Aggregator::kLast ? previous_->value : value_of_nothing(aggregator_);
+  double value = aggregator_ == Aggregator::kLast && previous_ ? previous_->value : value_of_nothing(aggregator_);
   // The bucket that starts at 0 may be shorter than the others.
   for (uint64_t end_ms = bucket_at(start_ms).end_ms; start_ms < until_ms && left_ > 0;
        start_ms = std::exchange(end_ms, end_ms + query_.bucket_ms)) {
-    if (aggregator_ == Aggregator::kTwa) {
+    if (aggregator_ == Aggregator::kTwa && previous_ && next) {
       const uint64_t from_ms = std::max(start_ms, query_.from_ms), to_ms = std::min(end_ms, query_.to_ms);
-      value = mean_on_line(*previous_, next, from_ms, to_ms);
+      value = mean_on_line(*previous_, *next, from_ms, to_ms);
       if (!std::isfinite(value))
-        value = scaled_up(mean_on_line(scaled_down(*previous_), scaled_down(next), from_ms, to_ms));
+        value = scaled_up(mean_on_line(scaled_down(*previous_), scaled_down(*next), from_ms, to_ms));
     }
     give(start_ms, value);
   }

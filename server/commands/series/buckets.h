@@ -53,10 +53,16 @@ class SampleDownsampler {
  public:
   using Emit = std::function<bool(Sample)>;  // The callback returns false if it wants no more buckets.
 
+  // The times of the first and the last sample of a series, NaN or not, cut to the interval of the query.
+  struct Extent {
+    uint64_t first_ms = 0, last_ms = 0;
+  };
+
   // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this,
   // and has one aggregator.
   SampleDownsampler(const Query& query, uint64_t wanted_from_ms, Emit emit);
 
+  void fill_within(Extent extent) { filled_ = extent; }  // Gives the buckets without samples there too, for EMPTY.
   // twa and EMPTY need the last sample before the query's interval, and the first one behind it.
   void lead_in(Sample before) { previous_ = before; }
   bool add(std::span<const Sample> samples);  // False: no more samples are wanted.
@@ -66,7 +72,7 @@ class SampleDownsampler {
  private:
   void begin(Sample first);
   void close(const std::optional<Sample>& next);
-  void fill(uint64_t until_ms, Sample next);
+  void fill(uint64_t until_ms, const std::optional<Sample>& next);
   void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
   void give(uint64_t start_ms, double value);
 
@@ -77,6 +83,7 @@ class SampleDownsampler {
   uint64_t left_;  // So many more buckets are allowed by COUNT.
   uint64_t empty_left_ = kEmptyBucketsMax;
   bool too_many_empty_ = false;
+  std::optional<Extent> filled_;
   std::optional<Bucket> bucket_;
   std::optional<Sample> previous_;
   Accumulator values_;

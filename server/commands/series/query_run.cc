@@ -26,6 +26,7 @@ class QueryRun {
   void run(const Series::Pieces& visit) {
     if (query_.from_ms > query_.to_ms) return;
     if (query_.aggregators.empty()) return give_samples(visit);
+    if (query_.empty) extent_ = find_extent();
     if (!query_.reverse) return give_buckets(query_.from_ms, 0, visit);
     // Buckets are always computed forwards, so that their sums are the same in both directions.
     Samples all;
@@ -56,6 +57,20 @@ class QueryRun {
     return !(skips_nan_ && std::isnan(sample.value)) &&
            (!values || (sample.value >= values->first && sample.value <= values->second)) &&
            (!query_.only_times || std::ranges::binary_search(*query_.only_times, sample.ms));
+  }
+
+  // A NaN counts here, so all aggregators have the same buckets.
+  std::optional<SampleDownsampler::Extent> find_extent() const {
+    Query of_all = query_;
+    of_all.aggregators = {Aggregator::kCountAll};
+    QueryRun all(source_, of_all);
+    const uint64_t from_ms = query_.from_ms, to_ms = query_.to_ms;
+    std::optional<Sample> first = from_ms > 0 ? all.nearest(0, from_ms - 1, End::kHigh) : std::nullopt;
+    if (!first) first = all.nearest(from_ms, to_ms, End::kLow);
+    std::optional<Sample> last = all.nearest(to_ms + 1, kTimeMax, End::kLow);
+    if (!last) last = all.nearest(from_ms, to_ms, End::kHigh);
+    if (!first || !last) return std::nullopt;
+    return SampleDownsampler::Extent{std::max(first->ms, from_ms), std::min(last->ms, to_ms)};
   }
 
   // As Series::scan(), with the samples that pass the filters.
@@ -110,6 +125,7 @@ class QueryRun {
       results.push_back(result);
       return results.size() < kResultsAtOnce || hand_over();
     });
+    if (extent_) buckets.fill_within(*extent_);
     const bool needs_neighbours = query_.empty || query_.aggregators[0] == Aggregator::kTwa;
     if (const auto before = needs_neighbours && from_ms > 0 ? nearest(0, from_ms - 1, End::kHigh) : std::nullopt)
       buckets.lead_in(*before);
@@ -145,9 +161,7 @@ class QueryRun {
   }
 
   std::pair<uint64_t, uint64_t> find_last_buckets_with_empty_ones() {
-    std::optional<Sample> last = nearest(query_.to_ms + 1, kTimeMax, End::kLow);
-    if (!last) last = nearest(query_.from_ms, query_.to_ms, End::kHigh);
-    const uint64_t last_ms = last ? std::min(last->ms, query_.to_ms) : 0;
+    const uint64_t last_ms = extent_ ? extent_->last_ms : 0;
     const uint64_t start_ms = bucket_of(last_ms, query_.bucket_ms, query_.align_ms).start_ms;
     if (query_.count - 1 > start_ms / query_.bucket_ms) return {query_.from_ms, 0};  // All buckets are wanted.
     const uint64_t wanted_from_ms = start_ms - (query_.count - 1) * query_.bucket_ms;
@@ -160,10 +174,11 @@ class QueryRun {
   const Query& query_;
   Call& call_;
   const bool skips_nan_;
+  std::optional<SampleDownsampler::Extent> extent_;  // Where EMPTY adds buckets.
 };
 
-// Runs the query once for each aggregator, and joins the buckets. A bucket in which all samples are NaN exists only for
-// the aggregators that count those.
+// Runs the query once for each aggregator, and joins the buckets. Without EMPTY, a bucket in which all samples are NaN
+// exists only for the aggregators that count those.
 void run_each_aggregator(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
   Call& call = source.series.call();
   std::vector<Samples> columns;

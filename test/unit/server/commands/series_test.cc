@@ -196,6 +196,17 @@ TEST_CASE("series: twa and EMPTY at their limits", "[series]") {
   CHECK(run("TS.REVRANGE s - + AGGREGATION sum 1 EMPTY COUNT 2") == "9223372036854775807 1 9223372036854775806 0");
 }
 
+TEST_CASE("series: EMPTY keeps the first and last buckets of NaN", "[series]") {
+  SeriesClient run;
+  for (const std::string sample : {"5 nan", "25 1", "35 3", "55 nan"}) run("TS.ADD s " + sample);
+  CHECK(run("TS.RANGE s - + AGGREGATION sum 10 EMPTY") == "0 0 10 0 20 1 30 3 40 0 50 0");
+  CHECK(run("TS.RANGE s - + AGGREGATION last 10 EMPTY") == "0 NaN 10 NaN 20 1 30 3 40 3 50 3");
+  CHECK(run("TS.RANGE s 40 99 AGGREGATION twa 10 EMPTY") == "40 NaN 50 NaN");
+  CHECK(run("TS.REVRANGE s - + AGGREGATION sum 10 EMPTY COUNT 3") == "50 0 40 0 30 3");
+  CHECK(run("TS.RANGE s 0 19 AGGREGATION count 10 EMPTY") == "0 0 10 0");
+  CHECK(run("TS.RANGE s - + AGGREGATION sum 10") == "20 1 30 3");
+}
+
 TEST_CASE("series: EMPTY reaches to the ends of the interval if samples lie beyond them", "[series]") {
   SeriesClient run;
   run("TS.CREATE s");
