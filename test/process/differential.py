@@ -487,7 +487,7 @@ NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del t
                     b"ts.revrange ts.mget ts.mrange ts.mrevrange ts.queryindex".split())  # of a module
 NOT_IN_REDIS |= set(b"ft.aggregate ft.create ft.drop ft.dropindex ft.explain ft.explaincli ft.info ft.profile ft.search ft.tagvals ft._list".split())
 NOT_IN_REDIS |= {b"json." + name for name in b"arrappend arrindex arrinsert arrlen arrpop arrtrim clear debug del forget get merge mget mset "
-                 b"numincrby nummultby objkeys objlen resp set strappend strlen toggle type".split()}
+                 b"numincrby nummultby numpowby objkeys objlen resp set strappend strlen toggle type".split()}
 NOT_IN_REDIS |= set(b"bf.add bf.card bf.exists bf.info bf.insert bf.madd bf.mexists bf.reserve".split())
 NOT_IN_REDIS |= set(b"ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.cursor".split())
 NOT_IN_REDIS |= {b"sentinel"}  # Redis has it only when it runs as a sentinel.

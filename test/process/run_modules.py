@@ -155,7 +155,7 @@ def import_of_commands(workspace, live):
     node, samples = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0], random_samples(7000)
     copy = module_file(samples)[:-9] + record("filter", records.value("MBbloom--", 4, [1])) + record("odd", document("1", 2)) + b"\xff" + bytes(8)
     stream = commands(
-        'JSON.SET a $ {"n":1} FPHA FP32', "JSON.NUMINCRBY a $.n 2", "JSON.MSET b $ [] c $ 5", "JSON.ARRAPPEND b $ 1", "JSON.NUMPOWBY c $ 2",
+        'JSON.SET a $ {"n":1} FPHA FP32', "JSON.NUMINCRBY a $.n 2", "JSON.MSET b $ [] c $ 5", "JSON.ARRAPPEND b $ 1", "JSON.NUMDIVBY c $ 2",
         "JSON.SET odd $.x 1", "JSON.DEL odd", "JSON.SET odd $ 7", "BF.ADD filter x", "BF.RESERVE new 0.01 100", "BF.ADD new x",
         "FT._CREATEIFNX later SCHEMA city TAG", "_FT._CREATEIFNX gone SCHEMA city TAG", "FT._DROPINDEXIFX gone _FORCEKEEPDOCS",
         "FT._CREATEIFNX shapes SCHEMA area GEOSHAPE")
@@ -163,7 +163,7 @@ def import_of_commands(workspace, live):
         origin = ["--from=redis://127.0.0.1:%d" % port, "--switch", "--pause=0"] if live else [written(workspace, copy + stream)]
         cairnd("import", to(node), *origin, code=1, says="holds data of the module type MBbloom--", cwd=workspace.sub("refused"))
         said = cairnd("import", to(node), *origin, "--skip-unsupported", cwd=workspace.path)
-    wanted = ("MBbloom--: 'filter', 'new'", "changed by 'JSON.NUMPOWBY': 'c'", "left out: the index 'shapes'", "3 keys left out")
+    wanted = ("MBbloom--: 'filter', 'new'", "changed by 'JSON.NUMDIVBY': 'c'", "left out: the index 'shapes'", "3 keys left out")
     expect(all(line in said for line in wanted), said)
     with node.client_connection() as client:
         expect_imported(client, samples)

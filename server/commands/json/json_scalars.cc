@@ -13,23 +13,43 @@ bool is_number(const Value& value) { return value.is_number(); }
 bool is_boolean(const Value& value) { return value.is_boolean(); }
 bool is_string(const Value& value) { return value.kind == Kind::kString; }
 
-// Two integers give an integer, and never lose digits.
-Result<std::string> calculate(const Value& left, const Value& right, bool multiplies) {
+enum class Arithmetic : uint8_t { kAdd, kMultiply, kRaise };
+
+// Squares and multiplies. None: the power has more than 127 bits.
+std::optional<Whole> power_of(Whole base, Whole exponent) {
+  Whole power = 1;
+  for (; exponent > 0; exponent /= 2) {
+    if (exponent % 2 == 1 && __builtin_mul_overflow(power, base, &power)) return std::nullopt;
+    if (exponent > 1 && __builtin_mul_overflow(base, base, &base)) return std::nullopt;
+  }
+  return power;
+}
+
+std::optional<Whole> calculate_whole(Whole left, Whole right, Arithmetic arithmetic) {
+  if (arithmetic == Arithmetic::kAdd) return left + right;
+  if (arithmetic == Arithmetic::kRaise) return power_of(left, right);
+  Whole product = 0;
+  return __builtin_mul_overflow(left, right, &product) ? std::nullopt : std::optional(product);
+}
+
+// Two integers give an integer, and never lose digits. Only a negative exponent makes a fraction of them.
+Result<std::string> calculate(const Value& left, const Value& right, Arithmetic arithmetic) {
   std::string result;
-  if (left.is_whole() && right.is_whole()) {
-    Whole whole = left.whole() + right.whole();
-    const bool overflows = multiplies && __builtin_mul_overflow(left.whole(), right.whole(), &whole);
-    if (overflows || whole < INT64_MIN || whole > UINT64_MAX) return refusal("ERR numeric overflow");
-    put_whole(result, whole);
+  if (left.is_whole() && right.is_whole() && (arithmetic != Arithmetic::kRaise || right.whole() >= 0)) {
+    const std::optional<Whole> whole = calculate_whole(left.whole(), right.whole(), arithmetic);
+    if (!whole || *whole < INT64_MIN || *whole > UINT64_MAX) return refusal("ERR numeric overflow");
+    put_whole(result, *whole);
     return result;
   }
-  const double real = multiplies ? left.number() * right.number() : left.number() + right.number();
+  const double real = arithmetic == Arithmetic::kAdd        ? left.number() + right.number()
+                      : arithmetic == Arithmetic::kMultiply ? left.number() * right.number()
+                                                            : std::pow(left.number(), right.number());
   if (!std::isfinite(real)) return refusal("ERR result is not a number");
   put_double(result, real);
   return result;
 }
 
-Result<void> run_arithmetic(Call& call, bool multiplies, std::string_view event) {
+Result<void> run_arithmetic(Call& call, Arithmetic arithmetic, std::string_view event) {
   CAIRN_TRY(const Parsed operand, value_argument(call, call.argv[3]));
   if (!operand.value().is_number()) return refusal("ERR expected a number but found " + cited(call.argv[3]));
   const bool resp3 = call.reply.proto() == 3;
@@ -42,7 +62,7 @@ Result<void> run_arithmetic(Call& call, bool multiplies, std::string_view event)
       call.reply.null();
       return {};
     }
-    CAIRN_TRY(std::string encoded, calculate(target.value, operand.value(), multiplies));
+    CAIRN_TRY(std::string encoded, calculate(target.value, operand.value(), arithmetic));
     const Value result = value_of(target.document.keep(std::move(encoded)));
     target.edits.push_back(Edit::replacement(target.place, result.encoded));
     print_number(result, texts);
@@ -69,8 +89,9 @@ Result<void> run_arithmetic(Call& call, bool multiplies, std::string_view event)
 
 }  // namespace
 
-Result<void> run_numincrby(Call& call) { return run_arithmetic(call, false, "json.numincrby"); }
-Result<void> run_nummultby(Call& call) { return run_arithmetic(call, true, "json.nummultby"); }
+Result<void> run_numincrby(Call& call) { return run_arithmetic(call, Arithmetic::kAdd, "json.numincrby"); }
+Result<void> run_nummultby(Call& call) { return run_arithmetic(call, Arithmetic::kMultiply, "json.nummultby"); }
+Result<void> run_numpowby(Call& call) { return run_arithmetic(call, Arithmetic::kRaise, "json.numpowby"); }
 
 Result<void> run_toggle(Call& call) {
   CAIRN_TRY(const std::string_view path, last_path(call, 2));

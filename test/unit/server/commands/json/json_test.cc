@@ -127,6 +127,22 @@ TEST_CASE("numbers and strings of a document come back exactly") {
             .contains("UTF-16"));
 }
 
+TEST_CASE("JSON.NUMPOWBY keeps integers exact") {
+  run_script(R"(
+    JSON.SET d $ {"i":3,"f":1.5,"s":"x","one":-1,"zero":0} -> +OK
+    JSON.NUMPOWBY d .i 40 -> 12157665459056928801
+    JSON.NUMPOWBY d .i 2 -> -ERR numeric overflow
+    JSON.NUMPOWBY d .i 18446744073709551615 -> -ERR numeric overflow
+    JSON.NUMPOWBY d .one 18446744073709551615 -> -1
+    JSON.NUMPOWBY d .one 0.5 -> -ERR result is not a number
+    JSON.NUMPOWBY d .zero -1 -> -ERR result is not a number
+    JSON.NUMPOWBY d $.* 0 -> [1,1.0,null,1,1]
+    JSON.SET d $ 4 -> +OK
+    JSON.NUMPOWBY d . -1 -> 0.25
+    JSON.NUMPOWBY d . 0.5 -> 0.5
+  )");
+}
+
 TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
   run_script(R"(
     JSON.ARRLEN d -> nil
