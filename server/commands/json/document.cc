@@ -13,15 +13,19 @@ std::string piece_name(uint64_t id) {
 }
 }  // namespace
 
+bool Match::contains(const Match& inner) const { return std::ranges::mismatch(place, inner.place).in1 == place.end(); }
+
+void keep_distinct(Matches& matches) {
+  std::ranges::sort(matches, [](const Match& a, const Match& b) { return a.place < b.place; });
+  matches.erase(std::ranges::unique(matches, {}, &Match::place).begin(), matches.end());
+}
+
 void keep_outermost(Matches& matches) {
   if (matches.size() < 2) return;
-  std::ranges::sort(matches, [](const Match& a, const Match& b) { return a.place < b.place; });
-  const auto contains = [](const Match& outer, const Match& inner) {
-    return std::ranges::mismatch(outer.place, inner.place).in1 == outer.place.end();
-  };
+  keep_distinct(matches);
   size_t kept = 1;
   for (size_t i = 1; i < matches.size(); ++i) {
-    if (!contains(matches[kept - 1], matches[i])) std::swap(matches[kept++], matches[i]);
+    if (!matches[kept - 1].contains(matches[i])) std::swap(matches[kept++], matches[i]);
   }
   matches.resize(kept);
 }

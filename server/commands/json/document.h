@@ -18,8 +18,11 @@ inline constexpr std::string_view kTooManyMatches =
 struct Match {
   Value value;
   Place place;
+
+  bool contains(const Match& inner) const;  // A match contains itself too.
 };
 using Matches = std::vector<Match>;
+void keep_distinct(Matches& matches);  // Keeps each value once, and sorts them by their places.
 // Keeps each value once, and none that lies within another match.
 void keep_outermost(Matches& matches);
 

@@ -40,10 +40,79 @@ void put_without_nulls(Source& source, const Value& patch, std::string& out) {
   if (source.spend_on_bytes(members.size())) put_container(out, Kind::kObject, false, count, members);
 }
 
+constexpr uint64_t kStepsOfMemberLookup = 8;
+
+// Appends those members of a patch that its target lacks, and returns their number.
+uint64_t put_new_members(Source& source, const Value& patch, const std::map<std::string_view, Value>& unmatched,
+                         std::string& out) {
+  uint64_t count = 0;
+  for (Items items(source, patch); !unmatched.empty() && items.next();) {
+    if (items.value.kind == Kind::kNull || !unmatched.contains(items.name)) continue;
+    put_bytes(out, items.name);
+    put_without_nulls(source, items.value, out);
+    ++count;
+  }
+  return count;
+}
+
+// Appends a value that is not split, as a patch leaves it.
+void put_merged(Source& source, const Value& target, const Value& patch, std::string& out) {
+  if (target.kind != Kind::kObject || patch.kind != Kind::kObject) return put_without_nulls(source, patch, out);
+  std::map<std::string_view, Value> unmatched;
+  for (Items items(source, patch); items.next() && source.spend(kStepsOfMemberLookup);)
+    unmatched.emplace(items.name, items.value);
+  std::string members;
+  uint64_t count = 0;
+  for (Items items(source, target); items.next();) {
+    const auto change = unmatched.extract(items.name);
+    if (!change.empty() && change.mapped().kind == Kind::kNull) continue;
+    put_bytes(members, items.name);
+    change.empty() ? put_raw(members, items.value.encoded) : put_merged(source, items.value, change.mapped(), members);
+    ++count;
+  }
+  count += put_new_members(source, patch, unmatched, members);
+  if (source.spend_on_bytes(members.size())) put_container(out, Kind::kObject, false, count, members);
+}
+
 // Turns a merge patch of RFC 7396 into edits.
 class Merger {
  public:
   Merger(Document& document, std::vector<Edit>& edits) : document_(document), edits_(edits) {}
+
+  // `nested` has a match, and then the matches within it, by their places.
+  void merge_each(std::span<const Match> nested, const Value& patch) {
+    const Match& outer = nested.front();
+    if (nested.size() == 1 || patch.kind != Kind::kObject) return merge(outer.value, outer.place, patch);
+    std::string merged;
+    put_with_merges(outer.value, outer.place.size(), nested, patch, merged);
+    edits_.push_back(Edit::replacement(outer.place, keep(std::move(merged))));
+  }
+
+ private:
+  // The edits of matches within each other could contradict, so their outermost value is made anew. The inner matches
+  // get the patch first. `matches` are those at `value` and within it, and `level` is the length of its place.
+  void put_with_merges(const Value& value, size_t level, std::span<const Match> matches, const Value& patch,
+                       std::string& out) {
+    const bool is_match = !matches.empty() && matches.front().place.size() == level;
+    if (is_match) matches = matches.subspan(1);
+    std::string content, whole;
+    if (value.is_container()) {
+      uint64_t count = 0;
+      for (Items items(document_, value); items.next(); ++count) {
+        const auto is_inside = [&](const Match& match) { return match.place[level] <= items.index; };
+        const auto inside = static_cast<size_t>(std::ranges::find_if_not(matches, is_inside) - matches.begin());
+        if (value.kind == Kind::kObject) put_bytes(content, items.name);
+        put_with_merges(items.value, level + 1, matches.first(inside), patch, content);
+        matches = matches.subspan(inside);
+        if (content.size() > kDocumentBytesMax) document_.fail(kTooLarge);
+      }
+      put_container(whole, value.kind, false, count, content);
+    } else {
+      value.kind == Kind::kString ? put_string(whole, document_.text(value, content)) : put_raw(whole, value.encoded);
+    }
+    if (!document_.spend_on_bytes(whole.size()) || !document_.complete()) return;
+    is_match ? put_merged(document_, value_of(whole), patch, out) : put_raw(out, whole);
+  }
 
   void merge(const Value& target, const Place& place, const Value& patch) {
     if (patch.kind != Kind::kObject) return edits_.push_back(Edit::replacement(place, patch.encoded));
@@ -52,9 +121,8 @@ class Merger {
       put_without_nulls(document_, patch, added);
       return edits_.push_back(Edit::replacement(place, keep(std::move(added))));
     }
-    constexpr uint64_t kStepsOfLookup = 8;
     std::map<std::string_view, Value> unmatched;
-    for (Items items(document_, patch); items.next() && document_.spend(kStepsOfLookup);)
+    for (Items items(document_, patch); items.next() && document_.spend(kStepsOfMemberLookup);)
       unmatched.emplace(items.name, items.value);
     for (Items items(document_, target); !unmatched.empty() && items.next();) {
       const auto member = unmatched.extract(items.name);
@@ -63,18 +131,11 @@ class Merger {
       member.mapped().kind == Kind::kNull ? edits_.push_back(std::move(removal))
                                           : merge(items.value, removal.place, member.mapped());
     }
-    uint64_t count = 0;
-    for (Items items(document_, patch); !unmatched.empty() && items.next();) {
-      if (items.value.kind == Kind::kNull || !unmatched.contains(items.name)) continue;
-      put_bytes(added, items.name);
-      put_without_nulls(document_, items.value, added);
-      ++count;
-    }
+    const uint64_t count = put_new_members(document_, patch, unmatched, added);
     if (count > 0 && count_edit(place))
       edits_.push_back(Edit::within(place, target.count, 0, count, keep(std::move(added))));
   }
 
- private:
   bool count_edit(const Place& container) {
     place_numbers_ += container.size() + 1;
     if (edits_.size() >= kMatchesMax || place_numbers_ > kPlaceNumbersMax) document_.fail(kTooManyMatches);
@@ -120,13 +181,15 @@ Result<bool> plan(Document& document, const Assignment& assignment, std::vector<
   CAIRN_TRY(Matches matches, document.find(assignment.path.steps));
   if (matches.empty()) return assignment.only_existing ? false : plan_new_member(document, assignment, edits);
   if (assignment.only_new) return false;
-  keep_outermost(matches);
+  assignment.merges ? keep_distinct(matches) : keep_outermost(matches);
+  for (const Match& match : matches) CAIRN_TRY_VOID(check_depth(match.place, assignment.value.depth));
   document.allow_for(assignment.value.bytes.size());
   Merger merger(document, edits);
-  for (const Match& match : matches) {
-    CAIRN_TRY_VOID(check_depth(match.place, assignment.value.depth));
-    assignment.merges ? merger.merge(match.value, match.place, assignment.value.value())
-                      : edits.push_back(Edit::replacement(match.place, assignment.value.bytes));
+  for (auto outer = matches.begin(); outer != matches.end();) {
+    const auto next = std::find_if_not(outer, matches.end(), [&](const Match& one) { return outer->contains(one); });
+    assignment.merges ? merger.merge_each({outer, next}, assignment.value.value())
+                      : edits.push_back(Edit::replacement(outer->place, assignment.value.bytes));
+    outer = next;
   }
   CAIRN_TRY_VOID(document.status());
   return true;

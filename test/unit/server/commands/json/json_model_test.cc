@@ -201,7 +201,8 @@ class Model {
   void assign(bool merges) {
     const Tree value = draw_value(2);
     if (matches_.empty()) return expect({"JSON.SET", "d", path_, value.print(), "XX"}, kNil);
-    for (const Location& location : outermost()) merges ? at(location).merge(value) : at(location).become(value);
+    for (const Location& location : std::set<Location, std::greater<>>(matches_.begin(), matches_.end()))
+      merges ? at(location).merge(value) : at(location).become(value);
     expect({merges ? "JSON.MERGE" : "JSON.SET", "d", path_, value.print()}, "+OK\r\n");
   }
 

@@ -143,6 +143,16 @@ TEST_CASE("JSON.NUMPOWBY keeps integers exact") {
   )");
 }
 
+TEST_CASE("JSON.MERGE changes every match, the inner ones first") {
+  run_script(R"(
+    JSON.SET d $ {"a":{"old":1,"a":{"l":[{"a":7}]}},"b":2} -> +OK
+    JSON.MERGE d $..a {"new":1,"old":null} -> +OK
+    JSON.GET d -> {"a":{"a":{"l":[{"a":{"new":1}}],"new":1},"new":1},"b":2}
+    JSON.MERGE d $..a {"a":5} -> +OK
+    JSON.GET d -> {"a":{"a":5,"new":1},"b":2}
+  )");
+}
+
 TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
   run_script(R"(
     JSON.ARRLEN d -> nil
