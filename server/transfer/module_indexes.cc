@@ -10,7 +10,7 @@ namespace {
 constexpr uint64_t kIndexVersionMin = 23, kIndexVersionMax = 27, kIndexVersionWithIndexAll = 24;
 
 // An option that changes answers goes into the command even if Cairn lacks it, so that the cluster refuses it by name.
-// Options that only save memory or time are dropped.
+// Of the others it keeps those that libraries compare with FT.INFO.
 class ModuleIndexReader {
  public:
   ModuleIndexReader(rdb::ModuleParts& parts, uint64_t version) : parts_(parts), version_(version) {}
@@ -138,9 +138,22 @@ class ModuleIndexReader {
       algorithm = one_of(kAlgorithms);
       parts_.number();  // a threshold for work in the background
     }
-    schema.insert(schema.end(), {"VECTOR", algorithm, "6", "TYPE", one_of(kTypes), "DIM",
-                                 std::to_string(parts_.number()), "DISTANCE_METRIC", one_of(kMetrics)});
+    Words attributes{"TYPE",          one_of(kTypes), "DIM", std::to_string(parts_.number()), "DISTANCE_METRIC",
+                     one_of(kMetrics)};
+    if (algorithm == "HNSW") read_graph_options(attributes);
     while (parts_.next() != rdb::kModuleText && parts_.next() != rdb::kModuleEnd) parts_.skip();
+    schema.emplace_back("VECTOR");
+    add_list(schema, algorithm, attributes);
+  }
+
+  // In every version, three counts stand right before the first fraction.
+  void read_graph_options(Words& attributes) {
+    std::array<uint64_t, 3> last{};
+    while (parts_.next() == rdb::kModuleUnsigned) last = {last[1], last[2], parts_.number()};
+    if (parts_.next() != rdb::kModuleDouble) return;
+    attributes.insert(attributes.end(),
+                      {"M", std::to_string(last[0]), "EF_CONSTRUCTION", std::to_string(last[1]), "EF_RUNTIME",
+                       std::to_string(last[2]), "EPSILON", fmt::format("{}", parts_.real())});
   }
 
   rdb::ModuleParts& parts_;

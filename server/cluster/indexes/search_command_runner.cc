@@ -120,10 +120,10 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
 // The reply for a UNIQUE field waits until the ranges check it.
 void SearchCommandRunner::create(const CommandCall& call) {
   const bool is_upgraded = node_.level() >= kDocumentsLevel;
-  const Result<search::Definition> index = search::parse_definition(
+  Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return refuse(call, index.error().message);
-  if (!is_upgraded && index->needs_documents_level()) return refuse(call, kNeedsDocumentsLevel);
+  if (const Result<void> fits = fit_to_level(*index, node_.level()); !fits) return refuse(call, fits.error().message);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
   request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
           delivery(call), index->scope == search::Scope::kGlobal);

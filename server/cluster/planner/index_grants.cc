@@ -23,8 +23,7 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    if (wanted->needs_documents_level() && directory_.level() < kDocumentsLevel)
-      return refuse(std::string(kNeedsDocumentsLevel));
+    CAIRN_TRY_VOID(fit_to_level(*wanted, directory_.level()));
     if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse("Index already exists");
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
@@ -100,6 +99,7 @@ class IndexGrant {
     if (index == nullptr) return Error{ErrorCode::kNotFound, "Unknown index name"};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
+    CAIRN_TRY_VOID(fit_to_level(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
     if (index->percent == IndexRecord::kBuilt && std::ranges::any_of(index->definition.fields, &search::Field::unique))
       index->predecessor = std::move(index->definition);
@@ -188,6 +188,16 @@ Result<DirectoryChange> grant_index(const Request& request, const Directory& dir
   if (request.kind == Request::Kind::kCreateIndex) return grant.create();
   if (request.kind == Request::Kind::kChangeIndex) return grant.change();
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
+}
+
+Result<void> fit_to_level(search::Definition& index, uint32_t level) {
+  if (level >= kIndexOptionsLevel) return {};
+  if (level < kDocumentsLevel && index.needs_documents_level())
+    return Error{ErrorCode::kInvalidArgument, std::string(kNeedsDocumentsLevel)};
+  index.forget_inert_options();
+  if (!index.needs_options_level()) return {};
+  return Error{ErrorCode::kInvalidArgument,
+               "ERR a path that compares several values needs level 22 in an index; upgrade all nodes first"};
 }
 
 Request index_change(KeyspaceId keyspace, search::Words words) {

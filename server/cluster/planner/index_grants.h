@@ -12,6 +12,9 @@ inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  //
 inline constexpr std::string_view kNeedsDocumentsLevel =
     "ERR JSON, vectors, filters, aliases and cursors in search need level 20; upgrade all nodes first";
 
+// Drops the options that a cluster of this level cannot store. It fails if that would change the answers of the index.
+Result<void> fit_to_level(search::Definition& index, uint32_t level);
+
 // Returns the request for an FT.ALTER, or for a command on aliases. The first word must be in upper case.
 Request index_change(KeyspaceId keyspace, search::Words words);
 

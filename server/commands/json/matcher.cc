@@ -146,14 +146,36 @@ class Matcher {
     }
   }
 
-  // An operand without a value, or with several, differs from everything.
+  template <class Test>
+  bool has_value_that(const Expression& operand, const Value& item, const Test& test) {
+    if (operand.kind == Operator::kLiteral) return test(value_of(operand.literal));
+    bool found = false;
+    const auto take = [&](const Value& value, const Place& /*place*/) {
+      found = test(value);
+      return !found;
+    };
+    follow(operand.kind == Operator::kFromRoot ? root_ : item, operand.steps, std::ref(take));
+    return found;
+  }
+
+  // An operand without a value differs from everything. `!=` is always the opposite of `==`.
   bool compare(const Expression& condition, const Value& item) {
+    const Expression &first = condition.operands[0], &second = condition.operands[1];
+    const bool negated = condition.kind == Operator::kUnequal;
+    const Operator relation = negated ? Operator::kEqual : condition.kind;
+    if (condition.of_any_pair) {
+      return negated != has_value_that(first, item, [&](const Value& left) {
+               return has_value_that(second, item, [&](const Value& right) { return relate(relation, left, right); });
+             });
+    }
     Value left, right;
-    if (find(condition.operands[0], item, 2, left) != 1 || find(condition.operands[1], item, 2, right) != 1)
-      return condition.kind == Operator::kUnequal;
-    switch (condition.kind) {
+    return negated !=
+           (find(first, item, 2, left) == 1 && find(second, item, 2, right) == 1 && relate(relation, left, right));
+  }
+
+  bool relate(Operator relation, const Value& left, const Value& right) {
+    switch (relation) {
       case Operator::kEqual: return are_equal(source_, left, right);
-      case Operator::kUnequal: return !are_equal(source_, left, right);
       case Operator::kLess: return order_of(source_, left, right) < 0;
       case Operator::kAtMost: return order_of(source_, left, right) <= 0;
       case Operator::kGreater: return order_of(source_, left, right) > 0;

@@ -13,10 +13,14 @@ namespace {
 
 Expression expression_of(Expression::Kind kind) { return {.kind = kind, .steps = {}}; }
 
+bool has_one_value_at_most(const Expression& operand) {
+  return std::ranges::all_of(operand.steps, &Step::finds_one_at_most);
+}
+
 // A parser by recursive descent. Its first fault drops the rest of the text, which ends every loop.
 class PathParser {
  public:
-  explicit PathParser(std::string_view text) : text_(text), rest_(text) {}
+  PathParser(std::string_view text, Path::SeveralValues several) : text_(text), rest_(text), several_(several) {}
 
   Result<Path> parse() {
     Path path;
@@ -29,6 +33,7 @@ class PathParser {
     add_steps(path.steps);
     expect(rest_.empty(), "a dot or a bracket");
     if (!fault_.empty()) return Error{ErrorCode::kInvalidArgument, fault_};
+    path.compares_several = compares_several_;
     return path;
   }
 
@@ -177,6 +182,9 @@ class PathParser {
       Expression compared = expression_of(kind);
       compared.operands.push_back(std::move(left));
       compared.operands.push_back(operand());
+      compared.of_any_pair =
+          several_ == Path::SeveralValues::kAnyCounts && !std::ranges::all_of(compared.operands, has_one_value_at_most);
+      compares_several_ = compares_several_ || compared.of_any_pair;
       return compared;
     }
     return left;
@@ -202,15 +210,17 @@ class PathParser {
 
   const std::string_view text_;
   std::string_view rest_;
+  const Path::SeveralValues several_;
+  bool compares_several_ = false;
   std::string fault_;
   size_t filters_ = 0, parentheses_ = 0;  // So many of each are open.
 };
 
 }  // namespace
 
-Result<Path> Path::parse(std::string_view text) {
+Result<Path> Path::parse(std::string_view text, SeveralValues several) {
   if (text.size() > kPathBytesMax) return Error{ErrorCode::kInvalidArgument, "ERR a path may have 65536 bytes"};
-  return PathParser(text).parse();
+  return PathParser(text, several).parse();
 }
 
 }  // namespace cairn::server::json

@@ -37,6 +37,7 @@ struct Expression {
   std::string literal = {};  // The binary form of a literal.
   std::vector<Step> steps;
   std::vector<Expression> operands = {};
+  bool of_any_pair = false;  // A comparison holds if it does for any values of its operands.
 };
 
 // One step from a value to some of its items.
@@ -53,10 +54,14 @@ struct Step {
 };
 
 struct Path {
-  std::vector<Step> steps;  // The path of the root has none.
-  bool legacy = false;      // The path does not begin with $, so a command answers for one value.
+  std::vector<Step> steps;        // The path of the root has none.
+  bool legacy = false;            // The path does not begin with $, so a command answers for one value.
+  bool compares_several = false;  // A comparison in it has `of_any_pair`.
 
-  static Result<Path> parse(std::string_view text);
+  // What a comparison makes of an operand with several values. Only the fields of older indexes need kUnequal, because
+  // their stored terms were made so.
+  enum class SeveralValues : uint8_t { kAnyCounts, kUnequal };
+  static Result<Path> parse(std::string_view text, SeveralValues several = SeveralValues::kAnyCounts);
   static bool is_legacy(std::string_view text) {
     return text != "$" && !text.starts_with("$.") && !text.starts_with("$[");
   }

@@ -8,7 +8,7 @@
 namespace cairn::server::json {
 namespace {
 constexpr uint64_t kStepsOfWorkUnit = 4, kStepsOfStoredByte = 64, kStepsMax = 256'000'000;
-constexpr size_t kWalksMax = 16 * kDepthMax;  // Each filter of a path may walk from the root again.
+constexpr size_t kWalksMax = 24 * kDepthMax;  // Both operands in each filter of a path may walk from the root again.
 }  // namespace
 
 std::string_view Value::type_name() const {

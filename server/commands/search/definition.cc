@@ -10,7 +10,7 @@ namespace cairn::server::search {
 namespace {
 
 // A definition has the first format whenever that can express it, so that older builds read it.
-constexpr uint8_t kFirstDefinitionFormat = 1, kDocumentsDefinitionFormat = 2;
+constexpr uint8_t kFirstDefinitionFormat = 1, kDocumentsDefinitionFormat = 2, kOptionsDefinitionFormat = 3;
 // Stored as the bits of one byte, from the lowest.
 constexpr bool Field::*kStoredFlags[] = {&Field::case_sensitive, &Field::sortable,      &Field::unnormalized,
                                          &Field::no_index,       &Field::index_missing, &Field::index_empty,
@@ -47,6 +47,28 @@ Field take_field(Decoder& in) {
   return field;
 }
 
+void put_inert_options(std::string& out, const InertOptions& options) {
+  put_varint(out, options.size());
+  for (const auto& [word, value] : options) {
+    put_bytes(out, word);
+    put_bytes(out, value);
+  }
+}
+
+InertOptions take_inert_options(Decoder& in) {
+  InertOptions options;
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const std::string_view word = in.bytes();
+    options.emplace(word, in.bytes());
+  }
+  return options;
+}
+
+uint8_t format_of(const Definition& index) {
+  if (index.needs_options_level()) return kOptionsDefinitionFormat;
+  return index.needs_documents_level() ? kDocumentsDefinitionFormat : kFirstDefinitionFormat;
+}
+
 }  // namespace
 
 std::string_view name_of(FieldType type) {
@@ -76,10 +98,21 @@ bool Definition::needs_documents_level() const {
   return on_json || folding != CaseFolding::kFixedTable || !filter_text.empty() || std::ranges::any_of(fields, is_new);
 }
 
+bool Definition::needs_options_level() const {
+  const auto is_new = [](const Field& field) { return field.compares_several || !field.inert.empty(); };
+  return !inert.empty() || std::ranges::any_of(fields, is_new);
+}
+
+void Definition::forget_inert_options() {
+  inert.clear();
+  for (Field& field : fields) field.inert.clear();
+}
+
 Result<void> Definition::compile() {
+  using enum json::Path::SeveralValues;
   for (Field& field : fields) {
     if (!on_json) break;
-    CAIRN_TRY(json::Path path, json::Path::parse(field.name));
+    CAIRN_TRY(json::Path path, json::Path::parse(field.name, field.compares_several ? kAnyCounts : kUnequal));
     field.path = std::make_shared<const JsonPath>(JsonPath{std::move(path.steps)});
   }
   Failure failure;
@@ -89,9 +122,9 @@ Result<void> Definition::compile() {
 }
 
 std::string Definition::encode() const {
-  const bool extended = needs_documents_level();
+  const uint8_t format = format_of(*this);
   std::string out;
-  put_u8(out, extended ? kDocumentsDefinitionFormat : kFirstDefinitionFormat);
+  put_u8(out, format);
   put_u32(out, id);
   put_bytes(out, name);
   put_u8(out, static_cast<uint8_t>(scope));
@@ -100,15 +133,21 @@ std::string Definition::encode() const {
   if (stop_words) put_strings(out, *stop_words);
   put_varint(out, fields.size());
   for (const Field& field : fields) put_field(out, field);
-  if (!extended) return out;
+  if (format == kFirstDefinitionFormat) return out;
   put_u8(out, on_json ? 1 : 0);
   put_u8(out, static_cast<uint8_t>(folding));
   put_bytes(out, filter_text);
+  if (format == kDocumentsDefinitionFormat) return out;
+  put_inert_options(out, inert);
+  for (const Field& field : fields) {
+    put_u8(out, field.compares_several ? 1 : 0);
+    put_inert_options(out, field.inert);
+  }
   return out;
 }
 
 std::optional<Definition> Definition::decode(std::string_view bytes) {
-  if (bytes.size() > kDefinitionBytesMax) return std::nullopt;
+  if (bytes.size() > kStoredDefinitionBytesMax) return std::nullopt;
   Decoder in(bytes);
   const uint8_t format = in.u8();
   Definition index{
@@ -119,15 +158,21 @@ std::optional<Definition> Definition::decode(std::string_view bytes) {
     if (index.fields.size() == kFieldsMax) in.fail();
     index.fields.push_back(take_field(in));
   }
-  if (format == kDocumentsDefinitionFormat) {
+  if (format >= kDocumentsDefinitionFormat) {
     index.on_json = in.u8() != 0;
     index.folding = CaseFolding{in.u8()};
     index.filter_text = in.bytes();
   }
+  if (format == kOptionsDefinitionFormat) {
+    index.inert = take_inert_options(in);
+    for (Field& field : index.fields) {
+      field.compares_several = in.u8() != 0;
+      field.inert = take_inert_options(in);
+    }
+  }
   if (!in.ok() || !in.at_end() || index.scope > Scope::kAsync || index.prefixes.size() > kPrefixesMax ||
       own_stop_words > 1 || (index.stop_words && !std::ranges::is_sorted(*index.stop_words)) ||
-      format != (index.needs_documents_level() ? kDocumentsDefinitionFormat : kFirstDefinitionFormat) ||
-      index.folding > CaseFolding::kUnicode || !index.compile())
+      format != format_of(index) || index.folding > CaseFolding::kUnicode || !index.compile())
     return std::nullopt;
   return index;
 }

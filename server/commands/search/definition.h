@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -19,6 +20,12 @@ struct JsonPath;
 using Words = std::span<const std::string_view>;
 
 inline constexpr size_t kFieldsMax = 64, kPrefixesMax = 64, kDefinitionBytesMax = 16U << 10, kDimensionsMax = 32'768;
+// kDefinitionBytesMax leaves out the InertOptions. This limit holds with them.
+inline constexpr size_t kStoredDefinitionBytesMax = 3 * kDefinitionBytesMax;
+
+// The options of FT.CREATE that change no answer, each with its value or an empty one. Only FT.INFO reads them, because
+// libraries compare its reply with the schema that they would make.
+using InertOptions = std::map<std::string, std::string, std::less<>>;
 
 // The numbers of these enumerations are stored, and must not change.
 enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText, kVector };
@@ -50,6 +57,8 @@ struct Field {
   bool whole_tags = false;  // Each value is one tag, and `separator` does not count.
   VectorFormat vector = {};
   std::shared_ptr<const JsonPath> path = {};  // The parsed `name`. It is null in an index of hashes.
+  bool compares_several = false;  // As in json::Path. It is false in every field from before kIndexOptionsLevel.
+  InertOptions inert = {};
 
   bool has_pieces() const { return type == FieldType::kTag || type == FieldType::kText; }
 };
@@ -66,11 +75,15 @@ struct Definition {
   CaseFolding folding = CaseFolding::kFixedTable;
   std::string filter_text = {};                       // The expression of FILTER, or nothing.
   std::shared_ptr<const DocumentFilter> filter = {};  // The parsed `filter_text`, or null.
+  // The value of STOPWORDS has the words as they were given (put_strings()), if those differ from `stop_words`.
+  InertOptions inert = {};
 
   bool of_labels() const { return name.empty(); }
   bool covers(std::string_view key) const;
   std::optional<size_t> field_called(std::string_view alias) const;
   bool needs_documents_level() const;  // Builds from before kDocumentsLevel cannot read the encoding.
+  bool needs_options_level() const;    // The same for kIndexOptionsLevel.
+  void forget_inert_options();
   // Parses the paths of the fields and the filter. Every definition that is parsed or decoded has been through this.
   Result<void> compile();
   std::string encode() const;

@@ -1,8 +1,10 @@
 #include <algorithm>
 
 #include "server/commands/search/definition.h"
+#include "server/commands/search/json_access.h"
 #include "server/commands/search/text.h"
 #include "server/commands/search/words.h"
+#include "server/commands/transaction.h"
 
 namespace cairn::server::search {
 namespace {
@@ -15,25 +17,37 @@ bool begins_field(Words words) {
   return at % 2 == 0;
 }
 
+// These three keep the option that `in` has just taken, and read its value.
+void keep_flag(const ArgumentReader& in, InertOptions& options) { options[std::string(in.last_option())] = ""; }
+
+void keep_count(ArgumentReader& in, InertOptions& options) {
+  options[std::string(in.last_option())] = std::to_string(in.count());
+}
+
+void keep_number(ArgumentReader& in, InertOptions& options) {
+  options[std::string(in.last_option())] = number_text(in.number());
+}
+
 // Reads the counted attributes of a VECTOR field.
 struct VectorFormatParser {
   ArgumentReader in;
   VectorFormat& format;
+  InertOptions& inert;
   bool has_metric = false;
 
   void parse() {
     using Self = VectorFormatParser;
-    constexpr auto kSkipCount = [](Self& self) { self.in.count(); };
+    constexpr auto kKeepCount = [](Self& self) { keep_count(self.in, self.inert); };
     static constexpr Option<Self> kAttributes[] = {
         {"TYPE", [](Self& self) { self.read_type(); }},
         {"DIM", [](Self& self) { self.read_dimensions(); }},
         {"DISTANCE_METRIC", [](Self& self) { self.read_metric(); }},
-        {"INITIAL_CAP", kSkipCount},
-        {"BLOCK_SIZE", kSkipCount},
-        {"M", kSkipCount},
-        {"EF_CONSTRUCTION", kSkipCount},
-        {"EF_RUNTIME", kSkipCount},
-        {"EPSILON", [](Self& self) { self.in.number(); }},
+        {"INITIAL_CAP", kKeepCount},
+        {"BLOCK_SIZE", kKeepCount},
+        {"M", kKeepCount},
+        {"EF_CONSTRUCTION", kKeepCount},
+        {"EF_RUNTIME", kKeepCount},
+        {"EPSILON", [](Self& self) { keep_number(self.in, self.inert); }},
     };
     while (in.more()) {
       if (!in.take_option(kAttributes, *this)) in.reject();
@@ -84,7 +98,8 @@ class DefinitionParser {
  private:
   using Self = DefinitionParser;
 
-  static void change_nothing(Self& /*self*/) {}
+  static void keep_index_flag(Self& self) { keep_flag(self.in_, self.index_.inert); }
+  static void keep_field_flag(Self& self) { keep_flag(self.in_, self.field_.inert); }
 
   void read_index_option() {
     static constexpr Option<Self> kOptions[] = {
@@ -93,13 +108,13 @@ class DefinitionParser {
         {"FILTER", [](Self& self) { self.read_filter(); }},
         {"STOPWORDS", [](Self& self) { self.read_stop_words(); }},
         {"SCOPE", [](Self& self) { self.read_scope(); }},
-        {"SCORE", [](Self& self) { self.in_.number(); }},
-        {"LANGUAGE", [](Self& self) { self.in_.word(); }},
-        {"NOOFFSETS", change_nothing},
-        {"NOHL", change_nothing},
-        {"NOFIELDS", change_nothing},
-        {"NOFREQS", change_nothing},
-        {"MAXTEXTFIELDS", change_nothing},
+        {"SCORE", [](Self& self) { keep_number(self.in_, self.index_.inert); }},
+        {"LANGUAGE", [](Self& self) { self.read_language(); }},
+        {"NOOFFSETS", keep_index_flag},
+        {"NOHL", keep_index_flag},
+        {"NOFIELDS", keep_index_flag},
+        {"NOFREQS", keep_index_flag},
+        {"MAXTEXTFIELDS", keep_index_flag},
         {"TEMPORARY"},
         {"SKIPINITIALSCAN"},
         {"PAYLOAD_FIELD"},
@@ -126,12 +141,23 @@ class DefinitionParser {
     if (index_.filter_text.empty()) failure_.fail("ERR FILTER needs an expression");
   }
 
+  // The other languages differ only in their stems.
+  void read_language() {
+    const std::string_view language = in_.word();
+    if (equals_ignoring_case(language, "CHINESE"))
+      failure_.refuse("LANGUAGE chinese; it finds only words that blanks or punctuation separate");
+    index_.inert["LANGUAGE"] = language;
+  }
+
   void read_stop_words() {
     const Words given = in_.list();
     auto& words = index_.stop_words.emplace(given.begin(), given.end());
     for (std::string& word : words) fold_case(word, index_.folding);
     std::sort(words.begin(), words.end());
     words.erase(std::unique(words.begin(), words.end()), words.end());
+    index_.inert.erase("STOPWORDS");
+    if (!std::ranges::equal(words, given))
+      put_strings(index_.inert["STOPWORDS"], std::vector<std::string>(given.begin(), given.end()));
   }
 
   void read_scope() {
@@ -146,7 +172,10 @@ class DefinitionParser {
     while (in_.more()) read_field();
     // A misspelt option ends its field early. The fields are checked last, so that the error names that word.
     for (size_t number = known_fields; number < index_.fields.size(); ++number) check_field(number);
-    failure_.limit(index_.encode().size(), kDefinitionBytesMax, "bytes in the definition of an index");
+    Definition essence = index_;
+    essence.forget_inert_options();
+    failure_.limit(essence.encode().size(), kDefinitionBytesMax, "bytes in the definition of an index");
+    failure_.limit(index_.encode().size(), kStoredDefinitionBytesMax, "bytes in the options of an index");
     if (failure_.failed()) return failure_.error();
     CAIRN_TRY_VOID(index_.compile());
     return std::move(index_);
@@ -156,6 +185,10 @@ class DefinitionParser {
     field_ = {};
     field_.name = in_.word();
     field_.alias = in_.take("AS") ? in_.word() : field_.name;
+    if (index_.on_json) {
+      const Result<json::Path> path = json::Path::parse(field_.name);  // compile() reports its error.
+      field_.compares_several = path && path->compares_several;
+    }
     read_field_type();
     while (in_.more() && !begins_field(in_.rest())) {
       if (!take_field_option()) break;
@@ -182,7 +215,7 @@ class DefinitionParser {
   void read_vector_format() {
     field_.vector.hnsw = in_.take("HNSW");
     if (!field_.vector.hnsw && !in_.take("FLAT")) in_.reject({"SVS-VAMANA"});
-    VectorFormatParser{{in_.list(), failure_}, field_.vector}.parse();
+    VectorFormatParser{{in_.list(), failure_}, field_.vector, field_.inert}.parse();
   }
 
   bool take_field_option() {
@@ -197,13 +230,13 @@ class DefinitionParser {
         {"SEPARATOR", [](Self& self) { self.read_separator(); }},
         {"CASESENSITIVE", [](Self& self) { self.field_.case_sensitive = true; }},
         {"INDEXEMPTY", [](Self& self) { self.field_.index_empty = true; }},
-        {"WITHSUFFIXTRIE", change_nothing},
+        {"WITHSUFFIXTRIE", keep_field_flag},
     };
     static constexpr Option<Self> kOfTexts[] = {
         {"INDEXEMPTY", [](Self& self) { self.field_.index_empty = true; }},
-        {"WEIGHT", [](Self& self) { self.in_.number(); }},
-        {"NOSTEM", change_nothing},
-        {"WITHSUFFIXTRIE", change_nothing},
+        {"WEIGHT", [](Self& self) { keep_number(self.in_, self.field_.inert); }},
+        {"NOSTEM", keep_field_flag},
+        {"WITHSUFFIXTRIE", keep_field_flag},
         {"PHONETIC"},
     };
     return in_.take_option(kOfAll, *this) || (field_.type == FieldType::kTag && in_.take_option(kOfTags, *this)) ||

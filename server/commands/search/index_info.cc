@@ -1,6 +1,8 @@
 #include "server/commands/search/index_info.h"
 
 #include "server/commands/search/text.h"
+#include "server/commands/transaction.h"
+#include "server/resp/number.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server::search {
@@ -49,33 +51,80 @@ constexpr std::string_view kUnkeptCollectorFigures[] = {
     "bytes_collected",         "total_ms_run",    "total_cycles", "average_cycle_time_ms", "last_run_time_ms",
     "gc_numeric_trees_missed", "gc_blocks_denied"};
 
+double number_of_option(const InertOptions& options, std::string_view word, double usual) {
+  const auto given = options.find(word);
+  return given == options.end() ? usual : number_in(given->second).value_or(usual);
+}
+
+// Returns the counts that tune an approximate search. RediSearch shows those of HNSW also if they were not given.
+std::vector<std::pair<std::string_view, uint64_t>> tuning_of(const Field& field) {
+  struct Tuning {
+    std::string_view word, shown;
+    int64_t usual_in_hnsw = 0;
+  };
+  constexpr Tuning kTunings[] = {{"M", "M", 16},
+                                 {"EF_CONSTRUCTION", "ef_construction", 200},
+                                 {"EF_RUNTIME", "ef_runtime", 10},
+                                 {"INITIAL_CAP", "initial_cap"},
+                                 {"BLOCK_SIZE", "block_size"}};
+  std::vector<std::pair<std::string_view, uint64_t>> counts;
+  for (auto [word, shown, count] : kTunings) {
+    const auto given = field.inert.find(word);
+    if (given != field.inert.end() ? parse_integer(given->second, count) : field.vector.hnsw && count != 0)
+      counts.emplace_back(shown, count);
+  }
+  return counts;
+}
+
+std::vector<std::string> flags_of(const Definition& index) {
+  std::vector<std::string> flags;
+  for (const char* flag : {"NOFREQS", "NOFIELDS", "NOOFFSETS", "NOHL", "MAXTEXTFIELDS"})
+    if (index.inert.contains(flag)) flags.emplace_back(flag);
+  return flags;
+}
+
+void write_stop_words(InfoWriter& out, const Definition& index) {
+  if (!index.stop_words) return;
+  const auto given = index.inert.find("STOPWORDS");
+  if (given == index.inert.end()) return out.texts("stopwords_list", *index.stop_words);
+  Decoder in(given->second);
+  out.texts("stopwords_list", take_strings(in));
+}
+
 void write_attribute(InfoWriter& out, const Field& field) {
   const bool tag = field.type == FieldType::kTag, text = field.type == FieldType::kText;
   // node-redis takes a word that it does not know for the name of a pair, so UNIQUE is the last.
   const std::pair<bool, const char*> known[] = {{field.case_sensitive, "CASESENSITIVE"},
                                                 {field.sortable, "SORTABLE"},
                                                 {field.unnormalized, "UNF"},
-                                                {text, "NOSTEM"},
+                                                {field.inert.contains("NOSTEM"), "NOSTEM"},
                                                 {field.no_index, "NOINDEX"},
+                                                {field.inert.contains("WITHSUFFIXTRIE"), "WITHSUFFIXTRIE"},
                                                 {field.index_empty, "INDEXEMPTY"},
                                                 {field.index_missing, "INDEXMISSING"},
                                                 {field.unique, "UNIQUE"}};
   std::vector<std::string> flags;
   for (const auto& [has, flag] : known)
     if (has) flags.emplace_back(flag);
-  const size_t pairs = field.type == FieldType::kVector ? 7 : tag || text ? 4 : 3;
+  const auto tuning = tuning_of(field);
+  const size_t pairs = (field.type == FieldType::kVector ? 7
+                        : tag || text                    ? 4
+                                                         : 3) +
+                       tuning.size() + field.inert.count("EPSILON");
   out.proto() == 3 ? out.map(pairs + 1) : out.array(2 * pairs + flags.size());
   out.text("identifier", field.name);
   out.text("attribute", field.alias);
   out.text("type", name_of(field.type));
   if (tag) out.text("SEPARATOR", {&field.separator, field.whole_tags ? 0U : 1U});
-  if (text) out.real("WEIGHT", 1);
+  if (text) out.real("WEIGHT", number_of_option(field.inert, "WEIGHT", 1));
   if (field.type == FieldType::kVector) {
     out.text("algorithm", field.vector.hnsw ? "HNSW" : "FLAT");
     out.text("data_type", field.vector.element_bytes == sizeof(float) ? "FLOAT32" : "FLOAT64");
     out.count("dim", field.vector.dimensions);
     out.text("distance_metric", name_of(field.vector.metric));
   }
+  for (const auto& [name, count] : tuning) out.count(name, count);
+  if (field.inert.contains("EPSILON")) out.real("epsilon", number_of_option(field.inert, "EPSILON", 0));
   if (out.proto() == 3) return out.texts("flags", flags);
   for (const std::string& flag : flags) out.bulk(flag);
 }
@@ -86,15 +135,16 @@ std::string info_reply(const Definition& index, const IndexFigures& figures, int
   constexpr std::string_view kScopes[] = {"LOCAL", "GLOBAL", "GLOBAL ASYNC"};
   std::string reply;
   InfoWriter out(reply, proto);
-  out.map(16 + std::size(kUnkeptFigures));
+  out.map((index.stop_words ? 16 : 15) + std::size(kUnkeptFigures));
   out.text("index_name", index.name);
-  out.texts("index_options", {});
+  out.texts("index_options", flags_of(index));
   out.bulk("index_definition");
-  out.map(index.filter ? 4 : 3);
+  out.map((index.filter ? 4 : 3) + index.inert.count("LANGUAGE"));
   out.text("key_type", index.on_json ? "JSON" : "HASH");
   out.texts("prefixes", index.prefixes.empty() ? std::vector<std::string>(1) : index.prefixes);
   if (index.filter) out.text("filter", index.filter_text);
-  out.real("default_score", 1);
+  if (index.inert.contains("LANGUAGE")) out.text("default_language", index.inert.at("LANGUAGE"));
+  out.real("default_score", number_of_option(index.inert, "SCORE", 1));
   out.bulk("attributes");
   out.array(index.fields.size());
   for (const Field& field : index.fields) write_attribute(out, field);
@@ -112,7 +162,7 @@ std::string info_reply(const Definition& index, const IndexFigures& figures, int
   out.count("global_total", figures.cursors_of_node);
   out.count("index_capacity", figures.cursors_max);
   out.count("index_total", figures.cursors_of_index);
-  out.texts("stopwords_list", stop_words_of(index));
+  write_stop_words(out, index);
   out.bulk("Index Errors");
   out.map(4);
   out.count("indexing failures", figures.failures);

@@ -137,11 +137,6 @@ void raise_case(std::string& text) {
   flip_ascii_letters(text, 'a');
 }
 
-std::vector<std::string> stop_words_of(const Definition& index) {
-  if (index.stop_words) return *index.stop_words;
-  return {std::begin(kUsualStopWords), std::end(kUsualStopWords)};
-}
-
 std::optional<double> number_in(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   double number = 0;

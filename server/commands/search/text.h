@@ -18,8 +18,6 @@ std::string unescaped_tag(std::string_view text);
 void fold_case(std::string& text, CaseFolding folding);
 void raise_case(std::string& text);
 
-std::vector<std::string> stop_words_of(const Definition& index);
-
 std::optional<double> number_in(std::string_view text);  // Parses a decimal number or an infinity, but never NaN.
 std::string number_text(double number);                  // Returns the shortest text that parses to the same number.
 std::optional<GeoPoint> point_in(std::string_view text);

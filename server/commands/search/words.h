@@ -52,11 +52,13 @@ class ArgumentReader {
   bool take_option(const Option<Parser> (&table)[kCount], Parser& parser) {
     for (const Option<Parser>& option : table) {
       if (!take(option.word)) continue;
+      last_option_ = option.word;
       option.read != nullptr ? option.read(parser) : failure_.refuse(option.word);
       return true;
     }
     return false;
   }
+  std::string_view last_option() const { return last_option_; }  // The word as its table spells it.
   bool take_descending() { return !take("ASC") && take("DESC"); }
 
   // word(), words(), count() and number() fail if the words are not there.
@@ -71,6 +73,7 @@ class ArgumentReader {
  private:
   Words words_;
   size_t at_ = 0;
+  std::string_view last_option_;
   Failure& failure_;
 };
 

@@ -181,6 +181,19 @@ TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
   )");
 }
 
+TEST_CASE("a comparison in a filter holds if it does for any value") {
+  run_script(R"script(
+    JSON.SET d $ {"want":["x","b"],"l":[{"n":1,"t":["a"]},{"n":2,"t":["b","a"]},{"n":3,"t":["b",5]},{"n":4}]} -> +OK
+    JSON.GET d $.l[?(@.t[*]=="a")].n -> [1,2]
+    JSON.GET d $.l[?("a"!=@.t[*])].n -> [3,4]
+    JSON.GET d $.l[?(@..*>3)].n -> [3,4]
+    JSON.GET d $.l[?(@.t[0,1]=~"^a")].n -> [1,2]
+    JSON.GET d $.l[?(@.t[*]==$.want[*])].n -> [2,3]
+    JSON.DEL d $.l[?(@.t[*]!="a")] -> :2
+    JSON.GET d $.l[*].n -> [1,2]
+  )script");
+}
+
 TEST_CASE("filters of paths compare, match and nest") {
   run_script(R"script(
     JSON.SET d $ {"max":2,"p":"^b","l":[{"n":1,"s":"a.1","t":["x"]},{"n":2.5,"s":"B'"},{"s":"b","n":null}]} -> +OK

@@ -83,6 +83,8 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
           "UNIQUE tag TAG SORTABLE UNF unique NUMERIC w TEXT WEIGHT 1.0 NOINDEX weight GEO")
           .value();
   index.id = 7;
+  CHECK(Definition::decode(index.encode())->inert == index.inert);
+  index.forget_inert_options();
   CHECK(index.encode() ==
         "\1\7\0\0\0\1i\1\2\2a:\2b:\1\2\2ab\2zu\5\1m\1e\0|\x40\3tag\3tag\0,\6\6unique\6unique\1,\0"
         "\1w\1w\3,\x08\6weight\6weight\2,\0"s);
@@ -97,6 +99,8 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
   for (const auto& [words, message] :
        Cases{{"ON XML SCHEMA a TAG", "ERR unknown argument 'XML'"},
              {"TEMPORARY 5 SCHEMA a TAG", "ERR Cairn does not support TEMPORARY"},
+             {"LANGUAGE Chinese SCHEMA a TEXT",
+              "ERR Cairn does not support LANGUAGE chinese; it finds only words that blanks or punctuation separate"},
              {"SCHEMA a TAG v GEOSHAPE", "ERR Cairn does not support GEOSHAPE fields"},
              {"SCHEMA a TEXT PHONETIC dm:en", "ERR Cairn does not support PHONETIC"},
              {"SCHEMA a TAG b AS a GEO", "Duplicate field in schema - 'a'"},
@@ -124,6 +128,20 @@ TEST_CASE("FT.INFO has the shapes that clients read") {
       "status OK} scope LOCAL lag_ms 0 aliases [] vector_search exact}"));
   CHECK(shown_whole(info_reply(index, figures, 2))
             .contains("attributes [[identifier a attribute b type TAG SEPARATOR , SORTABLE]]"));
+}
+
+TEST_CASE("a field from before kIndexOptionsLevel keeps its way to compare several values") {
+  Definition index = created(R"(ON JSON SCHEMA $[?(@.t[*]=="x")].n AS n TAG $[?(@.t[0]=="x")].n AS m TAG)").value();
+  TestHash document = TestHash::of_json("a", R"([{"n":"one","t":["x"]},{"n":"two","t":["y","x"]}])");
+  CHECK(terms_of(*Definition::decode(index.encode()), document).terms ==
+        std::vector{"\0\1one"s, "\0\1two"s, "\1\1one"s});
+  index.fields[0].compares_several = false;
+  REQUIRE(index.encode()[0] == 2);
+  const Definition altered = alter_definition(*Definition::decode(index.encode()),
+                                              split_at(R"(FT.ALTER i SCHEMA ADD $[?(@.t[*]=="y")].n AS k TAG)", ' '))
+                                 .value();
+  CHECK(terms_of(*Definition::decode(altered.encode()), document).terms ==
+        std::vector{"\0\1one"s, "\1\1one"s, "\2\1two"s});
 }
 
 TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
