@@ -36,7 +36,9 @@ LACKS = "^ERR Cairn does not support .*"
 # A command, and a pattern of its error.
 REFUSALS = [
     ("FT.CREATE i SCHEMA t TAG", "Index already exists"), ("FT.DROPINDEX none", "^Unknown Index name$"),
-    *((command, "^Unknown index name$") for command in ("FT.SEARCH none *", "FT.AGGREGATE none *", "FT.INFO none", "FT.EXPLAIN none *", "FT.TAGVALS none t")),
+    *((command, "^Unknown index name$") for command in ("FT.INFO none", "FT.TAGVALS none t")),
+    *((command, "^Unknown index name; none: no such index$") for command in ("FT.SEARCH none *", "FT.AGGREGATE none *", "FT.EXPLAIN none *")),
+    ("FT.CREATE j LANGUAGE chinese SCHEMA w TEXT", LACKS + "chinese"),
     ("FT.CREATE j ON JSON SCHEMA $.t[ TAG", "path"), ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 2", "TYPE"),
     ("FT.CREATE j SCHEMA v VECTOR FLAT 2 TYPE FLOAT16", LACKS + "FLOAT16"), ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 32769", "32768"),
     ("FT.CREATE j FILTER @n> SCHEMA t TAG", "Syntax"), ("FT.CREATE j ON JSON FILTER @n>1 SCHEMA $.t TAG", "'n'"),
@@ -90,7 +92,7 @@ def refusals(shared, full):
     for sharding in ("whole", "compound"):
         other = shared.keyspace(sharding=sharding)
         own = other.connect()
-        refuses(own, "FT.SEARCH i *", "^Unknown index name$")
+        refuses(own, "FT.SEARCH i *", "^Unknown index name")
         own.must("HSET", "r:{1}a", "t", "before")
         other.create("i", "local", "r:", "t TAG")
         own.must("HSET", "r:{2}b", "t", "after")

@@ -123,7 +123,7 @@ def json_rules(shared):
 
 def vectors(shared):
     keyspace, chance = shared.keyspace(), random.Random(1)
-    client, size = keyspace.connect(), 19
+    client, of_resp3, size = keyspace.connect(), keyspace.connect(proto=3), 19
     points = {"v:%d" % i: struct.unpack("<19f", struct.pack("<19f", *(chance.gauss(0, 1) for _ in range(size)))) for i in range(60)}
     (_, probe), formats = points.popitem(), {"FLOAT32": "<19f", "FLOAT64": "<19d"}
 
@@ -144,6 +144,9 @@ def vectors(shared):
         total, hits = hits_of(client.must("FT.SEARCH", index, "*=>[KNN 99 @v $b]", "RETURN", 1, "__v_score", "LIMIT", 0, 99, *blob))
         equal((total, [key for key, _ in hits]), (len(wanted), [key for _, key in wanted]), index)
         expect(all(math.isclose(float(fields["__v_score"]), far, rel_tol=1e-9) for (_, fields), (far, _) in zip(hits, wanted)), "distances of " + index)
+        scored = ["FT.SEARCH", index, "*=>[KNN 2 @v $b]", "WITHSCORES", "NOCONTENT", *blob]
+        equal(client.must(*scored), [2, wanted[0][1], "0", wanted[1][1], "0"], "WITHSCORES")
+        equal([(hit["id"], float(hit["score"])) for hit in of_resp3.must(*scored)["results"]], [(key, 0) for _, key in wanted[:2]], "WITHSCORES in RESP3")
         radius = (wanted[-3][0] + wanted[-2][0]) / 2
         equal(client.keys(index, "@v:[VECTOR_RANGE %r $b]" % radius, *blob), sorted(key for _, key in wanted[:-2]), "VECTOR_RANGE of " + index)
         groups = client.must("FT.AGGREGATE", index, "*=>[KNN 5 @v $b]=>{$YIELD_DISTANCE_AS: d}", "GROUPBY", 0, "REDUCE", "MAX", 1, "@d", "AS", "far", *blob)

@@ -88,7 +88,7 @@ def churn(shared, turns, kills):
 
     def search(client):
         reply = client.unless_outage("FT.SEARCH", "churn", "@v:{x}", "NOCONTENT", *ALL)
-        if reply != "Unknown index name":
+        if reply != "Unknown index name; churn: no such index":
             expect(hits_of(reply, False)[1] in answers.values(), "an answer of neither schema: %.300r" % reply)
 
     def look(client):
@@ -102,7 +102,7 @@ def churn(shared, turns, kills):
             client.finds("churn", "@v:{x}", answers[field])
             client.must("FT.DROPINDEX", "churn")
         with keyspace.connect() as client:
-            expect(client("FT.SEARCH", "churn", "*") == "Unknown index name", "another node still knows the dropped index")
+            expect("no such index" in client("FT.SEARCH", "churn", "*"), "another node still knows the dropped index")
 
     with Crowd(keyspace, [search, look, lambda client: client.must("HSET", "c:1", "a", next(values))]) as crowd:
         for _ in range(turns):

@@ -185,7 +185,7 @@ def flush(shared):
                 client.must(command)
                 crowd.advance(10)
             expect(keyspace.connect().must("FT._LIST") == [], "indexes are left after " + command)
-            expect(client("FT.SEARCH", "local", "*") == "Unknown index name", "a query after " + command)
+            expect("no such index" in client("FT.SEARCH", "local", "*"), "a query after " + command)
             expect(bystander.must("FT._LIST") == (["other"] if command == "FLUSHDB" else []), "the index of another keyspace after " + command)
 
 

@@ -52,12 +52,6 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
   return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
 }
 
-// Clients compare these words.
-std::string_view unknown_index_error(std::string_view command) {
-  if (command == "FT.ALIASDEL") return "Alias does not exist";
-  return command.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name";
-}
-
 // Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
 void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
                     ReplyDone done) {
@@ -107,7 +101,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
     });
   }
   if (name == "FT._LIST") return list(call);
-  if (index == nullptr) return refuse(call, unknown_index_error(name));
+  if (index == nullptr) return refuse(call, acl::unknown_index_error(name, named));
   if (name.starts_with("FT.DROP")) return drop(call, *index);
   if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
   if (name == "FT.CURSOR") return use_cursor(call, *index);
@@ -249,6 +243,8 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
                         finds_by_terms(index), call.spec->name == "FT.PROFILE"};
+  if (plan.question->with_scores() && node_.level() < kIndexOptionsLevel)
+    return refuse(call, needs_level("WITHSCORES"));
   if (plan.question->cursor()) {
     if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
     if (node_.level() < kDocumentsLevel) return refuse(call, kNeedsDocumentsLevel);

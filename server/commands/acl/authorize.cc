@@ -7,6 +7,7 @@
 
 #include "server/commands/acl/required_permissions.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/options.h"
 #include "server/commands/trace.h"
 #include "server/resp/number.h"
 
@@ -134,7 +135,7 @@ class Hearing {
     // The command must not run: it would ask group 0, and could find an index that was made after this judgement.
     const std::string_view name = command_.spec->name;
     if (name != "FT.CREATE" && !context_.knows_index(index_named_by(name, argv_)))
-      return deny(Reason::kUnknownIndex, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
+      return deny(Reason::kUnknownIndex, unknown_index_error(name, index_named_by(name, argv_)));
     return std::ranges::all_of(context_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
   }
 
@@ -166,6 +167,17 @@ std::string sort_denial(std::string_view option) {
 std::string_view index_named_by(std::string_view command, Argv argv) {
   const size_t at = command == "FT.ALIASADD" || command == "FT.ALIASUPDATE" || command == "FT.CURSOR" ? 2 : 1;
   return at < argv.size() ? argv[at] : std::string_view();
+}
+
+// Clients look for these words, and some compare the whole text. For a query, RediSearch says "name: no such index".
+std::string unknown_index_error(std::string_view command, std::string_view index) {
+  if (command == "FT.ALIASDEL") return "Alias does not exist";
+  if (command.starts_with("FT.DROP")) return "Unknown Index name";
+  if (command != "FT.SEARCH" && command != "FT.AGGREGATE" && command != "FT.PROFILE" &&
+      !command.starts_with("FT.EXPLAIN"))
+    return "Unknown index name";
+  const std::string quoted = cited(index);
+  return fmt::format("Unknown index name; {}: no such index", std::string_view(quoted).substr(1, quoted.size() - 2));
 }
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {

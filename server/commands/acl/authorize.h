@@ -56,5 +56,7 @@ std::optional<Denial> authorize(Selectors selectors, const Invocation& command, 
 
 // Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.
 std::string_view index_named_by(std::string_view command, Argv argv);
+// Returns what an FT command answers if there is no such index.
+std::string unknown_index_error(std::string_view command, std::string_view index);
 
 }  // namespace cairn::server::acl

@@ -51,6 +51,7 @@ class PlanParser {
   }
 
   Result<Plan> finish() {
+    if (plan_.with_scores && !plan_.nearest) failure_.refuse("WITHSCORES without KNN");
     if (failure_.failed()) return failure_.error();
     if (query_) plan_.query = std::move(query_->clause);
     close_rows();
@@ -241,6 +242,7 @@ class PlanParser {
     static constexpr Option<Self> kOptions[] = {
         {"NOCONTENT", [](Self& self) { self.plan_.with_content = false; }},
         {"WITHSORTKEYS", [](Self& self) { self.plan_.with_sort_keys = true; }},
+        {"WITHSCORES", [](Self& self) { self.plan_.with_scores = true; }},
         {"RETURN", [](Self& self) { self.returned_ = self.in_.list(); }},
         {"LIMIT", [](Self& self) { self.read_limit(); }},
         {"SORTBY", [](Self& self) { self.sort_hits(); }},

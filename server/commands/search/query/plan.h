@@ -76,7 +76,7 @@ struct Plan {
   size_t width = 0;  // The number of slots in each row of the reply.
   std::vector<Column> columns;
   std::optional<size_t> all_fields;  // The slot that has all fields of the document, if they are wanted.
-  bool grouped = false, with_content = true, with_sort_keys = false;
+  bool grouped = false, with_content = true, with_sort_keys = false, with_scores = false;
 };
 
 Result<Plan> parse_plan(const Definition& index, Words argv);

@@ -48,10 +48,14 @@ void write_row(RespWriter& out, const Plan& plan, std::span<const std::string_vi
     if (out.proto() == 3) out.bulk(name);
   };
   const bool hit = plan.form == Plan::Form::kSearch;
-  if (out.proto() == 3) out.map(size_t{1} + hit + plan.with_sort_keys + plan.with_content);
+  if (out.proto() == 3) out.map(size_t{1} + hit + plan.with_scores + plan.with_sort_keys + plan.with_content);
   if (hit) {
     label("id");
     out.bulk(row[Plan::kKeySlot].text);
+  }
+  if (plan.with_scores) {  // A score ranks the words of a hit, and Cairn ranks none. The distance is a field.
+    label("score");
+    out.proto() == 3 ? out.raw(",0\r\n") : out.bulk("0");
   }
   if (plan.with_sort_keys) {
     const Value& key = row[Plan::kSortSlot];
@@ -85,7 +89,8 @@ std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int pr
     out.bulk("results");
     out.array(rows.size());
   } else {
-    out.array(1 + rows.size() * (size_t{plan.form == Plan::Form::kSearch} + plan.with_sort_keys + plan.with_content));
+    out.array(1 + rows.size() * (size_t{plan.form == Plan::Form::kSearch} + plan.with_scores + plan.with_sort_keys +
+                                 plan.with_content));
     out.integer(static_cast<int64_t>(total));
   }
   std::vector<std::string_view> names;

@@ -237,6 +237,7 @@ class PlannedQuestion final : public SearchRequest {
   const Lookup& lookup() const override { return lookup_; }
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
   bool by_scan() const override { return plan_.by_scan; }
+  bool with_scores() const override { return plan_.with_scores; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }
   const std::optional<CursorOptions>& cursor() const override { return plan_.cursor; }
   std::string explain() const override {

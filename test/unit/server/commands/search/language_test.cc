@@ -365,7 +365,7 @@ TEST_CASE_METHOD(Shop, "questions beyond the language or its limits are refused"
           {"*;FILTER;n;1", "ERR an argument is missing behind '1'"},
           {"*=>[KNN 3 @v $b]", "ERR the field 'v' is not a VECTOR field"},
           {"%fox%", "ERR Cairn does not support fuzzy matching (%word%)"},
-          {"*;withscores", "ERR Cairn does not support WITHSCORES"},
+          {"*;withscores", "ERR Cairn does not support WITHSCORES without KNN"},
           {"*;LIMIT;1;1000000", "ERR more than 1000000 rows up to the end of a LIMIT"},
           {repeated_text("(-", 30'000), "ERR more than 128 levels in the query"},
           {repeated_text("x ", 2049), "ERR more than 4096 clauses in the query"}});
