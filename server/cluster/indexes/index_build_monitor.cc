@@ -20,12 +20,13 @@ void IndexBuildMonitor::tick() {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent == IndexRecord::kBuilt || !index.failure.empty()) continue;
       if (next_look_.try_emplace({keyspace, index.definition.id}, kNever).second)
-        look_at(keyspace, index.definition.id, index.percent);
+        look_at(keyspace, index.definition, index.percent);
     }
   }
 }
 
-void IndexBuildMonitor::look_at(KeyspaceId keyspace, uint32_t index, uint8_t known_percent) {
+void IndexBuildMonitor::look_at(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent) {
+  const uint32_t index = definition.id;
   const auto rest = [this, keyspace, index, began = loop_.now()](std::string_view /*reply*/) {
     next_look_[{keyspace, index}] = loop_.now() + std::min((loop_.now() - began) * kRestOfLook, 2 * kSecond);
   };
@@ -38,7 +39,7 @@ void IndexBuildMonitor::look_at(KeyspaceId keyspace, uint32_t index, uint8_t kno
         {.kind = Request::Kind::kTellOfIndex, .node = {percent}, .slot = keyspace.value, .serial = index}, rest);
   };
   const CommandCall call{nullptr, {}, {keyspace, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}};
-  ask_index_status({loop_, ranges_, range_router_}, call, index, false, tell);
+  ask_index_status({loop_, ranges_, range_router_}, call, definition, false, tell);
 }
 
 }  // namespace cairn::server

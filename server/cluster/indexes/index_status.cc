@@ -9,12 +9,12 @@ namespace {
 struct StatusChain {
   std::shared_ptr<indexing::StatusPage> all;
   std::string index;
-  bool counts = false;
+  std::string counting_word;  // Empty: the documents are not counted.
 
   RangeBroadcast::Part part(const std::string& from, const std::string& to) const {
     if (from >= to) return {};
     return {&indexing::kIndexStatusCommand,
-            {index, from, to, counts ? "counts" : ""},
+            {index, from, to, counting_word},
             static_cast<uint16_t>(indexing::slot_at(from)),
             [self = *this, from, to](std::string_view reply) -> RangeBroadcast::Part {
               const auto page = decode_bulk<indexing::StatusPage>(reply);
@@ -38,9 +38,10 @@ RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call) {
   return all;
 }
 
-void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
+void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
                       IndexStatusDone done) {
-  const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index), counts};
+  const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index.id),
+                          counts ? indexing::counting_word(index) : ""};
   RangeBroadcast all = question_for(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });

@@ -19,7 +19,7 @@ inline constexpr std::string_view kUnreadableIndexPage =
 // The callback of ask_index_status() runs in a later iteration of the event loop. `error` is a whole RESP reply, or
 // empty.
 using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
-void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
+void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
                       IndexStatusDone done);
 
 // Returns the first of the paged requests that go through the slots of one range. `page` builds the request for the

@@ -208,7 +208,7 @@ void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
     figures.lag_ms = all.lag_ms;
     deliver(search::info_reply(index.definition, figures, proto));
   };
-  ask_index_status(asker_, call, index.definition.id, true, tell);
+  ask_index_status(asker_, call, index.definition, true, tell);
 }
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/index/candidates.h"
 #include "server/commands/index/global_index_writer.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
@@ -9,31 +10,46 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr uint64_t kCountedAtOnce = 4096, kOutboxRowsLookedAt = 256;
+constexpr uint64_t kCountedAtOnce = 4096, kOutboxRowsLookedAt = 256, kStaleKeysAtOnce = 256;
+constexpr uint64_t kStatusPageWork = 8192;  // The page ends after so many units of a WorkBudget.
+constexpr std::string_view kCountingWord = "counts";
 
+// Documents are counted by their postings. Where those are not built or out of date, the documents are read.
 class StatusWalk {
  public:
-  StatusWalk(EvalContext& ctx, uint32_t id, bool counts)
-      : ctx_(ctx), index_(ctx.rows.catalog != nullptr ? ctx.rows.catalog->find(id) : nullptr), counts_(counts) {}
+  // `told` is the definition that the request has brought, or null.
+  StatusWalk(EvalContext& ctx, uint32_t id, bool counts, const search::Definition* told)
+      : ctx_(ctx),
+        known_(ctx.rows.catalog != nullptr ? ctx.rows.catalog->find(id) : nullptr),
+        index_(known_ != nullptr ? known_ : told),
+        counts_(counts) {}
 
   EvalStatus run(std::string_view from, const std::string& to) {
     page_.next = index_ != nullptr ? from : to;
-    while (complete_ && page_.next < to && page_.documents + page_.failures < kCountedAtOnce) {
+    while (complete_ && page_.next < to && work_ < kStatusPageWork) {
       const Segment segment(ctx_.keyspace, *ctx_.rows.range, slot_at(page_.next));
       const uint32_t first = slot_at(page_.next);
-      const std::string end = std::min(to, position_of_slot(segment.end_slot()));
-      page_.next = counts_ ? count(segment, end) : end;
-      look_at_head(segment, first, slot_at(page_.next));
+      const Head head = head_of(segment);
+      if (!complete_) break;
+      std::string reached = std::min(to, position_of_slot(segment.end_slot()));
+      if (counts_) head.built >= index_->id ? count_postings(segment, reached) : count_keys(reached);
+      page_.next = std::move(reached);
+      add_progress(head, first, slot_at(page_.next));
       if (counts_ && index_->scope != search::Scope::kLocal) look_at_outbox(segment);
     }
     return complete_ ? answer(ctx_, page_.encode()) : EvalStatus::kNeedsRows;
   }
 
  private:
-  void look_at_head(const Segment& segment, uint32_t first, uint32_t end) {
+  Head head_of(const Segment& segment) {
+    if (known_ == nullptr) return {};
     const RowResult row = ctx_.rows.get(segment.rows(Part::kHead));
-    complete_ = complete_ && row.state != RowState::kNeedsRows;
-    const Head head = Head::decode(row.value);
+    complete_ = row.state != RowState::kNeedsRows;
+    return Head::decode(row.value);
+  }
+
+  void add_progress(const Head& head, uint32_t first, uint32_t end) {
+    if (known_ == nullptr) return;
     const bool built = head.built >= index_->id, present = head.version == ctx_.rows.catalog->version;
     page_.slots_built += built ? end - first : 0;
     page_.slots_passed += (built ? end : std::clamp(present ? slot_at(head.cursor) : 0, first, end)) - first;
@@ -50,41 +66,91 @@ class StatusWalk {
     complete_ = ctx_.rows.page(page, take, end) == RowState::kFound && complete_;
   }
 
-  // The positions of a term from the cursor on. They may end before `reached`, which then moves.
-  std::vector<std::string> list(const Segment& segment, std::string_view term, std::string& reached) {
-    const std::string prefix = segment.postings(index_->id, term);
-    const storage::RowPage page{
-        .prefix = prefix, .start_after = prefix + page_.next, .start_included = true, .rows_max = kCountedAtOnce};
-    std::vector<std::string> positions;
-    const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
-      positions.emplace_back(row_key.substr(prefix.size()));
-      return true;
-    };
-    RowView::PageEnd end;
-    complete_ = ctx_.rows.page(page, take, end) == RowState::kFound && complete_;
-    if (complete_ && !end.complete) reached = std::min(reached, behind(end.reached.substr(prefix.size())));
-    return positions;
+  // The two count functions go from the page's cursor towards `reached`, and lower that if they end before it.
+  void count_keys(std::string& reached) {
+    const std::optional<Candidates> keys = find_candidates(ctx_, {key_type_of(*index_)}, page_.next, reached);
+    if (!keys) return void(complete_ = false);
+    reached = keys->next;
+    count_by_reading(keys->positions, reached);
+    work_ += keys->work;
   }
 
-  std::string count(const Segment& segment, std::string reached) {
-    const auto taken = list(segment, kTakenTerm, reached), left_out = list(segment, kLeftOutTerm, reached);
-    const auto below = [&](const std::vector<std::string>& positions) {
-      return static_cast<uint64_t>(std::ranges::lower_bound(positions, reached) - positions.begin());
+  // The lists are of one moment, so a key that is refreshed meanwhile counts once.
+  void count_postings(const Segment& segment, std::string& reached) {
+    const auto page_of = [&](const std::string& prefix, uint64_t rows_max) {
+      return storage::RowPage{
+          .prefix = prefix, .start_after = prefix + page_.next, .start_included = true, .rows_max = rows_max};
     };
-    page_.documents += below(taken);
-    page_.failures += below(left_out);
-    if (left_out.empty() || !page_.failure.empty()) return reached;
+    const std::vector pages{page_of(segment.rows(Part::kStale), kStaleKeysAtOnce),
+                            page_of(segment.postings(index_->id, kTakenTerm), kCountedAtOnce),
+                            page_of(segment.postings(index_->id, kLeftOutTerm), kCountedAtOnce)};
+    std::vector<RowView::PageKeys> lists;
+    if (!ctx_.rows.keys_of_one_moment(pages, lists)) return void(complete_ = false);
+    for (size_t i = 0; i < pages.size(); ++i) {
+      const size_t prefix_bytes = pages[i].prefix.size();
+      for (std::string& row_key : lists[i].keys) row_key.erase(0, prefix_bytes);
+      if (!lists[i].end.complete) reached = std::min(reached, behind(lists[i].end.reached.substr(prefix_bytes)));
+    }
+    std::vector<std::string>&stale = lists[0].keys, &taken = lists[1].keys, &left_out = lists[2].keys;
+    count_by_reading(stale, reached);
+    work_ += 2 * (taken.size() + left_out.size());
+    const auto is_uncounted = [&](const std::string& position) {
+      return position >= reached || std::ranges::binary_search(stale, position);
+    };
+    std::erase_if(taken, is_uncounted);
+    std::erase_if(left_out, is_uncounted);
+    page_.documents += taken.size();
+    page_.failures += left_out.size();
+    if (left_out.empty() || !page_.failure.empty()) return;
     StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, left_out.front()));
+    note_failure(document);
+    complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
+  }
+
+  void count_by_reading(const std::vector<std::string>& positions, std::string& reached) {
+    for (const std::string& position : positions) {
+      if (position >= reached) return;
+      read(row_at(ctx_.keyspace, position));
+      if (work_ >= kStatusPageWork) reached = behind(position);
+    }
+  }
+
+  // The key is held as in a query (query_pages.cc).
+  void read(std::string key_prefix) {
+    ++work_;
+    if (!index_->covers(name_of_key(key_prefix))) return;
+    work_ += 3 * WorkBudget::kRow;
+    StoredDocument document(ctx_.rows, std::move(key_prefix));
+    if (!document.is_one_live_row() && !ctx_.rows.use_key(document.key())) return void(complete_ = false);
+    document.delete_what_is_due();
+    if (document.belongs_to(*index_)) {
+      const bool taken = can_take(document);
+      ++(taken ? page_.documents : page_.failures);
+      if (!taken && page_.failure.empty()) note_failure(document);
+    }
+    complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
+  }
+
+  bool can_take(StoredDocument& document) {
+    std::vector<search::FieldValues> values(index_->fields.size());
+    for (size_t field = 0; field < values.size(); ++field) {
+      if (!index_->fields[field].no_index) values[field].read(document, index_->fields[field]);
+      work_ += WorkBudget::kRow + values[field].bytes() / (index_->on_json ? 32 : 256);
+    }
+    return document.key().size() <= kIndexedKeyBytesMax && search::can_be_indexed(*index_, values, work_);
+  }
+
+  void note_failure(StoredDocument& document) {
     page_.failure = document.terms(*index_).failure;
     page_.failed_key = document.key().substr(0, kIndexedKeyBytesMax);
-    complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
-    return reached;
   }
 
   EvalContext& ctx_;
-  const search::Definition* const index_;  // null: the range does not have it
+  const search::Definition* const known_;  // Null: the range does not have the index.
+  const search::Definition* const index_;  // Null: the request has not brought it either.
   const bool counts_;
   StatusPage page_;
+  uint64_t work_ = 0;
   bool complete_ = true;
 };
 
@@ -92,10 +158,13 @@ EvalStatus evaluate_index_status(EvalContext& ctx, Argv argv) {
   int64_t id = 0;
   if (argv.size() != 5 || !parse_integer(argv[1], id)) return fail(ctx, kSyntaxError);
   if (!ctx.rows.range->contains_slot(slot_at(argv[2]))) return fail(ctx, kRangeReshaped);
-  return StatusWalk(ctx, static_cast<uint32_t>(id), !argv[4].empty())
+  const auto told = search::Definition::decode(argv[4].substr(std::min(argv[4].size(), kCountingWord.size())));
+  return StatusWalk(ctx, static_cast<uint32_t>(id), !argv[4].empty(), told ? &*told : nullptr)
       .run(argv[2], std::min(std::string(argv[3]), position_of_slot(ctx.rows.range->last_slot + 1)));
 }
 }  // namespace
+
+std::string counting_word(const search::Definition& index) { return std::string(kCountingWord) + index.encode(); }
 
 void StatusPage::add(const StatusPage& other) {
   slots_built += other.slots_built;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/commands/command.h"
+#include "server/commands/search/definition.h"
 
 namespace cairn::server::indexing {
 
@@ -20,7 +21,9 @@ struct StatusPage {
 };
 
 // Asks a range for the status of an index. Its arguments are the id of the index, the start and end positions, and
-// "counts" or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
+// counting_word() or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
 extern const CommandSpec kIndexStatusCommand;
+// The word brings the definition, for a range that does not have the index yet. Older builds only see that it is there.
+std::string counting_word(const search::Definition& index);
 
 }  // namespace cairn::server::indexing

@@ -36,6 +36,8 @@ class StoredDocument final : public search::Document {
     return state_ == State::kRead && !(found_ && (has_rows_of_values() || meta_.is_due(ctx_.rows.expired_by_ms())));
   }
   bool passes_filter(const search::Definition& index);
+  // Whether the index has terms of the key. That stays so until the key is written.
+  bool belongs_to(const search::Definition& index);
   // The document's terms in the index, or none if it does not belong there. They include kTakenTerm or kLeftOutTerm, or
   // both if an expiry may make the document indexable.
   search::DocumentTerms terms(const search::Definition& index);
@@ -51,7 +53,6 @@ class StoredDocument final : public search::Document {
  private:
   class JsonPieces;
 
-  bool belongs_to(const search::Definition& index);
   std::optional<ElementValue> element(std::string_view field);
   void read_meta();
   void take(Answered answered);

@@ -24,8 +24,7 @@ async function main() {
   await assert.rejects(create(), /Index already exists/);
   for (const [key, hut] of Object.entries(HUTS)) await client.hSet(key, hut);
   equal(await ft._list(), ['huts']);
-  let info = await ft.info('huts');
-  while (+info.indexing) info = await ft.info('huts');  // It counts only what the backfill has passed.
+  const info = await ft.info('huts');
   equal([info.index_name, +info.num_docs, info.index_definition.prefixes, info.attributes.map(field => field.type)],
     ['huts', 3, ['hut:'], ['TEXT', 'TAG', 'NUMERIC', 'GEO']]);
 

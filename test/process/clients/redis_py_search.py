@@ -63,8 +63,7 @@ equal(create(), "OK")
 fails(create, "Index already exists")
 for key, hut in HUTS.items():
     client.hset(key, mapping=hut)
-while int((info := ft.info())["indexing"]):  # It counts hut:1 once the backfill has come by.
-    pass
+info = ft.info()
 equal((info["index_name"], int(info["num_docs"]), len(info["attributes"])), ("huts", 3, 4))
 
 equal(search("stone"), (2, {key: HUTS[key] for key in ("hut:1", "hut:2")}))
