@@ -183,12 +183,14 @@ void SearchCommandRunner::list(const CommandCall& call) {
 }
 
 void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
-  const search::IndexFigures known{.building = false,
-                                   .broken = index.failure,
-                                   .aliases = index.aliases,
-                                   .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
-                                   .cursors_of_node = cursors_.size(),
-                                   .cursors_max = SearchCursors::kCursorsMax};
+  const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
+  const search::IndexFigures known{
+      .building = false,
+      .broken = is_undone ? "FT.ALTER is undone, because " + index.failure_of_change : index.failure,
+      .aliases = index.aliases,
+      .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
+      .cursors_of_node = cursors_.size(),
+      .cursors_max = SearchCursors::kCursorsMax};
   if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
   const auto tell = [index, known, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
                                                                                  std::string_view error) {

@@ -64,6 +64,8 @@ class IndexGrant {
     });
     if (index == record_.indexes.end() || !index->failure.empty()) return unknown();
     if (!request_.text.empty()) {
+      if (index->predecessor && index->definition.id == request_.serial && directory_.level() >= kIndexOptionsLevel)
+        return undo_change(*index);
       index->failure = request_.text;
       index->predecessor.reset();
       return changed(fmt::format("{} has failed: two keys have the same unique value", name_of(index->definition)));
@@ -101,15 +103,31 @@ class IndexGrant {
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
     CAIRN_TRY_VOID(fit_to_level(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
-    if (index->percent == IndexRecord::kBuilt && std::ranges::any_of(index->definition.fields, &search::Field::unique))
+    if (!index->predecessor && std::ranges::any_of(altered.fields, &search::Field::unique))
       index->predecessor = std::move(index->definition);
+    index->failure_of_change.clear();
     altered.id = ++record_.last_id;
     const std::string event = name_of(altered) + " is altered";
     index->definition = std::move(altered);
     index->percent = 0;
-    std::ranges::sort(record_.indexes, {}, [](const IndexRecord::Index& one) { return one.definition.id; });
+    sort_by_id();
     CAIRN_TRY_VOID(check_size());
     return changed(event);
+  }
+
+  // The ranges have kept the predecessor in step all the time. The IndexBuildMonitor finds out how far it is built.
+  DirectoryChange undo_change(IndexRecord::Index& index) {
+    index.definition = *std::exchange(index.predecessor, std::nullopt);
+    index.percent = 0;
+    index.failure_of_change = request_.text;
+    const std::string event =
+        name_of(index.definition) + " has its earlier fields again: two keys have the same unique value";
+    sort_by_id();
+    return changed(event);
+  }
+
+  void sort_by_id() {
+    std::ranges::sort(record_.indexes, {}, [](const IndexRecord::Index& one) { return one.definition.id; });
   }
 
   // Ranges know no aliases, so the version of their catalog stays.

@@ -14,10 +14,11 @@ struct IndexRecord {
     // Why the index has failed, or empty. A failed index stays in this record, but not in the catalog.
     std::string failure = {};
     std::vector<std::string> aliases = {};  // No alias equals another alias or the name of an index.
-    // FT.ALTER builds the index anew under a new id. Until then the ranges also keep this earlier definition, if it has
-    // a UNIQUE field, so that no duplicate can enter meanwhile.
+    // FT.ALTER builds an index anew under a new id. If the index has a UNIQUE field, the ranges keep this earlier
+    // definition until then. So no duplicate can enter meanwhile, and the index can go back to it.
     std::optional<search::Definition> predecessor = {};
-    uint32_t id_before_changes = 0;  // The id that the index had before its first FT.ALTER, or 0.
+    uint32_t id_before_changes = 0;      // The id that the index had before its first FT.ALTER, or 0.
+    std::string failure_of_change = {};  // Why the last FT.ALTER was undone, or empty.
 
     // A drop names this id, so that it meets its index in spite of an FT.ALTER.
     uint32_t lasting_id() const { return id_before_changes != 0 ? id_before_changes : definition.id; }

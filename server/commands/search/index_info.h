@@ -11,7 +11,7 @@ struct IndexFigures {
   double share_built = 0;                     // How much of the index is built, from 0 to 1.
   bool building = true;
   uint64_t lag_ms = 0;
-  std::string broken = {};  // Why the whole index has failed. Empty: it has not.
+  std::string broken = {};  // Why the whole index or its last FT.ALTER has failed. Empty: neither has.
   std::vector<std::string> aliases = {};
   uint64_t cursors_of_index = 0, cursors_of_node = 0, cursors_max = 0;
 };
