@@ -135,6 +135,8 @@ constexpr KeySpec kKeys[] = {
     {"client.query_buffer_bytes", KeyKind::kBytes, "[1MiB, 4GiB]",
      "a client whose command needs more before it is complete is disconnected", NUMBER(sessions.query_buffer_max),
      1u << 20, 4ull << 30, kReload},
+    {"client.sentinel_listen", KeyKind::kAddress, "off or HOST:PORT",
+     "a port that answers only as a sentinel; as far from the client port on every node", TEXT(client_sentinel_listen)},
     {"client.tcp_keepalive", KeyKind::kDuration, "[0, 24h]",
      "silence after which a client's host is probed, for connections made from then on; 0: never",
      NUMBER(connections.keepalive), 0, 24 * 3600 * kSecond, kReload},

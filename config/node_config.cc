@@ -39,10 +39,12 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
     return invalid(origin(key), "`" + std::string(key) + "` is " + address + ", beyond loopback: set " + wanted +
                                     ", or `insecure: true`");
   };
-  std::vector<std::pair<const char*, const std::string*>> bindings = {{"client.listen", &config.client_listen},
-                                                                      {"client.tls_listen", &config.client_tls_listen},
-                                                                      {"peer.listen", &config.peer_listen},
-                                                                      {"admin.listen", &config.admin_listen}};
+  std::vector<std::pair<const char*, const std::string*>> bindings = {
+      {"client.listen", &config.client_listen},
+      {"client.tls_listen", &config.client_tls_listen},
+      {"client.sentinel_listen", &config.client_sentinel_listen},
+      {"peer.listen", &config.peer_listen},
+      {"admin.listen", &config.admin_listen}};
   if (is_address(config.client_cluster_listen))
     bindings.emplace_back("client.cluster_listen", &config.client_cluster_listen);
   for (const auto& [key, address] : bindings) {
@@ -83,6 +85,18 @@ Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) 
                  is_wildcard(advertise)
                      ? "`client.cluster_advertise` is " + advertise + ", which no client can connect to"
                      : "`client.cluster_advertise` is the address of plain clients; it needs a port of its own");
+}
+
+Result<void> check_sentinel_port(const NodeConfig& config, const Origin& origin) {
+  const std::string& listen = config.client_sentinel_listen;
+  for (const std::string* other : {&config.client_listen, &config.client_tls_listen, &config.client_cluster_listen,
+                                   &config.peer_listen, &config.admin_listen}) {
+    if (!is_address(listen) || !is_address(*other) || port_of(*other) != port_of(listen)) continue;
+    return invalid(
+        origin("client.sentinel_listen"),
+        "`client.sentinel_listen` is " + listen + ", where this node listens for others; it needs a port of its own");
+  }
+  return {};
 }
 
 Result<void> check_tls_port(const NodeConfig& config, const Origin& origin) {
@@ -225,6 +239,7 @@ Result<void> validate(const NodeConfig& config) {
   }
   CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
+  CAIRN_TRY_VOID(check_sentinel_port(config, origin));
   return check_bindings(config, origin);
 }
 

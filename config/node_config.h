@@ -43,7 +43,8 @@ struct NodeConfig {
   std::string client_advertise;                  // empty: as listen
   std::string client_cluster_listen = "auto";    // or "off", or an address
   std::string client_cluster_advertise;
-  std::string client_tls_listen = "off";  // or an address
+  std::string client_sentinel_listen = "off";  // or an address
+  std::string client_tls_listen = "off";       // or an address
   std::string client_tls_advertise;
   std::string peer_listen = "127.0.0.1:7379";
   std::string peer_advertise;

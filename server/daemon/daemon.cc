@@ -95,7 +95,8 @@ ClusterPort cluster_port(const config::NodeConfig& config) {
 Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
   boost::asio::io_context context;
   return cluster_port(config).offer([&](const std::string& address) -> Result<void> {
-    if (address == config.peer_listen || address == config.admin_listen || address == config.client_tls_listen)
+    if (address == config.peer_listen || address == config.admin_listen || address == config.client_tls_listen ||
+        address == config.client_sentinel_listen)
       return Error{ErrorCode::kInUse, address};
     boost::asio::ip::tcp::acceptor acceptor(context);
     return bind_to(acceptor, address);
@@ -252,7 +253,10 @@ class Daemon {
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
-      const auto listen = [this](const std::string& address) { return clients_.listen_for_cluster_clients(address); };
+      const auto listen = [this](const std::string& address) -> Result<void> {
+        if (address == config_.client_sentinel_listen) return Error{ErrorCode::kInUse, address};
+        return clients_.listen_for_cluster_clients(address);
+      };
       return cluster_port(config_).open(directory, self, listen, log_line);
     };
     node_.memory().process_bytes = [this] {
@@ -275,6 +279,8 @@ class Daemon {
       CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
       if (config_.has_tls_port())
         CAIRN_TRY_VOID(clients_.listen_for_tls(config_.client_tls_listen, credentials_.tls(), log_line));
+      if (config::is_address(config_.client_sentinel_listen))
+        CAIRN_TRY_VOID(clients_.bind_sentinel_port(config_.client_sentinel_listen));
       return clients_.listen(config_.has_plain_port() ? config_.client_listen : "");
     };
     if (const auto done = listen(); !done) return give_up(done.error());

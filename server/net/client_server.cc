@@ -66,6 +66,7 @@ ClientServer::ClientServer(EventLoop& loop, CommandRouter& router, CommandStats*
       options_(options),
       plain_{tcp::acceptor(loop.context())},
       cluster_{tcp::acceptor(loop.context())},
+      sentinel_{tcp::acceptor(loop.context())},
       sockets_(
           loop, [this](const Readiness::Event& event) { ready(event); },
           [this](uint64_t id, const SendResult& result) { sent_by_thread(id, result); }) {}
@@ -104,6 +105,12 @@ Result<void> ClientServer::listen_for_cluster_clients(const std::string& address
   return {};
 }
 
+Result<void> ClientServer::bind_sentinel_port(const std::string& address) {
+  sentinel_.address = address;
+  router_.hub().has_sentinel_port = true;
+  return bind_to(sentinel_.acceptor, address);
+}
+
 void ClientServer::serve(std::vector<LoadedClient> clients) {
   for (LoadedClient& client : clients) {
     SessionOptions options = session_options(plain_, client.tls != nullptr);
@@ -116,6 +123,10 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
     mark(connection);
   }
   if (plain_.acceptor.is_open()) accept_next(plain_);
+  if (sentinel_.acceptor.is_open()) {
+    const Result<void> listens = begin_listening(sentinel_.acceptor, sentinel_.address);
+    listens ? accept_next(sentinel_) : log_line(LogLevel::kError, "no Sentinel port: " + listens.error().message);
+  }
   tell_room();
   if (door_) {
     door_->on_accepted([this, alive = std::weak_ptr(alive_)] {
@@ -131,6 +142,7 @@ void ClientServer::stop_accepting() {
   ErrorCodeT ignored;
   plain_.acceptor.close(ignored);
   cluster_.acceptor.close(ignored);
+  sentinel_.acceptor.close(ignored);
   if (!door_) return;
   door_->stop_accepting();
   door_->on_accepted({});
@@ -175,6 +187,7 @@ SessionOptions ClientServer::session_options(const Port& port, bool tls) const {
   session.local_address = tls && &port == &plain_ ? tls_address_ : port.address;
   session.tls = tls;
   session.cluster_port = &port == &cluster_;
+  session.sentinel_port = &port == &sentinel_;
   session.stats = stats_;
   return session;
 }
@@ -186,10 +199,10 @@ void ClientServer::add(tcp::socket socket, const Port& port) {
     if (may_be_plain) refuse_client(std::move(socket));
     return;
   }
-  if (door_ && &port == &cluster_) {
+  if (door_ && &port != &plain_) {
     ErrorCodeT error;
     const int fd = socket.release(error);
-    if (!error) door_->add_from_cluster_port(fd, may_be_plain);
+    if (!error) door_->add(fd, &port == &cluster_ ? PortKind::kCluster : PortKind::kSentinel, may_be_plain);
     return;
   }
   SessionOptions session = session_options(port);
@@ -205,7 +218,10 @@ void ClientServer::take_accepted() {
       refuse_client(accepted.fd, accepted.tls.get());
       continue;
     }
-    SessionOptions session = session_options(accepted.cluster_port ? cluster_ : plain_, accepted.tls != nullptr);
+    const Port& port = accepted.port == PortKind::kCluster    ? cluster_
+                       : accepted.port == PortKind::kSentinel ? sentinel_
+                                                              : plain_;
+    SessionOptions session = session_options(port, accepted.tls != nullptr);
     session.certificate_name = std::move(accepted.certificate_name);
     auto socket = socket_of(loop_.context(), accepted.fd);
     if (!socket || prepare_client(std::move(*socket), options_.keepalive, session) < 0) continue;

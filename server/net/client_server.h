@@ -41,6 +41,8 @@ class ClientServer {
   TlsAcceptor* door() { return door_.get(); }  // null: there is no port for TLS
   // Whoever connects there is a cluster client. It may be called before serve(), or after it.
   Result<void> listen_for_cluster_clients(const std::string& address);
+  // The port refuses connections until serve(), so that a client asks its next sentinel meanwhile. Fails with kInUse.
+  Result<void> bind_sentinel_port(const std::string& address);
   int listening() { return plain_.acceptor.native_handle(); }  // -1: there is no plain port
   // From now on clients are accepted. `clients` were, while the node was loading its data.
   void serve(std::vector<LoadedClient> clients);
@@ -117,7 +119,7 @@ class ClientServer {
   CommandRouter& router_;
   CommandStats* stats_;
   Options options_;
-  Port plain_, cluster_;
+  Port plain_, cluster_, sentinel_;
   std::string tls_address_;
   std::unique_ptr<TlsAcceptor> door_;
   SocketSet sockets_;

@@ -64,6 +64,10 @@ Result<void> bind_to(tcp::acceptor& acceptor, const std::string& address) {
 
 Result<void> listen_on(tcp::acceptor& acceptor, const std::string& address) {
   CAIRN_TRY_VOID(bind_to(acceptor, address));
+  return begin_listening(acceptor, address);
+}
+
+Result<void> begin_listening(tcp::acceptor& acceptor, const std::string& address) {
   ErrorCodeT error;
   acceptor.listen(1024, error);
   return listening_result(address, error);

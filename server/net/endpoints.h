@@ -16,6 +16,8 @@ Result<boost::asio::ip::tcp::endpoint> resolve(boost::asio::io_context& context,
 std::optional<boost::asio::ip::tcp::endpoint> numeric_endpoint(const std::string& address);
 // Only binds, which keeps nobody else from listening there; kInUse if somebody does.
 Result<void> bind_to(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
+// Listens on an acceptor that is bound to `address`.
+Result<void> begin_listening(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
 // Binds and listens; kInUse if somebody else does.
 Result<void> listen_on(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
 // Takes over a connection that another loop has released. nullopt: it is gone, and `fd` is closed.

@@ -34,9 +34,9 @@ class TlsAcceptor::Inside {
     });
   }
 
-  void add(int fd, bool may_be_plain) {
-    worker_.loop().post([this, fd, may_be_plain] {
-      if (auto socket = socket_of(worker_.loop().context(), fd)) begin(std::move(*socket), true, may_be_plain);
+  void add(int fd, PortKind port, bool may_be_plain) {
+    worker_.loop().post([this, fd, port, may_be_plain] {
+      if (auto socket = socket_of(worker_.loop().context(), fd)) begin(std::move(*socket), port, may_be_plain);
     });
   }
 
@@ -69,7 +69,8 @@ class TlsAcceptor::Inside {
     TlsLayer<tcp::socket> socket;
     uint64_t number = 0;
     std::string host;
-    bool cluster_port = false, may_be_plain = false;
+    PortKind port = PortKind::kClients;
+    bool may_be_plain = false;
     char first = 0;
     TimerId limit = 0;
   };
@@ -79,13 +80,13 @@ class TlsAcceptor::Inside {
     acceptor_.async_accept([this](const Error& error, tcp::socket socket) {
       if (!acceptor_.is_open()) return;
       if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });  // no descriptors
-      begin(std::move(socket), false, false);
+      begin(std::move(socket), PortKind::kClients, false);
       accept_next();
     });
   }
 
   // A connection that says nothing costs only its descriptor.
-  void begin(tcp::socket socket, bool cluster_port, bool may_be_plain) {
+  void begin(tcp::socket socket, PortKind port, bool may_be_plain) {
     const auto shake = std::make_shared<Shake>(std::move(socket));
     shake->host = remote_host(shake->socket.next());
     if (owner_.waiting() >= owner_.room_.load(std::memory_order_relaxed)) {
@@ -94,7 +95,7 @@ class TlsAcceptor::Inside {
     }
     Error ignored;
     shake->socket.next().set_option(tcp::no_delay(true), ignored);
-    shake->cluster_port = cluster_port;
+    shake->port = port;
     shake->may_be_plain = may_be_plain;
     shaking_.emplace(shake->number = ++begun_, shake);
     ++owner_.waiting_;
@@ -160,7 +161,7 @@ class TlsAcceptor::Inside {
 
   void let_in(const ShakePointer& shake) {
     Error error;
-    AcceptedConnection accepted{shake->socket.next().release(error), shake->socket.take_tls(), {}, shake->cluster_port};
+    AcceptedConnection accepted{shake->socket.next().release(error), shake->socket.take_tls(), {}, shake->port};
     if (error) return drop(shake);
     leave(shake);
     if (accepted.tls) {
@@ -193,7 +194,7 @@ TlsAcceptor::~TlsAcceptor() = default;
 
 Result<void> TlsAcceptor::listen(const std::string& address) { return inside_->listen(address); }
 void TlsAcceptor::stop_accepting() { inside_->stop_accepting(); }
-void TlsAcceptor::add_from_cluster_port(int fd, bool may_be_plain) { inside_->add(fd, may_be_plain); }
+void TlsAcceptor::add(int fd, PortKind port, bool may_be_plain) { inside_->add(fd, port, may_be_plain); }
 void TlsAcceptor::set_room(size_t room) {
   room_.store(room, std::memory_order_relaxed);
   if (room < waiting()) inside_->shrink();

@@ -15,12 +15,15 @@
 
 namespace cairn::server {
 
+// Where a client has connected. kClients stands for both the plain port and that for TLS.
+enum class PortKind : uint8_t { kClients, kCluster, kSentinel };
+
 // A connection that is ready for commands. Its holder must close `fd`.
 struct AcceptedConnection {
   int fd = -1;
   std::unique_ptr<TlsStream> tls;  // Null for a plain connection to a port that takes both kinds.
   std::string certificate_name = {};
-  bool cluster_port = false;
+  PortKind port = PortKind::kClients;
 };
 
 // Thread safety: any thread.
@@ -34,9 +37,9 @@ class TlsAcceptor {
   // Call this once, before all else. Fails with kInUse if the address is taken.
   Result<void> listen(const std::string& address);
   void stop_accepting();
-  // Takes a connection that has come to the cluster port. With `may_be_plain` it counts as plain if its first byte is
+  // Takes a connection that has come to another port. With `may_be_plain` it counts as plain if its first byte is
   // not that of TLS, or if none comes in time.
-  void add_from_cluster_port(int fd, bool may_be_plain);
+  void add(int fd, PortKind port, bool may_be_plain);
 
   // Says how many more connections the node can have. A connection beyond that number replaces the one that has been in
   // its handshake longest, so silent connections lock nobody out.

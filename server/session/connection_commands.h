@@ -71,6 +71,9 @@ void answer_lolwut(const ConnectionCall& call);
 void answer_memory(const ConnectionCall& call);
 void answer_sentinel(const ConnectionCall& call);
 void answer_slowlog(const ConnectionCall& call);
+// These two answer INFO and ROLE on the Sentinel port.
+void answer_sentinel_info(const ConnectionCall& call);
+void answer_sentinel_role(const ConnectionCall& call);
 uint64_t info_number(const InfoSections& sections, std::string_view name);  // Returns 0 if INFO has no such field.
 
 // Runs the words of CLIENT LIST or CLIENT KILL for another node. Returns the lines, or the number of closed

@@ -108,6 +108,7 @@ class SessionHub {
   std::function<void(uint64_t session)> output_ready;
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
   std::function<SentinelView(bool tls)> sentinel_view;  // The argument is the kind of the client's connection.
+  bool has_sentinel_port = false;
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}
   Parameters& parameters() const { return *parameters_; }

@@ -152,7 +152,7 @@ void Listeners::publish(const Posted& posted) {
     const std::string_view words[] = {sharded ? "smessage" : "message", message.name, message.data};
     send_to(found->second, words, posted);
   }
-  if (sharded || (posted.only && !posted.only->patterns)) return;
+  if (sharded) return;
   for (const auto& [pattern, sessions] : subscriptions_.names(Topic::kPattern)) {
     const std::string_view words[] = {"pmessage", pattern, message.name, message.data};
     if (glob_matches(pattern, message.name)) send_to(sessions, words, posted);
@@ -165,6 +165,7 @@ void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, con
     Session* session = hub_.find(id);
     if (session == nullptr || (posted.foreign && session->of_cluster_client())) continue;
     if (posted.only && posted.only->tls != session->client().tls) continue;
+    if (posted.only && !posted.only->patterns && words[0] == "pmessage" && !session->client().sentinel_port) continue;
     SharedBytes& bytes = by_proto[session->client().proto - 2];
     if (bytes.size() == 0) {
       std::string text;

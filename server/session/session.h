@@ -45,6 +45,7 @@ struct SessionOptions {
   CommandStats* stats = nullptr;  // may be null; outlives the session
   bool tls = false;
   std::string certificate_name = {};  // with client.tls_user: cn, the common name of the client's verified certificate
+  bool sentinel_port = false;         // `local_address` is that of client.sentinel_listen.
 };
 
 // Thread safety: none; everything happens on the connection's loop, deliver() too. Lifetime: `sink` outlives

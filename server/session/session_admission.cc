@@ -67,6 +67,13 @@ bool subscribers_may_run(const CommandSpec& spec) {
          spec.session == SessionCommand::kQuit || spec.session == SessionCommand::kReset;
 }
 
+// These are the commands of Redis Sentinel that its clients send.
+[[gnu::cold]] bool sentinels_answer(const CommandSpec& spec) {
+  constexpr auto kNames =
+      std::to_array<std::string_view>({"SENTINEL", "AUTH", "HELLO", "INFO", "ROLE", "CLIENT", "COMMAND"});
+  return subscribers_may_run(spec) || std::ranges::count(kNames, spec.name) != 0;
+}
+
 std::string unknown_command_text(Argv argv) {
   if (const auto refusal = find_refusal(argv[0])) return std::string(*refusal);
   // Arguments are shown until 128 bytes are together, each cut to what is left of them.
@@ -137,6 +144,8 @@ bool needs_shared_values(const ClientState& client, CommandSink& sink, const Inv
   if (!command.known()) return unknown_subcommand_text(*command.spec, command.argv[1]);
   if (!command.has_arity()) return wrong_arity_text(command);
   if (!authenticated() && (command.spec->flags & kNoAuth) == 0) return "NOAUTH Authentication required.";
+  if (client_.sentinel_port && !sentinels_answer(*command.spec)) [[unlikely]]
+    return "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands";
   return {};
 }
 

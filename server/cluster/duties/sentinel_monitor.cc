@@ -15,14 +15,14 @@ namespace {
 constexpr Duration kAnnouncementDelay = kSecond;
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
-// operator has named a master, and thereby said that there are Sentinel clients.
+// operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
 bool patterns_hear_sentinel(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
 
 bool has_sentinel_listeners(const SessionHub& hub) {
   const Subscriptions& subscriptions = hub.listeners.subscriptions();
   const auto is_heard = [&](std::string_view name) { return subscriptions.names(Topic::kChannel).contains(name); };
   return is_heard("+switch-master") || is_heard("+sdown") || is_heard("-sdown") ||
-         (patterns_hear_sentinel(hub) && !subscriptions.names(Topic::kPattern).empty());
+         ((patterns_hear_sentinel(hub) || hub.has_sentinel_port) && !subscriptions.names(Topic::kPattern).empty());
 }
 
 }  // namespace

@@ -87,7 +87,7 @@ void hello(const ConnectionCall& call) {
   map.bulk("id");
   map.integer(static_cast<int64_t>(call.client.id));
   map.bulk("mode");
-  map.bulk(call.sink.whole() ? "standalone" : "cluster");
+  map.bulk(call.client.sentinel_port ? "sentinel" : call.sink.whole() ? "standalone" : "cluster");
   map.bulk("role");
   map.bulk("master");
   map.bulk("modules");
@@ -117,6 +117,7 @@ void reset(const ConnectionCall& call) {
   fresh.local_address = std::move(call.client.local_address);
   fresh.cluster_port = call.client.cluster_port;
   fresh.tls = call.client.tls;
+  fresh.sentinel_port = call.client.sentinel_port;
   fresh.library_name = std::move(call.client.library_name);
   fresh.library_version = std::move(call.client.library_version);
   fresh.login.certificate_name = std::move(call.client.login.certificate_name);

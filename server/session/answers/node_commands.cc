@@ -44,6 +44,7 @@ InfoSections with_size_limit(InfoSections sections, const ConnectionCall& call) 
 }
 
 void info(const ConnectionCall& call) {
+  if (call.client.sentinel_port) return answer_sentinel_info(call);
   std::string text =
       info_text(with_size_limit(call.sink.info_sections(), call), call.argv.subspan(1), call.sink.whole(), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
@@ -60,6 +61,7 @@ void info(const ConnectionCall& call) {
 
 // What INFO replication says.
 void role(const ConnectionCall& call) {
+  if (call.client.sentinel_port) return answer_sentinel_role(call);
   call.reply.array(3);
   call.reply.bulk("master");
   call.reply.integer(static_cast<int64_t>(info_number(call.sink.info_sections(), "master_repl_offset")));

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/resp/number.h"
+#include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/sentinel_view.h"
 
@@ -58,13 +60,16 @@ void write_master(const SentinelView& view, std::string_view name, RespWriter& r
                  reply);
 }
 
-void write_replicas(const SentinelView& view, RespWriter& reply) {
+// Predis asks by the older name SLAVES, and insists that the ROLE of what it gets is "slave". The flag `disconnected`
+// sends it to the master instead, while redis-py still spreads its reads.
+void write_replicas(const SentinelView& view, bool by_older_name, RespWriter& reply) {
+  const char* flags_if_up = by_older_name ? "slave,disconnected" : "slave";
   const SentinelNode master = master_or_self(view);
   reply.array(view.nodes.size() - static_cast<size_t>(std::ranges::count(view.nodes, master.id, &SentinelNode::id)));
   for (const SentinelNode& node : view.nodes) {
     if (node.id == master.id) continue;
     const bool up = node.state == SentinelNode::State::kUp;
-    write_instance(fmt::format("{}:{}", node.host, node.port), node, up ? "slave" : "slave,s_down,disconnected",
+    write_instance(fmt::format("{}:{}", node.host, node.port), node, up ? flags_if_up : "slave,s_down,disconnected",
                    {{"role-reported", "slave"},
                     {"master-link-down-time", "0"},
                     {"master-link-status", up ? "ok" : "err"},
@@ -76,10 +81,20 @@ void write_replicas(const SentinelView& view, RespWriter& reply) {
   }
 }
 
-void write_sentinels(const SentinelView& view, RespWriter& reply) {
+// The nodes do not tell each other their Sentinel ports. Each lies as far from its client port as this node's does.
+int64_t distance_of_sentinel_ports(const SentinelView& view, const ClientState& client) {
+  const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
+  const std::string_view address = client.local_address;
+  int64_t port = 0;
+  const bool has_own_port = client.sentinel_port && parse_integer(address.substr(address.rfind(':') + 1), port);
+  return has_own_port && self != view.nodes.end() ? port - self->port : 0;
+}
+
+void write_sentinels(const SentinelView& view, int64_t port_distance, RespWriter& reply) {
   reply.array(view.nodes.size() - static_cast<size_t>(std::ranges::count(view.nodes, view.self, &SentinelNode::id)));
-  for (const SentinelNode& node : view.nodes) {
+  for (SentinelNode node : view.nodes) {
     if (node.id == view.self) continue;
+    node.port = static_cast<uint16_t>(node.port + port_distance);
     write_instance(node.run_id, node, node.serves() ? "sentinel" : "sentinel,s_down,disconnected", {}, reply);
   }
 }
@@ -107,7 +122,7 @@ void answer_sentinel(const ConnectionCall& call) {
   }
   if (subcommand == "MASTERS") {
     // Tools such as Redis Insight take a server that answers this for a sentinel without data.
-    if (call.hub.settings.sentinel_names.empty())
+    if (call.hub.settings.sentinel_names.empty() && !call.client.sentinel_port)
       return reply.error("ERR this node lists no masters until cluster.sentinel_names is set, for example to mymaster");
     reply.array(names.size());
     for (const std::string_view name : names) write_master(view, name, reply);
@@ -117,8 +132,48 @@ void answer_sentinel(const ConnectionCall& call) {
   if (subcommand == "GET-MASTER-ADDR-BY-NAME") return write_master_address(known ? view.master() : nullptr, reply);
   if (!known) return reply.error("ERR No such master with that name; add it to cluster.sentinel_names");
   if (subcommand == "MASTER") return write_master(view, call.argv[2], reply);
-  if (subcommand == "SENTINELS") return write_sentinels(view, reply);
-  write_replicas(view, reply);
+  if (subcommand == "SENTINELS") return write_sentinels(view, distance_of_sentinel_ports(view, call.client), reply);
+  write_replicas(view, subcommand == "SLAVES", reply);
+}
+
+// A sentinel has no data, so the sections about them are left out.
+void answer_sentinel_info(const ConnectionCall& call) {
+  InfoSections sections = call.sink.info_sections();
+  std::erase_if(sections, [](const auto& section) { return section.first != "server"; });
+  if (sections.empty()) sections.emplace_back().first = "server";
+  std::erase_if(sections[0].second, [](const auto& field) { return field.first == "redis_mode"; });
+  sections[0].second.emplace_back("redis_mode", "sentinel");
+
+  const SentinelView view = sentinel_view_for(call);
+  const SentinelNode master = master_or_self(view);
+  const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
+  auto& masters = sections.emplace_back("sentinel", InfoSections::value_type::second_type()).second;
+  masters.emplace_back("sentinel_masters", std::to_string(names.size()));
+  for (size_t i = 0; i < names.size(); ++i) {
+    masters.emplace_back(fmt::format("master{}", i),
+                         fmt::format("name={},status={},address={}:{},slaves={},sentinels={}", names[i],
+                                     master.serves() ? "ok" : "odown", master.host, master.port,
+                                     std::max<size_t>(view.nodes.size(), 1) - 1, view.nodes.size()));
+  }
+
+  const auto is_asked = [asked = call.argv.subspan(1)](std::string_view section) {
+    return asked.empty() || std::ranges::any_of(asked, [&](std::string_view word) {
+             return equals_ignoring_case(word, section) || equals_ignoring_case(word, "DEFAULT") ||
+                    equals_ignoring_case(word, "ALL") || equals_ignoring_case(word, "EVERYTHING");
+           });
+  };
+  std::vector<std::string_view> wanted;
+  if (is_asked("SERVER")) wanted.emplace_back("server");
+  if (is_asked("SENTINEL")) wanted.emplace_back("sentinel");
+  call.reply.verbatim(wanted.empty() ? "" : info_text(std::move(sections), wanted, false, nullptr));
+}
+
+void answer_sentinel_role(const ConnectionCall& call) {
+  const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
+  call.reply.array(2);
+  call.reply.bulk("sentinel");
+  call.reply.array(names.size());
+  for (const std::string_view name : names) call.reply.bulk(name);
 }
 
 }  // namespace cairn::server

@@ -43,6 +43,7 @@ struct ClientState {
   std::string peer_address;   // "host:port" of the client
   std::string local_address;  // "host:port" that it connected to
   bool tls = false;
+  bool sentinel_port = false;  // The client has connected to the port where the node is only a sentinel.
 
   int proto = 2;
   Selection selected;

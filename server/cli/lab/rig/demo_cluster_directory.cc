@@ -233,7 +233,7 @@ Result<void> DemoClusterDirectory::read_node(unsigned i) {
     return wrong_demo("a lab reads who dials whom, so its nodes must dial plain: add --peer.tls=accept");
   if (!loaded->has_plain_port()) ca_file_ = tls_files_of(loaded->tls, TlsUse::kClient).ca;
   for (const char* own : {"data_dir", "client.listen", "client.tls_listen", "peer.listen", "admin.listen",
-                          "peer.advertise", "client.cluster_listen"}) {
+                          "peer.advertise", "client.cluster_listen", "client.sentinel_listen"}) {
     const std::string& origin = loaded->origins.at(own);
     if (std::string_view(own) == "client.cluster_listen" && !config::is_address(loaded->client_cluster_listen))
       continue;

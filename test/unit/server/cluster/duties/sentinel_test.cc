@@ -55,7 +55,8 @@ TEST_CASE("every node names itself as the master, and the others as replicas and
   c.nodes[1]->node->shard(0).router().hub().settings.sentinel_names = "mymaster";
   CHECK(c.sentinel(1, {"MASTERS"}) == "*1\r\n" + master);
   const std::string replicas = c.sentinel(1, {"REPLICAS", "mymaster"});
-  CHECK(c.sentinel(1, {"SLAVES", "mymaster"}) == replicas);
+  CHECK(replicas.contains(c.field("flags", "slave")));
+  CHECK(c.sentinel(1, {"SLAVES", "mymaster"}).contains(c.field("flags", "slave,disconnected")));
   for (const std::string& others : {replicas, c.sentinel(1, {"SENTINELS", "mymaster"})}) {
     CHECK(others.starts_with("*2\r\n"));
     CHECK((others.contains(c.field("ip", "one")) && others.contains(c.field("ip", "three"))));
@@ -135,6 +136,39 @@ TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
   Session session(router.new_session_id(), router, options);
   CHECK(c.ask(session, {"SENTINEL", "get-master-addr-by-name", "mymaster"}) == c.address("fd00::1"));
   CHECK(c.ask(session, {"SENTINEL", "SENTINELS", "mymaster"}).contains(c.field("ip", "two")));
+}
+
+TEST_CASE("on its Sentinel port a node is a sentinel and nothing else", "[sentinel]") {
+  Sentinels c;
+  CommandRouter& router = c.nodes[0]->node->shard(0).router();
+  router.hub().has_sentinel_port = true;
+  SessionOptions options;
+  options.local_address = "0.0.0.0:26379";
+  options.sentinel_port = true;
+  Session session(router.new_session_id(), router, options);
+  router.add_session(session);
+  CHECK(c.ask(session, {"RESET"}) == "+RESET\r\n");
+  CHECK(c.ask(session, {"HELLO"}).contains(c.field("mode", "sentinel")));
+  CHECK(c.ask(session, {"ROLE"}) == "*2\r\n$8\r\nsentinel\r\n" + test::request({"mymaster"}));
+  CHECK(c.ask(session, {"INFO", "server"}).contains("redis_mode:sentinel\r\n"));
+  CHECK(c.ask(session, {"INFO"}).contains("master0:name=mymaster,status=ok,address=one:6379,slaves=2,sentinels=3"));
+  CHECK(c.ask(session, {"INFO", "replication"}) == "$0\r\n\r\n");
+  CHECK(c.ask(session, {"SENTINEL", "MASTERS"}).contains(c.field("port", "6379")));
+  CHECK(
+      c.ask(session, {"SENTINEL", "SENTINELS", "mymaster"}).contains(c.field("ip", "two") + c.field("port", "26379")));
+  CHECK(c.ask(session, {"SET", "k", "v"}).starts_with("-ERR this is a Sentinel port"));
+  CHECK(c.ask(session, {"CAIRN.WITH", "QUORUM", "GET", "k"}).starts_with("-ERR this is a Sentinel port"));
+
+  Session& application = c.listener(0, "PSUBSCRIBE", "*");
+  REQUIRE(c.ask(session, {"PSUBSCRIBE", "*"}).contains("psubscribe"));
+  c.h.run_for(kSecond);
+  c.cut(2, 0);
+  c.cut(2, 1);
+  c.h.run_for(3 * kSecond);
+  CHECK(c.take(session).contains("mymaster three 6379 one 6379"));
+  CHECK(c.take(application).empty());
+  session.on_close();
+  router.remove_session(session.id());
 }
 
 TEST_CASE("a drained node is the master only if no other serves, and a node that has left is announced", "[sentinel]") {
