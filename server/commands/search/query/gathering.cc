@@ -1,6 +1,7 @@
 #include "server/commands/search/query/gathering.h"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "server/commands/search/text.h"
@@ -142,6 +143,17 @@ std::string Gathering::hint() const {
   if (rows_.empty() || rows_.size() < stage_.to) return {};
   const std::string& worst = rows_.rbegin()->first;
   return worst.size() <= kHintBytesMax ? worst : behind_prefix(std::string_view(worst).substr(0, kHintBytesMax));
+}
+
+double Gathering::highest_number() const {
+  constexpr double kInfinity = std::numeric_limits<double>::infinity();
+  if (stage_.to == 0) return -kInfinity;
+  const auto number_at_front = [](std::string_view rank) {
+    const Value first = take_value(rank);
+    return first.kind == Value::Kind::kNumber ? first.number : kInfinity;
+  };
+  return std::min(number_at_front(hint_),
+                  rows_.size() < stage_.to ? kInfinity : number_at_front(rows_.rbegin()->first));
 }
 
 RankedRows Gathering::finish() {

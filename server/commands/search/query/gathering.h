@@ -25,6 +25,8 @@ class Gathering {
   std::string page() const;
   bool merge(std::string_view page);  // False: the page is damaged.
   std::string hint() const;           // No row with this rank or a higher one can enter. Empty: any can.
+  // No row can enter whose first sort key is a number above this. Requires: that key is ascending.
+  double highest_number() const;
   size_t bytes() const { return bytes_; }
   // The number of rows or groups before LIMIT cuts them.
   uint64_t total() const { return stage_.groups ? groups_.size() : passed_; }

@@ -89,7 +89,7 @@ class PlanParser {
     for (const auto& [name, vector] : query_->distances)
       slot = distance_called_[name] = add_source({.kind = Source::Kind::kDistance, .vector = vector});
     if (!query_->nearest) return;
-    plan_.nearest = true;
+    plan_.nearest = query_->distances.back().vector;
     early_[slot] = true;
     stage() = {.by = {{slot}}, .to = *query_->nearest};
     plan_.stages.emplace_back();

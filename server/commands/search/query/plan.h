@@ -68,7 +68,9 @@ struct Plan {
   bool by_scan = false;
   uint64_t timeout_ms = 0;
   std::optional<CursorOptions> cursor;
-  bool nearest = false;  // The first stage is that of KNN. It sorts by a distance, and drops the rows without one.
+  // If this is set, the first stage is that of KNN. It sorts by the distance to this vector, and drops rows without
+  // one.
+  std::shared_ptr<const QueryVector> nearest;
 
   std::vector<Source> sources;
   std::vector<Stage> stages;  // The first stage runs in the ranges.

@@ -26,13 +26,16 @@ bool QueryMatcher::accepts(Document& document, Work& work) {
   document_ = &document;
   work_ = &work;
   is_read_ = 0;
-  if (!matches(query_) && work.ok()) return false;
+  return matches(query_) || !work.ok();
+}
+
+bool QueryMatcher::is_indexed() {
   uint64_t units = 0;
-  bool indexed = index_.filter == nullptr || index_.filter->passes(document, units);
+  bool indexed = index_.filter == nullptr || index_.filter->passes(*document_, units);
   for (size_t field = 0; indexed && field < values_.size(); ++field)
     if (!index_.fields[field].no_index) values(field);
   indexed = indexed && can_be_indexed(index_, values_, units);
-  work.add_free(units);
+  work_->add_free(units);
   return indexed;
 }
 

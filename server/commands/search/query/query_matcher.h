@@ -12,10 +12,11 @@ class QueryMatcher {
   QueryMatcher(const Definition& index, const Clause& query)
       : index_(index), query_(query), values_(index.fields.size()), split_(index.fields.size()) {}
 
-  // Whether the document matches the query. It is false for a document that the index leaves out. For any other
-  // document it is also true if the budget `work` has run out.
+  // Whether the document matches the query. It is also true if the budget `work` has run out.
   bool accepts(Document& document, Work& work);
-  // Returns the values of a field in the document that accepts() has seen last.
+  // These two are about the document that accepts() has seen last. is_indexed() reads all fields, and is false for a
+  // document that the index leaves out.
+  bool is_indexed();
   const FieldValues& values(size_t field);
 
  private:

@@ -31,7 +31,7 @@ class PlanPageMaker final : public SearchPageBuilder {
       return 1;
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
-    if (!judge_.accepts(document, work)) return 1 + work.done;
+    if (!judge_.accepts(document, work) || is_too_far(work) || !judge_.is_indexed()) return 1 + work.done;
     if (load(document, true, work) && has_distance() && gathering_.admit(row_, document.key(), work)) {
       if (content_ == PageContent::kRanks) {
         gathering_.keep_key(document.key());
@@ -55,6 +55,15 @@ class PlanPageMaker final : public SearchPageBuilder {
     for (const Source& source : plan_.sources)
       if (source.early == early && work.ok()) row_[source.slot] = read(source, document, work);
     return work.ok();
+  }
+
+  // Most candidates of KNN end here, so their other fields are never read.
+  bool is_too_far(Work& work) {
+    if (plan_.nearest == nullptr || !work.ok()) return false;
+    Work own;
+    const std::optional<double> distance = plan_.nearest->distance_to(judge_.values(plan_.nearest->field()), own);
+    work.add_free(own.done);
+    return own.ok() && (!distance || *distance > gathering_.highest_number());
   }
 
   bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
