@@ -59,6 +59,7 @@ void Leadership::tick() {
     gate_.expire();
     replica_.touch();
   }
+  runner_->evaluator().vectors->trim(replica_.loop.now());
   runner_->reassure_peers();
   runner_->long_commands().watch_scripts();
   blocking_.expire();

@@ -5,6 +5,7 @@
 #include "server/commands/index/candidates.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
+#include "server/commands/index/nearest_filter.h"
 #include "server/commands/index/stored_document.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/search/query/search_request.h"
@@ -17,6 +18,7 @@
 namespace cairn::server::indexing {
 namespace {
 constexpr uint64_t kQueryPageWork = 8192;  // units of a WorkBudget; then the page ends
+constexpr uint64_t kWorkOfLastDocument = 4096, kWorkOfPackedLookup = 4;
 constexpr size_t kQueryPageBytes = 1U << 20;
 constexpr size_t kQuestionsKept = 8;
 constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range could not read the query";
@@ -47,25 +49,18 @@ class PageWalk {
            search::PageContent content = search::PageContent::kRows)
       : ctx_(ctx), question_(question), maker_(question.page_maker(hint, content)), deletes_(deletes) {}
 
-  void walk(std::string_view from, std::string_view to) {
-    const Wanted wanted{key_type_of(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
-                        &question_.lookup()};
-    for (page_.next = from; page_.next < to && !full();) {
-      std::optional<Candidates> found = find_candidates(ctx_, wanted, page_.next, to);
-      if (!found) {
-        complete_ = complete_ && page_.next != from;  // else the next page begins here
-        return;
-      }
-      page_.by_scan = page_.by_scan || found->by_scan;
-      for (const std::string& position : found->positions) {
-        read(row_at(ctx_.keyspace, position));
-        if (!full()) continue;
-        found->next = behind(position);
-        break;
-      }
-      work_ += found->work;
-      page_.next = std::move(found->next);
-    }
+  // False: the page is void, because it has guessed wrongly (NearestFilter).
+  bool walk(std::string_view from, std::string_view to, bool may_guess) {
+    if (auto filter = NearestFilter::of(ctx_, question_, *maker_, may_guess)) nearest_.emplace(*filter);
+    walk_candidates(from, to);
+    return !complete_ || ctx_.rows.work.exceeded() || !nearest_ || !nearest_->has_guessed_wrongly();
+  }
+
+  void start_over(std::string_view hint, search::PageContent content) {
+    nearest_.reset();
+    maker_ = question_.page_maker(hint, content);
+    page_ = {};
+    work_ = 0;
   }
 
   void read_keys(Argv keys) {
@@ -86,17 +81,76 @@ class PageWalk {
   }
 
  private:
-  bool full() const { return work_ >= kQueryPageWork || maker_->bytes() >= kQueryPageBytes; }
+  // What became of a candidate.
+  enum class Reading : uint8_t { kDone, kPutOff };
+
+  void walk_candidates(std::string_view from, std::string_view to) {
+    const Wanted wanted{key_type_of(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
+                        &question_.lookup()};
+    for (page_.next = from; page_.next < to && !full();) {
+      std::optional<Candidates> found =
+          nearest_ ? nearest_->find_candidates(wanted, page_.next, to) : find_candidates(ctx_, wanted, page_.next, to);
+      if (!found) {
+        complete_ = complete_ && page_.next != from;  // else the next page begins here
+        return;
+      }
+      page_.by_scan = page_.by_scan || found->by_scan;
+      for (const std::string& position : found->positions) {
+        if (!nearest_) {
+          read(row_at(ctx_.keyspace, position));
+        } else if (read_if_near(position, complete_ && position > from) == Reading::kPutOff) {
+          page_.next = position;
+          return;
+        }
+        if (!full()) continue;
+        found->next = behind(position);
+        break;
+      }
+      work_ += found->work;
+      page_.next = std::move(found->next);
+    }
+  }
+
+  // The background has no packed vectors, so a page that uses them ends before it would have to go there.
+  bool full() const {
+    return work_ >= kQueryPageWork || maker_->bytes() >= kQueryPageBytes ||
+           (nearest_ && page_.documents > 0 && !WorkBudget(ctx_.rows.work).expect(kWorkOfLastDocument));
+  }
 
   // One row in memory is read at one moment. For more, for the disk, or to delete what is due, the page holds the key.
+  bool hold(const StoredDocument& document) {
+    work_ += 3 * WorkBudget::kRow;
+    ++page_.documents;
+    const bool held = (!deletes_ && document.is_one_live_row()) || ctx_.rows.use_key(document.key());
+    complete_ = complete_ && held;
+    return held;
+  }
+
   void read(std::string key_prefix) {
     const std::string key = name_of_key(key_prefix);
     ++work_;
     if (!question_.index().covers(key) || key.size() > kIndexedKeyBytesMax) return;
-    work_ += 3 * WorkBudget::kRow;
-    ++page_.documents;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
-    if ((deletes_ || !document.is_one_live_row()) && !ctx_.rows.use_key(key)) return void(complete_ = false);
+    if (hold(document)) judge(document);
+  }
+
+  // Each try of a page gets further than the last, because that has packed vectors. So the page ends before a vector
+  // that is on disk, if it may. Otherwise it would wait for the disk again and again.
+  Reading read_if_near(const std::string& position, bool may_put_off) {
+    work_ += kWorkOfPackedLookup;
+    if (nearest_->rules_out(position)) return Reading::kDone;
+    StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, position));
+    if (!hold(document)) return Reading::kDone;
+    // A deletion of what is due may be taken back, so nothing is packed behind one.
+    if (nearest_->wants(position) && ctx_.rows.written().count == rows_written_before_) {
+      if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
+      if (nearest_->rules_out(position)) return Reading::kDone;
+    }
+    judge(document);
+    return Reading::kDone;
+  }
+
+  void judge(StoredDocument& document) {
     document.delete_what_is_due();
     if (document.is(key_type_of(question_.index())))
       deletes_ ? erase(document) : void(work_ += maker_->offer(document));
@@ -114,8 +168,10 @@ class PageWalk {
 
   EvalContext& ctx_;
   const search::SearchRequest& question_;
-  const std::unique_ptr<search::SearchPageBuilder> maker_;
+  std::unique_ptr<search::SearchPageBuilder> maker_;
   const bool deletes_;
+  const size_t rows_written_before_ = ctx_.rows.written().count;
+  std::optional<NearestFilter> nearest_;
   QueryPage page_;
   uint64_t work_ = 0;
   bool complete_ = true;
@@ -127,8 +183,12 @@ EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
   const auto question = argv.size() == 5 ? question_of(argv[1]) : nullptr;
   if (question == nullptr) return fail(ctx, kUnreadableQuestion);
   if (!ctx.rows.range->contains_slot(slot_at(argv[3]))) return fail(ctx, kRangeReshaped);
+  const std::string to = std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1));
   PageWalk walk(ctx, *question, argv[2], kDeletes, kContent);
-  walk.walk(argv[3], std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1)));
+  if (!walk.walk(argv[3], to, argv[3] == position_of_slot(ctx.rows.range->first_slot))) {
+    walk.start_over(argv[2], kContent);
+    (void)walk.walk(argv[3], to, false);
+  }
   return walk.finish();
 }
 

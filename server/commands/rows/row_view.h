@@ -31,6 +31,7 @@ namespace cairn::server {
 
 namespace indexing {
 struct Catalog;
+class VectorCache;
 }  // namespace indexing
 
 class SubscriberCounts;
@@ -223,6 +224,7 @@ class RowView : public RowLimits {
   bool crossed_slots = false;
   uint32_t level = kBuildLevel;                // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
+  indexing::VectorCache* vectors = nullptr;    // Only the leader's loop has packed vectors.
   ConvergentRowSteps* steps = nullptr;         // in a convergent range
 
   uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()

@@ -82,7 +82,11 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   begin(state);
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
-  if (bounds_.index_version != 0) (void)indexes();
+  if (bounds_.index_version != 0) {
+    (void)indexes();
+    const bool has_fetched = state != nullptr && state->rounds > 0;
+    vector_cache_.begin_evaluation({newest_batch(), has_fetched ? state->applied_batch : applied_batch_});
+  }
   memory_.begin();
   work_memory = takes_memory_turn(*call.spec) ? &memory_ : nullptr;
   if (state != nullptr && work_memory != nullptr) memory_.turn() = std::move(state->turn);
@@ -121,8 +125,11 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
     work.expect(WorkBudget::kBackground);
   if (status == EvalStatus::kDone && !chunks && (may_write || !result.wrote)) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
-    if (databases.mapped) epochs_.changed(databases.changed, evaluation_);
-    if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
+    if (databases.mapped) {
+      epochs_.changed(databases.changed, evaluation_);
+      vector_cache_.clear();
+    }
+    if (!watched_.empty() || !vector_cache_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
     return result;
   }
   batch_.rollback(mark);
@@ -183,6 +190,7 @@ KeyNames Evaluator::take_used_keys() {
 
 storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
   state.seed = seed_;
+  if (state.rounds == 0) state.applied_batch = applied_batch_;
   if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
   return committed_.take_missing();
 }
@@ -201,15 +209,19 @@ uint64_t Evaluator::take_chunks(EvaluationState& state) {
 
 bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   const uint32_t before = open_batch().count();
+  const size_t start = batch_.bytes().size();
   overlay_.begin();
   effects(*this);
+  storage::BatchReader written(std::string_view(batch_.bytes()).substr(start));
+  for (storage::Op op; !vector_cache_.empty() && written.next(op);) vector_cache_.note_write(op.key, batch_number_);
   return batch_.count() != before;
 }
 
 void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
   ++evaluation_;
-  if (!watched_.empty()) note_changes(operations);
+  if (!watched_.empty() || !vector_cache_.empty()) note_changes(operations);
   if (!use.mapped) return;
+  vector_cache_.clear();
   epochs_.changed(use.changed, evaluation_);
   if (CAIRN_PLANTED("flush-takes-other-database")) return;
   // Its keys are held until they are applied. Every command reads this row, so it goes into the overlay.
@@ -221,7 +233,7 @@ void Evaluator::note_detached(std::string_view operations, const DatabaseUse& us
   overlay_.write({batch_number_, SIZE_MAX}, kDatabasesRow, row, false);
 }
 
-// The watched keys among those that this evaluation has written.
+// Tells watches and packed vectors what this evaluation has written. It becomes part of the open batch.
 void Evaluator::note_changes(std::string_view operations) {
   storage::BatchReader written(operations);
   storage::Op op;
@@ -230,6 +242,7 @@ void Evaluator::note_changes(std::string_view operations) {
       watched_.all_changed(evaluation_);
     } else {
       watched_.changed(sharding::changed_key_of(op.key), evaluation_);
+      vector_cache_.note_write(op.key, batch_number_);
     }
   }
 }

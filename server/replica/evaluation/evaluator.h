@@ -14,6 +14,7 @@
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
 #include "server/commands/index/index_updater.h"
+#include "server/commands/index/vector_cache.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/database_change_tracker.h"
@@ -32,10 +33,11 @@ struct EvaluationState {
   FetchedRows fetched;
   std::vector<LongString> chunked;  // The long strings of the command, which enter the log ahead of it.
   std::vector<NewOwner> owners;
-  uint64_t seed = 0;     // Makes every evaluation draw the same random numbers. 0: none was drawn.
-  uint32_t rounds = 0;   // The number of evaluations that have lacked rows.
-  uint64_t now_ms = 0;   // The time of all further evaluations. 0: each has its own time.
-  bool on_loop = false;  // The command must run on the loop, because the background could not evaluate it.
+  uint64_t seed = 0;           // Makes every evaluation draw the same random numbers. 0: none was drawn.
+  uint32_t rounds = 0;         // The number of evaluations that have lacked rows.
+  uint64_t now_ms = 0;         // The time of all further evaluations. 0: each has its own time.
+  uint64_t applied_batch = 0;  // The fetched rows have the writes up to this batch. It counts if `rounds` is not 0.
+  bool on_loop = false;        // The command must run on the loop, because the background could not evaluate it.
   // The meta row key of a hash whose expired fields must be deleted before the command runs.
   std::optional<std::string> overdue;
   MemoryReservation turn;  // The memory that the command has been given for its evaluations.
@@ -90,6 +92,7 @@ class Evaluator final : private ReplicaView {
     range = &bounds;
     audience = setting_.audience;
     steps = setting_.steps;
+    vectors = &vector_cache_;
   }
 
   // `state` comes from the command's earlier evaluations, and is null in the first one. `now_ms` judges expiry.
@@ -133,9 +136,13 @@ class Evaluator final : private ReplicaView {
   uint64_t proposed() { return batch_number_++; }
   // Reports that the tablet has every operation up to `position`. The tablet has some later ones too if take_batch()
   // has removed overwritten rows from the batch.
-  void applied(BatchPosition position) { overlay_.applied(position); }
+  void applied(BatchPosition position) {
+    overlay_.applied(position);
+    if (position.end == SIZE_MAX) applied_batch_ = position.batch;
+  }
 
   using ReplicaView::set_retention;
+  using ReplicaView::vectors;
   void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
@@ -204,9 +211,11 @@ class Evaluator final : private ReplicaView {
   WatchTable watched_;
   std::shared_ptr<const indexing::Catalog> indexes_;
   indexing::IndexUpdater index_updater_{*this};
+  indexing::VectorCache vector_cache_{options_.memory};
   storage::WriteBatch batch_;
   size_t batch_bytes_expected_ = 0;
-  uint64_t batch_number_ = 1;  // The number of the open batch.
+  uint64_t batch_number_ = 1;   // The number of the open batch.
+  uint64_t applied_batch_ = 0;  // The tablet has all of this batch.
   uint64_t version_counter_ = 0;
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;

@@ -37,6 +37,7 @@ QueryVector::QueryVector(const Definition& index, size_t field, std::string_view
         " takes a vector of " + std::to_string(format_.bytes()) + " bytes, not " + std::to_string(blob.size()));
   }
   if (failure.failed()) return;
+  bounds_ = DistanceBounds(format_, blob);
   for (; !blob.empty(); blob.remove_prefix(format_.element_bytes)) {
     const bool single = format_.element_bytes == sizeof(float);
     const double element = single ? get_fixed<float>(blob.data()) : get_fixed<double>(blob.data());

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "server/commands/search/field_values.h"
+#include "server/commands/search/query/vector_codes.h"
 #include "server/commands/search/words.h"
 #include "server/commands/search/work.h"
 
@@ -14,6 +15,7 @@ class QueryVector {
   QueryVector(const Definition& index, size_t field, std::string_view blob, Failure& failure);
 
   size_t field() const { return field_; }
+  const DistanceBounds& bounds() const { return bounds_; }
   // Returns the distance to the nearest of the field's vectors. None: no vector has a finite distance.
   std::optional<double> distance_to(const FieldValues& vectors, Work& work) const;
 
@@ -24,6 +26,7 @@ class QueryVector {
   VectorFormat format_;
   std::vector<double> elements_;
   double norm_ = 0;
+  DistanceBounds bounds_;
 };
 
 }  // namespace cairn::server::search

@@ -44,6 +44,7 @@ class PlanPageMaker final : public SearchPageBuilder {
   }
 
   size_t bytes() const override { return gathering_.bytes(); }
+  double farthest() const override { return gathering_.highest_number(); }
 
   Result<std::string> finish() override {
     if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, failure_};
@@ -63,7 +64,7 @@ class PlanPageMaker final : public SearchPageBuilder {
     Work own;
     const std::optional<double> distance = plan_.nearest->distance_to(judge_.values(plan_.nearest->field()), own);
     work.add_free(own.done);
-    return own.ok() && (!distance || *distance > gathering_.highest_number());
+    return own.ok() && (!distance || *distance > farthest());
   }
 
   bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
@@ -245,6 +246,7 @@ class PlannedQuestion final : public SearchRequest {
   const Definition& index() const override { return index_; }
   const Lookup& lookup() const override { return lookup_; }
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
+  Neighbours neighbours() const override { return {plan_.nearest.get(), plan_.stages[0].to}; }
   bool by_scan() const override { return plan_.by_scan; }
   bool with_scores() const override { return plan_.with_scores; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }

@@ -18,6 +18,14 @@ struct CursorOptions {
   uint64_t idle_ms = kIdleMsMax;
 };
 
+class QueryVector;
+
+// What the KNN of a query asks for.
+struct Neighbours {
+  const QueryVector* vector = nullptr;  // Null: the query has no KNN.
+  size_t count = 0;
+};
+
 // With kRanks a page has only the rank and the key of each hit.
 enum class PageContent : uint8_t { kRows, kRanks };
 
@@ -28,7 +36,8 @@ class SearchPageBuilder {
   // Offers a document whose key the index covers, whether it matches or not. Returns the work that this took, in units
   // of 0.1 us.
   virtual uint64_t offer(Document& document) = 0;
-  virtual size_t bytes() const = 0;  // Estimates the size of the page so far.
+  virtual size_t bytes() const = 0;     // Estimates the size of the page so far.
+  virtual double farthest() const = 0;  // For KNN: no document at a greater distance can enter the reply.
   virtual Result<std::string> finish() = 0;
 };
 
@@ -64,6 +73,7 @@ class SearchRequest {
   virtual const Lookup& lookup() const = 0;
   // Returns the keys that INKEYS names, each once.
   virtual const std::optional<std::vector<std::string>>& keys() const = 0;
+  virtual Neighbours neighbours() const = 0;
   virtual bool by_scan() const = 0;
   virtual bool with_scores() const = 0;
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.

@@ -1,0 +1,77 @@
+#include "server/commands/index/nearest_filter.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/vector_cache.h"
+#include "server/commands/search/query/query_vector.h"
+#include "sharding/range_descriptor.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr size_t kGuessedNeighboursMax = 64;  // One page would not read more.
+}  // namespace
+
+std::optional<NearestFilter> NearestFilter::of(EvalContext& ctx, const search::SearchRequest& question,
+                                               const search::SearchPageBuilder& page, bool may_guess) {
+  const RowView& rows = ctx.rows;
+  const search::QueryVector* vector = question.neighbours().vector;
+  if (vector == nullptr || question.by_scan() || rows.vectors == nullptr || rows.catalog == nullptr)
+    return std::nullopt;
+  const search::Definition* index = rows.catalog->find(question.index().id);
+  PackedVectors* vectors =
+      index == nullptr ? nullptr : rows.vectors->find_or_make(*index, vector->field(), rows.range->first_slot);
+  if (vectors == nullptr) return std::nullopt;
+  return NearestFilter(ctx, question, page, *vectors, may_guess);
+}
+
+NearestFilter::NearestFilter(EvalContext& ctx, const search::SearchRequest& question,
+                             const search::SearchPageBuilder& page, PackedVectors& vectors, bool may_guess)
+    : ctx_(ctx),
+      index_(question.index()),
+      neighbours_(question.neighbours()),
+      page_(page),
+      vectors_(vectors),
+      may_guess_(may_guess && neighbours_.count <= kGuessedNeighboursMax) {}
+
+std::optional<Candidates> NearestFilter::find_candidates(const Wanted& wanted, std::string_view from,
+                                                         std::string_view to) {
+  const bool wants_all = wanted.lookup->kind == search::Lookup::Kind::kAll;
+  const std::string_view listed_to = vectors_.listed_to();
+  if (wants_all && from < listed_to) {
+    const double farthest = std::min(page_.farthest(), guess_);
+    PackedVectors::Scan scan = vectors_.scan(from, std::min(to, listed_to), neighbours_.vector->bounds(), farthest,
+                                             std::exchange(may_guess_, false) ? neighbours_.count : 0);
+    if (scan.farthest < farthest) guess_ = scan.farthest;
+    return std::move(scan.candidates);
+  }
+  std::optional<Candidates> found = indexing::find_candidates(ctx_, wanted, from, to);
+  if (!found) return found;
+  std::erase_if(found->positions, [&](const std::string& position) {
+    const std::string key = name_of_key(row_at(ctx_.keyspace, position));
+    return !index_.covers(key) || key.size() > kIndexedKeyBytesMax;
+  });
+  if (wants_all && from == listed_to) vectors_.list(*found, ctx_.rows.vectors->applied_batch());
+  return found;
+}
+
+bool NearestFilter::rules_out(std::string_view position) const {
+  const double least = vectors_.least_distance(position, neighbours_.vector->bounds());
+  return least == std::numeric_limits<double>::infinity() || least > std::min(page_.farthest(), guess_);
+}
+
+bool NearestFilter::wants(std::string_view position) const {
+  return vectors_.wants(position, ctx_.rows.vectors->applied_batch());
+}
+
+bool NearestFilter::pack(StoredDocument& document) {
+  search::FieldValues values;
+  if (document.belongs_to(index_)) values.read(document, index_.fields[neighbours_.vector->field()]);
+  if (document.state() == StoredDocument::State::kRead && !ctx_.rows.work.exceeded())
+    vectors_.pack(position_of(document.key_prefix()), values.items());
+  return document.state() != StoredDocument::State::kNeedsRows;
+}
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,42 @@
+// Spares one page of a KNN query the documents that are too far away, and packs the vectors of those that it reads.
+#pragma once
+
+#include <limits>
+
+#include "server/commands/index/packed_vectors.h"
+#include "server/commands/index/stored_document.h"
+#include "server/commands/search/query/search_request.h"
+
+namespace cairn::server::indexing {
+
+// A page that reads in the order of positions would meet ever nearer documents, and read them all. So the first page
+// of a range may *guess* from the packed vectors how far its last hit lies. A filter or an expiry can prove the guess
+// wrong, and the page must then be made again without one.
+class NearestFilter {
+ public:
+  // None: the query has no KNN, or this evaluation has no packed vectors. The arguments outlive the filter.
+  static std::optional<NearestFilter> of(EvalContext& ctx, const search::SearchRequest& question,
+                                         const search::SearchPageBuilder& page, bool may_guess);
+
+  // Works as the free function of that name.
+  std::optional<Candidates> find_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
+  bool rules_out(std::string_view position) const;
+  bool wants(std::string_view position) const;  // Whether the document should be given to pack().
+  // False: rows are missing. Requires: wants(), and this evaluation has not written the document.
+  bool pack(StoredDocument& document);
+  bool has_guessed_wrongly() const { return page_.farthest() > guess_; }
+
+ private:
+  NearestFilter(EvalContext& ctx, const search::SearchRequest& question, const search::SearchPageBuilder& page,
+                PackedVectors& vectors, bool may_guess);
+
+  EvalContext& ctx_;
+  const search::Definition& index_;
+  const search::Neighbours neighbours_;
+  const search::SearchPageBuilder& page_;
+  PackedVectors& vectors_;
+  bool may_guess_;
+  double guess_ = std::numeric_limits<double>::infinity();
+};
+
+}  // namespace cairn::server::indexing

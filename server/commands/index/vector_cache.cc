@@ -1,0 +1,61 @@
+#include "server/commands/index/vector_cache.h"
+
+#include <algorithm>
+
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/packed_vectors.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr Duration kUnusedVectorsKept = 600 * kSecond;  // This holds while there is no room for others.
+}  // namespace
+
+struct VectorCache::Field {
+  Field(const search::Definition& of, size_t field, uint32_t first_slot, uint64_t newest, MemoryBudget& budget)
+      : index{.id = of.id, .prefixes = of.prefixes},
+        number(field),
+        vectors(of.fields[field].vector, position_of_slot(first_slot), newest, budget) {}
+
+  search::Definition index;  // It has only the id and the prefixes.
+  size_t number;
+  PackedVectors vectors;
+  Instant unused_since = kNever;  // kNever: a query has used the vectors since the last tick.
+};
+
+VectorCache::VectorCache(MemoryBudget* budget) : budget_(MemoryBudget::or_unlimited(budget)) {}
+
+VectorCache::~VectorCache() = default;
+
+void VectorCache::clear() { fields_.clear(); }
+
+PackedVectors* VectorCache::find_or_make(const search::Definition& index, size_t field, uint32_t first_slot) {
+  for (const auto& known : fields_) {
+    if (known->index.id != index.id || known->number != field) continue;
+    known->unused_since = kNever;
+    return &known->vectors;
+  }
+  if (room_for_packed_vectors(budget_) == 0) return nullptr;
+  return &fields_.emplace_back(std::make_unique<Field>(index, field, first_slot, batches_.newest, budget_))->vectors;
+}
+
+void VectorCache::note_write(std::string_view row_key, uint64_t batch) {
+  const std::string_view key_prefix = sharding::key_prefix_of(row_key);
+  if (fields_.empty() || key_prefix.empty() || sharding::is_index_row(row_key)) return;
+  const std::string key = name_of_key(key_prefix);
+  if (key.size() > kIndexedKeyBytesMax) return;
+  for (const auto& field : fields_) {
+    if (field->index.covers(key)) field->vectors.note_write(position_of(key_prefix), batch);
+  }
+  std::erase_if(fields_, [](const auto& field) { return field->vectors.is_outrun(); });
+}
+
+void VectorCache::trim(Instant now) {
+  if (fields_.empty()) return;
+  if (budget_.left() == 0) return clear();
+  for (const auto& field : fields_) field->unused_since = std::min(field->unused_since, now);
+  if (room_for_packed_vectors(budget_) > 0) return;
+  std::erase_if(fields_, [now](const auto& field) { return now - field->unused_since >= kUnusedVectorsKept; });
+}
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,102 @@
+#include "server/commands/search/query/vector_codes.h"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+
+#include "base/assert.h"
+#include "base/codec.h"
+
+namespace cairn::server::search {
+namespace {
+
+// A direction gets this length. By Cauchy-Schwarz, no partial sum of an inner product then exceeds 31 bits.
+constexpr double kLengthOfCodes = 32'767;
+constexpr size_t kCodesAtOnce = 16;
+constexpr double kExactLengthMin = 1e-100, kExactLengthMax = 1e100;
+// A distance is a sum of at most kDimensionsMax doubles. Its rounding stays far below this share of its terms.
+constexpr double kRoundingOfDistance = 1e-9;
+
+// The compiler turns this loop into the vector instructions of the function that it is inlined into.
+[[gnu::always_inline]] inline int32_t sum_of_products(const int16_t* a, const int16_t* b, size_t groups) {
+  int32_t sum = 0;
+  for (size_t i = 0; i < groups * kCodesAtOnce; ++i) sum += int32_t{a[i]} * b[i];
+  return sum;
+}
+
+int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t groups) {
+  return sum_of_products(a, b, groups);
+}
+
+#if defined(__x86_64__)
+[[gnu::target("avx2")]] int32_t product_with_avx2(const int16_t* a, const int16_t* b, size_t groups) {
+  return sum_of_products(a, b, groups);
+}
+#endif
+
+auto fastest_product() {
+#if defined(__x86_64__)
+  if (__builtin_cpu_supports("avx2")) return &product_with_avx2;
+#endif
+  return &product_on_any_processor;
+}
+
+template <class Element>
+double encode_elements(std::string_view blob, std::span<int16_t> codes) {
+  const size_t count = blob.size() / sizeof(Element);
+  const auto at = [&](size_t i) -> double { return get_fixed<Element>(&blob[i * sizeof(Element)]); };
+  double squares = 0;
+  bool is_zero = true;
+  for (size_t i = 0; i < count; ++i) {
+    squares += at(i) * at(i);
+    is_zero = is_zero && at(i) == 0;
+  }
+  std::ranges::fill(codes, 0);
+  if (is_zero) return 0;
+  const double length = std::sqrt(squares);
+  if (std::isnan(length) || length < kExactLengthMin || length > kExactLengthMax)
+    return std::numeric_limits<double>::quiet_NaN();
+  const double scale = kLengthOfCodes / length;
+  for (size_t i = 0; i < count; ++i) codes[i] = static_cast<int16_t>(at(i) * scale + std::copysign(0.5, at(i)));
+  return length;
+}
+
+}  // namespace
+
+size_t codes_per_vector(const VectorFormat& format) {
+  return (format.dimensions + kCodesAtOnce - 1) / kCodesAtOnce * kCodesAtOnce;
+}
+
+double encode_vector(const VectorFormat& format, std::string_view blob, std::span<int16_t> codes) {
+  CAIRN_ASSERT(blob.size() == format.bytes() && codes.size() == codes_per_vector(format));
+  return format.element_bytes == sizeof(float) ? encode_elements<float>(blob, codes)
+                                               : encode_elements<double>(blob, codes);
+}
+
+// Rounding moves each code by at most a half, and so each of the two directions by at most `moved`.
+DistanceBounds::DistanceBounds(const VectorFormat& format, std::string_view blob)
+    : metric_(format.metric), codes_(codes_per_vector(format)), length_(encode_vector(format, blob, codes_)) {
+  const double moved = std::sqrt(format.dimensions) / 2 / kLengthOfCodes;
+  cosine_error_ = 2 * moved + moved * moved + kRoundingOfDistance;
+}
+
+DistanceBounds::Interval DistanceBounds::between_cosines(double highest, double lowest, double length) const {
+  const double lengths = length_ * length;
+  if (std::isnan(lengths)) return {-std::numeric_limits<double>::infinity(), std::numeric_limits<double>::infinity()};
+  if (metric_ == Metric::kCosine) return {1 - highest, 1 - lowest};
+  if (metric_ == Metric::kInnerProduct)
+    return {1 - lengths * highest - kRoundingOfDistance, 1 - lengths * lowest + kRoundingOfDistance};
+  const double squares = length_ * length_ + length * length, rounding = squares * kRoundingOfDistance;
+  return {squares - 2 * lengths * highest - rounding, squares - 2 * lengths * lowest + rounding};
+}
+
+void DistanceBounds::of(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const {
+  constexpr double kCosineOfProduct = 1 / (kLengthOfCodes * kLengthOfCodes);
+  const auto product = fastest_product();
+  for (size_t i = 0; i < lengths.size(); ++i, codes += codes_.size()) {
+    const double cosine = product(codes_.data(), codes, codes_.size() / kCodesAtOnce) * kCosineOfProduct;
+    bounds[i] = between_cosines(cosine + cosine_error_, cosine - cosine_error_, lengths[i]);
+  }
+}
+
+}  // namespace cairn::server::search
