@@ -87,6 +87,9 @@ class Pod:
                 files = self.release.manifests["ConfigMap", volume["configMap"]["name"]]["data"]
                 project(folder, {name: self.localize(text) for name, text in files.items()})
             else:
+                if volume["secret"].get("optional") and volume["secret"]["secretName"] not in self.release.secrets:
+                    project(folder, {})
+                    continue
                 files = self.release.secrets[volume["secret"]["secretName"]]
                 items = volume["secret"].get("items")
                 project(folder, {item["path"]: files[item["key"]] for item in items} if items else files)
@@ -253,9 +256,12 @@ class Release:
         files = {"tls.crt": "node.crt", "tls.key": "node.key", "ca.crt": "ca.crt"}
         self.secrets[spec["secretName"]] = {key: text_of(certs.file(name)) for key, name in files.items()}
 
-    def run_job(self):
-        job = Pod(self, ("Job", "cairn-setup"), 0).start()
+    def run_job(self, name="cairn-setup", refusal=None):
+        """With `refusal` the Job must fail and say that."""
+        job = Pod(self, ("Job", name), 0).start()
         try:
-            expect(job.process.wait(60) == 0, "the Job: %s" % job.log()[-600:])
+            code = job.process.wait(60)
+            expect(code != 0 and refusal in job.log() if refusal else code == 0, "the Job ends with %d: %s" % (code, job.log()[-600:]))
         finally:
             job.kill()
+            job.remove()

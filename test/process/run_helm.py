@@ -3,7 +3,8 @@
 
 The checks need helm, and that of the API server also kube-apiserver, etcd and kubectl. Each is taken from its variable (HELM,
 KUBE_APISERVER, ETCD, KUBECTL), or else from PATH. The API server runs only with --full. It listens on loopback, and no other
-cluster is asked. CAIRN_REWRITE=1 writes the rendered manifests anew. run_helm_pods.py runs them.
+cluster is asked. CAIRN_REWRITE=1 writes the rendered manifests and the chart's list of keys anew.
+run_helm_pods.py runs the manifests.
 """
 import contextlib
 import json
@@ -16,7 +17,7 @@ import urllib.request
 import yaml
 
 from cluster import BINARY, ROOT, Runner, Skipped, expect, free_base, wait_for
-from pods import NAMESPACE, RENDERED, Release, kept_manifests, manifests_of
+from pods import NAMESPACE, RENDERED, Release, kept_manifests, manifests_of, text_of
 from tls import Certs, context_for
 
 CHART = os.path.join(ROOT, "deploy", "helm", "cairn")
@@ -30,12 +31,24 @@ OTHER_VALUES = {
               "tolerations": [{"key": "database", "operator": "Exists"}], "priorityClassName": "system-cluster-critical",
               "podAnnotations": {"example.com/scrape": "true"}, "extraEnv": [{"name": "CAIRN_LOG__LEVEL", "value": "debug"}],
               "tls": {"enabled": True, "secretName": "own", "peer": "accept", "admin": "accept"},
-              "backup": {"stores": ["a=https://s3.example.com/a"], "credentialsSecret": "s3", "schedule": {"every": "off"}}}}
+              "backup": {"stores": ["a=https://s3.example.com/a"], "credentialsSecret": "s3", "schedule": {"every": "off"}}},
+    "placed": {"fullnameOverride": "store", "commonLabels": {"team": "data", "tier": "any"}, "podLabels": {"tier": "database"}, "assignedIds": True,
+               "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
+                   "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}},
+               "serviceAccount": {"create": True, "annotations": {"example.com/role": "store"}}, "sentinel": {"enabled": True},
+               "service": {"type": "LoadBalancer", "publishAdmin": True}, "tls": {"enabled": True}, "users": {"secretName": "users"},
+               "podMonitor": {"enabled": True, "interval": "30s", "labels": {"team": "metrics"}, "tokenSecret": "viewer"}},
+    "own": {"serviceAccount": {"name": "own"}, "podSecurityContext": {"runAsUser": 1_000_680_000, "supplementalGroups": [5]},
+            "affinity": {"podAntiAffinity": {}}, "podMonitor": {"enabled": True}}}
 REFUSED = (("existingSecret=", "existingSecret must name"), ("replicas=0", "replicas"), ("replica=5", "replica"),
            ("tls.secretName=own", "need tls.enabled"), ("tls.peer=off", "peer"), ("config.requirepass=open", "is a secret"),
            ("config.peer.advertise=a:1", "the chart sets peer.advertise"), ("config.cluster.zone=a", "the chart sets cluster.zone"),
            ("backup.stores={a=https://s3.example.com/a}", "needs backup.credentialsSecret"), ("backup.stores={a=/mnt}", "stores"),
-           ("backup.schedule.every=6h", "needs backup.stores"), ("backup.schedule.keepLast=3", "need backup.schedule.every"))
+           ("backup.schedule.every=6h", "needs backup.stores"), ("backup.schedule.keepLast=3", "need backup.schedule.every"),
+           ("config.log.levle=warn", "log.levle is no key"), ("config.logs=1", "logs is no key"), ("fullnameOverride=Store", "fullnameOverride"),
+           ("podLabels.app\\.kubernetes\\.io/name=other", "app.kubernetes.io/name"), ("affinity.nodeAfinity.a=1", "nodeAfinity"),
+           ("serviceAccount.annotations.a=b", "needs serviceAccount.create"), ("podMonitor.tokenSecret=viewer", "need podMonitor.enabled"))
+NOT_OF_KUBERNETES = ("Certificate", "PodMonitor")  # They belong to cert-manager and to the Prometheus Operator.
 
 
 def program(name):
@@ -74,6 +87,39 @@ def version(_):
     expect(named in re.findall(r"[0-9.]+", built), "the chart names the version %s, and the program says %s" % (named, built))
 
 
+def keys(_):
+    listed = subprocess.run([BINARY, "config", "keys"], capture_output=True, text=True, timeout=60, check=True).stdout
+    names, path = "".join(line.split()[0] + "\n" for line in listed.splitlines()), os.path.join(CHART, "config-keys.txt")
+    if os.environ.get("CAIRN_REWRITE"):
+        with open(path, "w") as out:
+            out.write(names)
+    expect(text_of(path) == names, "deploy/helm/cairn/config-keys.txt is not what `cairnd config keys` lists; set CAIRN_REWRITE=1")
+
+
+def values_reach_the_manifests(workspace):
+    def ports(manifests, name):
+        return [port["port"] for port in manifests["Service", name]["spec"]["ports"]]
+    plain, large, placed, own = (manifests_of(render(workspace, name)) for name in ("plain", "large", "placed", "own"))
+    expect([ports(plain, "cairn"), ports(large, "cairn"), ports(placed, "store")] == [[6379, 8379], [6379], [6379, 8379, 26379]], "the published ports")
+    admin = large["Service", "cairn-admin"]["spec"]
+    expect(admin["sessionAffinity"] == "ClientIP" and "type" not in admin, "the admin Service: %s" % admin)
+    expect("cairn-0.cairn-nodes" in str(large["Job", "cairn-setup"]), "the Job does not ask a LoadBalancer without the admin port")
+    expect(all(name.startswith("store") and "team" in found["metadata"]["labels"] for (_, name), found in placed.items()), "the names and labels")
+    pod = placed["StatefulSet", "store"]["spec"]["template"]
+    expect(pod["metadata"]["labels"]["tier"] == "database" and pod["spec"]["serviceAccountName"] == "store", "the labels and the account of a pod")
+    expect(set(pod["spec"]["affinity"]) == {"nodeAffinity", "podAntiAffinity"} and not re.search("runAsUser|runAsGroup|fsGroup'", str(placed)), "affinity and ids")
+    monitor = placed["PodMonitor", "store"]
+    endpoint, = monitor["spec"]["podMetricsEndpoints"]
+    expect((monitor["metadata"]["labels"]["team"], endpoint["scheme"], endpoint["authorization"]["credentials"]["name"]) == ("metrics", "https", "viewer"),
+           "the PodMonitor: %s" % monitor)
+    pod = own["StatefulSet", "cairn"]["spec"]["template"]["spec"]
+    expect((pod["securityContext"]["runAsUser"], pod["securityContext"]["fsGroup"], pod["affinity"]) == (1_000_680_000, 637, {"podAntiAffinity": {}}),
+           "own ids and affinity: %s" % pod)
+    # An upgrade with --reuse-values has none of the values that its release did not know.
+    newer = "fullnameOverride commonLabels podLabels affinity serviceAccount assignedIds podSecurityContext podMonitor sentinel service.publishAdmin"
+    expect(manifests_of(render(workspace, "plain", "--set", ",".join(name + "=null" for name in newer.split()))) == plain, "the chart without its newer values")
+
+
 def lint(workspace):
     for name in (*KEPT, *OTHER_VALUES):
         run(workspace, "helm", "lint", "--strict", CHART, "--values", values_file(workspace, name))
@@ -91,7 +137,8 @@ def kept_manifests_are_current(workspace):
     # More replicas change nothing else. So no pod restarts for them, and run_helm_pods.py may start five pods from the kept file.
     five = kept_manifests("plain")
     five["StatefulSet", "cairn"]["spec"]["replicas"] = 5
-    expect(manifests_of(render(workspace, "plain", "--set", "replicas=5")) == five, "five replicas change more than the number")
+    check = ("Job", "cairn-check")
+    expect({**manifests_of(render(workspace, "plain", "--set", "replicas=5")), check: five[check]} == five, "five replicas change more than the number")
     changed = manifests_of(render(workspace, "plain", "--set", "config.log.level=warn"))
     expect(changed["StatefulSet", "cairn"]["spec"]["template"] != five["StatefulSet", "cairn"]["spec"]["template"], "a new key restarts the pods")
 
@@ -173,9 +220,12 @@ def judged_by_api_server(workspace):
     with api_server(workspace):
         labels = {"pod-security.kubernetes.io/" + mode: "restricted" for mode in ("enforce", "warn")}
         create([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": labels}},
-                {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}])
+                *({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}} for name in ("default", "own"))])
         for manifests in rendered:
-            known = [manifest for (kind, _), manifest in manifests.items() if kind != "Certificate"]  # It belongs to cert-manager.
+            known = [manifest for (kind, _), manifest in manifests.items() if kind not in NOT_OF_KUBERNETES]
+            if accounts := [manifest for manifest in known if manifest["kind"] == "ServiceAccount"]:
+                create(accounts)  # A pod is refused without its account.
+                known = [manifest for manifest in known if manifest not in accounts]
             create(known + [pod_of(manifest) for manifest in known if "template" in manifest.get("spec", {})], "--dry-run=server")
         # The server does refuse what it should.
         pod = pod_of(rendered[0]["StatefulSet", "cairn"])
@@ -186,14 +236,25 @@ def judged_by_api_server(workspace):
         notes = run(workspace, "helm", "install", *release, values_file(workspace, "plain"))
         expect("cairn.db.svc.cluster.local:6379" in notes and "data-cairn-2" in notes, "the notes: %s" % notes)
         run(workspace, "helm", "upgrade", *release, values_file(workspace, "large"), "--set", "storage.size=10Gi,storage.className=")
+        lowered = run(workspace, "helm", "upgrade", *release, values_file(workspace, "plain"), "--dry-run=server", "--output=json")
+        check, = (yaml.safe_load(hook["manifest"]) for hook in json.loads(lowered)["hooks"])
+        expect({"name": "RUNNING", "value": "7"} in check["spec"]["template"]["spec"]["containers"][0]["env"], "the check knows the present replicas")
         run(workspace, "helm", "upgrade", *release, values_file(workspace, "single"))
+        # These are the manual's steps for larger volumes, but for the claims, which only a controller would make.
+        larger = ("helm", "upgrade", *release, values_file(workspace, "single"), "--set", "storage.size=20Gi")
+        run(workspace, *larger, refusal="Forbidden")
+        statefulset = ("statefulset", "cairn", "--namespace", NAMESPACE)
+        run(workspace, "kubectl", "delete", *statefulset, "--cascade=orphan", "--wait=false")
+        run(workspace, "kubectl", "patch", *statefulset, "--type=merge", "--patch", '{"metadata": {"finalizers": null}}')  # as the garbage collector does
+        run(workspace, *larger)
+        expect("storage: 20Gi" in run(workspace, "kubectl", "get", *statefulset, "--output=yaml"), "a new claim gets the new size")
         run(workspace, "helm", "uninstall", "cairn", "--namespace", NAMESPACE)
 
 
 def main():
     runner = Runner(__doc__)
     long = [one_pod_grows_to_three, tls_for_running_pods, judged_by_api_server]
-    for check in [version, lint, kept_manifests_are_current] + (long if runner.arguments.full else []):
+    for check in [version, keys, lint, values_reach_the_manifests, kept_manifests_are_current] + (long if runner.arguments.full else []):
         runner.check("helm_" + check.__name__, check)
     runner.finish()
 

@@ -109,6 +109,12 @@ def expect_one_cluster(release):
     return ids.pop()
 
 
+def need_namespace():
+    need_root("a mount namespace")
+    if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
+        raise Skipped("it needs a mount namespace")
+
+
 def wait_for_line(pod, text, since=0):
     wait_for(lambda: text in pod.log()[since:], "%s logs '%s'" % (pod.name, text), 30)
 
@@ -269,6 +275,29 @@ def shrink(workspace):
         expect_one_cluster(release)
 
 
+def check_before_upgrade(workspace):
+    """The kept manifests have three replicas, so their Job judges a way down from four pods."""
+    need_namespace()
+    with Release(workspace, kept_manifests("plain"), replicas=4, real_names=True) as release:
+        config, running = release.manifests["Job", "cairn-check"]["spec"]["template"]["spec"]["containers"][0]["env"]
+        release.run_job("cairn-check")  # before the install
+        right = config["value"]
+        config["value"] += "\nlog.level: lound"
+        release.run_job("cairn-check", "log.level")
+        config["value"], running["value"] = right, "4"
+        release.run_job("cairn-check", "no node tells")
+        running["value"] = "0"
+        release.start()
+        release.run_job("cairn-check", "cairn-3 is a member")
+        first, last = release.pods[0], release.pods[-1]
+        first.execute("node", "decommission", str(last.admin("/v1/cluster")["node"]), "--yes")
+        wait_for(lambda: all(len(pod.admin("/v1/nodes")) == 3 for pod in release.pods[:3]), "all nodes know of the removal")
+        release.run_job("cairn-check")
+        for pod in release.pods:
+            pod.kill()
+        release.run_job("cairn-check", "no node tells")
+
+
 def hung_loop(workspace):
     """ptrace holds the main thread, which runs the range loop, while the other threads go on."""
     seize, interrupt, detach = 0x4206, 0x4207, 17
@@ -324,6 +353,27 @@ def tls_users_and_backups(workspace):
         expect("6h" in status and "30d" in status, "the schedule: %s" % status)
 
 
+def restore_after_disaster(workspace):
+    """These are the steps of the manual: all volumes are lost, and a new release has a store of its own beside the old one."""
+    with secure_release(workspace) as (release, certs, bucket):
+        first, context = release.pods[0], context_for(certs.ca)
+        release.start()
+        with connect(release, first, context) as client:
+            expect(client("SET", "app:a", "kept") == client("ACL", "SETUSER", "later", "on", ">password-of-later", "+get", "~*") == b"OK", "the writes")
+        first.execute("backup", "create")
+        for pod in release.pods:
+            pod.kill()
+            pod.lose_volume()
+        release.replacements["main=%s/cairn" % bucket.url] = 'new=%s/second","main=%s/cairn' % (bucket.url, bucket.url)
+        credentials = release.secrets["cairn-s3"]
+        credentials["credentials"] += credentials["credentials"].replace("[main]", "[new]")
+        release.start()
+        first.execute("backup", "restore", "latest", "--store", "main", "--users")
+        release.run_job()
+        with connect(release, release.pods[1], context, ("later", "password-of-later")) as client:
+            expect(client("GET", "app:a") == b"kept", "the restored key")
+
+
 def renewed_certificate(workspace):
     """Nodes look at their files every ten seconds."""
     with secure_release(workspace) as (release, certs, _):
@@ -343,15 +393,14 @@ def renewed_certificate(workspace):
 
 def dns_names(workspace):
     """The pods keep their names, do not resolve before their first start, and get a new address at each start."""
-    need_root("a mount namespace")
-    if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
-        raise Skipped("it needs a mount namespace")
+    need_namespace()
     with secure_release(workspace, real_names=True) as (release, certs, _):
         for pod in release.pods:
             wait_for_line(pod.start(), "clients on")
         for pod in release.pods:
             pod.wait_ready()
         release.run_job()
+        release.run_job("cairn-check")
         with writes(release, context_for(certs.ca)):
             release.roll(emptied=release.pods[1])
         # The status would warn of a certificate that lacks an advertised name.
@@ -363,8 +412,8 @@ def dns_names(workspace):
 
 def main():
     short = [any_order, lost_first_volume, update_under_writes, restart_together, stays_ready_without_one_leader,
-             not_ready_while_stopping, tls_users_and_backups]
-    long = [readiness_waits_for_copies, dns_names, renewed_certificate, shrink, hung_loop]
+             not_ready_while_stopping, check_before_upgrade, tls_users_and_backups]
+    long = [readiness_waits_for_copies, dns_names, renewed_certificate, shrink, hung_loop, restore_after_disaster]
     for check in short + (long if RUNNER.arguments.full else []):
         RUNNER.check("helm_" + check.__name__, check)
     RUNNER.finish()

@@ -1,7 +1,11 @@
 # docs/operating/kubernetes.md explains these values.
 
-# The number of nodes. Before you lower it, decommission the nodes with the highest numbers.
+# The number of nodes. Before you lower it, decommission the nodes with the highest numbers; the upgrade fails otherwise.
 replicas: 3
+
+# The name of the StatefulSet and of the clients' Service. Never change it later: the claims and addresses go by it.
+fullnameOverride: ""
+commonLabels: {}  # For all objects and pods.
 
 image:
   repository: cairn  # Build it from deploy/Dockerfile, and push it to a registry of yours.
@@ -17,7 +21,7 @@ config: {}
 # Further variables of the nodes, as in a container's `env`.
 extraEnv: []
 
-# The volume of each node. Kubernetes does not let an upgrade change these values.
+# The volume of each node. A plain upgrade cannot change these values; the manual has the steps for a larger size.
 storage:
   size: 10Gi
   className: ""  # The default is the cluster's default class.
@@ -33,6 +37,7 @@ resources:
 service:
   type: ClusterIP
   annotations: {}
+  publishAdmin: false  # true: a LoadBalancer also has the admin API, on port 8379.
 clusterDomain: cluster.local
 # Further names by which clients and people reach the Service. They go into admin.hosts and into the Certificate.
 extraHosts: []
@@ -66,6 +71,30 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
+# As in a pod. A podAntiAffinity here takes the place of the one that onePodPerHost chooses.
+affinity: {}
+
+# The nodes never call Kubernetes, so no token is mounted.
+serviceAccount:
+  create: false
+  name: ""  # The default is the name of the StatefulSet with `create`, and else the namespace's default account.
+  annotations: {}
+
+# true: the pods name no user or group, because the cluster assigns them, as OpenShift does.
+assignedIds: false
+# Further fields of the pods' securityContext, or other values for those of the chart.
+podSecurityContext: {}
+
+# A PodMonitor, by which the Prometheus Operator scrapes every node.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}       # Those that your Prometheus selects its PodMonitors by.
+  tokenSecret: ""  # A Secret whose key token may read metrics. The default is existingSecret, whose token is an admin's.
+
+sentinel:
+  enabled: false  # true: every pod has a Sentinel port, 26379.
 
 # A pod that is deleted serves for so long before it gets SIGTERM, while the Service stops sending new connections to it.
 shutdownDelaySeconds: 5

@@ -34,7 +34,7 @@ data:
   cairn.yaml: |
     data_dir: /data/node
     admin.listen: 0.0.0.0:8379
-    admin.hosts: ["cairn","cairn.db","cairn.db.svc","cairn.db.svc.cluster.local"]
+    admin.hosts: ["cairn","cairn.db","cairn.db.svc","cairn.db.svc.cluster.local","cairn-admin","cairn-admin.db","cairn-admin.db.svc","cairn-admin.db.svc.cluster.local"]
     peer.listen: 0.0.0.0:7379
     client.cluster_listen: 0.0.0.0:9379
     client.listen: 0.0.0.0:6379
@@ -61,6 +61,27 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: client, port: 6379, targetPort: client}
+    - {name: admin, port: 8379, targetPort: admin}
+---
+# Source: cairn/templates/services.yaml
+# The admin API and the console. Many answers are about the node that is asked, so a client stays with one pod.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cairn-admin
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  sessionAffinity: ClientIP
+  selector:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/component: node
+  ports:
     - {name: admin, port: 8379, targetPort: admin}
 ---
 # Source: cairn/templates/services.yaml
@@ -119,16 +140,16 @@ spec:
         app.kubernetes.io/instance: "cairn"
         app.kubernetes.io/component: node
       annotations:
-        checksum/config: "44369b114ec81d6d58627154f922aacd860f21f54e50b45ee64adcdf3512e4d9"
+        checksum/config: "2d32812cd9fcc4cfb820b0a1f69ce6af3c82f67c47ceb4699a23bab0f94ae5ad"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 637
-        runAsGroup: 637
         fsGroup: 637
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 637
+        runAsNonRoot: true
+        runAsUser: 637
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -234,3 +255,91 @@ spec:
         resources:
           requests:
             storage: "10Gi"
+---
+# Source: cairn/templates/check-job.yaml
+# This Job runs before anything changes. It stops a configuration that the image refuses, and the loss of a member's pod.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: cairn-check
+  namespace: "db"
+  labels:
+    app.kubernetes.io/name: cairn
+    app.kubernetes.io/instance: "cairn"
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 600
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: cairn
+        app.kubernetes.io/instance: "cairn"
+        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/component: check
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 637
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 637
+        runAsNonRoot: true
+        runAsUser: 637
+        seccompProfile:
+          type: RuntimeDefault
+      restartPolicy: Never
+      containers:
+        - name: check
+          image: "cairn:0.1.0"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          command:
+            - sh
+            - -ec
+            - |
+              # The Job has none of the nodes' secrets, so it judges all but those.
+              printf '%s\n' "$CONFIG" | cairnd config show /dev/stdin --insecure=true >/dev/null
+
+              set -- --token-file /run/cairn/auth/token
+              members=$(
+                for address in cairn-0.cairn-nodes.db.svc.cluster.local:8379 cairn-1.cairn-nodes.db.svc.cluster.local:8379 cairn-2.cairn-nodes.db.svc.cluster.local:8379 ; do
+                  timeout 10 cairnd node list --json --address "$address" "$@" 2>/dev/null || true
+                done | grep -oE '"cairn-[0-9]+\.' | tr -d '".' | sort -u
+              )
+              for pod in $members; do
+                if [ "${pod##*-}" -lt 3 ]; then continue; fi
+                echo "replicas is 3, but $pod is a member of the cluster: run 'cairnd node decommission' for it first" >&2
+                exit 1
+              done
+              # A cluster that does not answer may need this upgrade. So only a loss of pods is refused then.
+              if [ -z "$members" ] && { [ "$RUNNING" -gt 3 ] || getent hosts cairn-3.cairn-nodes.db.svc.cluster.local >/dev/null; }; then
+                echo "replicas goes down to 3, and no node tells who the members are: mend the cluster first" >&2
+                exit 1
+              fi
+          env:
+            - name: CONFIG
+              value: "data_dir: /data/node\nadmin.listen: 0.0.0.0:8379\nadmin.hosts: [\"cairn\",\"cairn.db\",\"cairn.db.svc\",\"cairn.db.svc.cluster.local\",\"cairn-admin\",\"cairn-admin.db\",\"cairn-admin.db.svc\",\"cairn-admin.db.svc.cluster.local\"]\npeer.listen: 0.0.0.0:7379\nclient.cluster_listen: 0.0.0.0:9379\nclient.listen: 0.0.0.0:6379\ncluster.ranges: 16"
+            # The number of pods before this change. It is 0 where Helm cannot look, and then the DNS tells.
+            - name: RUNNING
+              value: "0"
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          volumeMounts:
+            - {name: auth, mountPath: /run/cairn/auth, readOnly: true}
+      volumes:
+        - name: auth
+          secret: {secretName: "cairn-auth", optional: true, items: [{key: token, path: token}]}
+

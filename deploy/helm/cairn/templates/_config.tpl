@@ -5,6 +5,9 @@ admin.listen: 0.0.0.0:8379
 admin.hosts: {{ include "cairn.serviceHosts" . }}
 peer.listen: 0.0.0.0:7379
 client.cluster_listen: 0.0.0.0:9379
+{{- if (.Values.sentinel).enabled }}
+client.sentinel_listen: 0.0.0.0:26379
+{{- end }}
 {{- if .Values.tls.enabled }}
 client.listen: "off"
 client.tls_listen: 0.0.0.0:6379
@@ -31,21 +34,23 @@ backup.ca_file: /run/cairn/backup-ca/ca.crt
 {{- range $name, $value := .Values.config }}
   {{- if kindIs "map" $value }}
     {{- range $inner, $innerValue := $value }}
-{{ include "cairn.configLine" (list (printf "%s.%s" $name $inner) $innerValue) }}
+{{ include "cairn.configLine" (list (printf "%s.%s" $name $inner) $innerValue $) }}
     {{- end }}
   {{- else }}
-{{ include "cairn.configLine" (list $name $value) }}
+{{ include "cairn.configLine" (list $name $value $) }}
   {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* One key of the value `config`, given as a list of its name and its value. */}}
+{{/* One key of the value `config`, given as a list of its name, its value and the chart's context. */}}
 {{- define "cairn.configLine" -}}
 {{- $key := first . -}}
 {{- if regexMatch "^(requirepass.*|peer\\.secret.*|admin\\.token)$" $key -}}
   {{- fail (printf "config: %s is a secret, and belongs into the Secret of existingSecret" $key) -}}
 {{- else if regexMatch "^(data_dir|.*[._](listen|advertise)|admin\\.(hosts|tls)|peer\\.tls|tls\\..*|cluster\\.(zone|machine)|backup\\.(stores|.*_file))$" $key -}}
   {{- fail (printf "config: the chart sets %s; see its other values" $key) -}}
+{{- else if not (has $key ((last .).Files.Lines "config-keys.txt")) -}}
+  {{- fail (printf "config: %s is no key of Cairn %s; `cairnd config keys` lists them" $key (last .).Chart.AppVersion) -}}
 {{- end -}}
 {{ $key }}: {{ index . 1 | toJson }}
 {{- end }}

@@ -1,6 +1,8 @@
+{{/* `helm upgrade --reuse-values` lacks the values that are newer than the release. So those are read as (.Values.a).b. */}}
+
 {{/* The name of the StatefulSet and of the clients' Service. Kubernetes makes no pods for a name above 52 characters. */}}
 {{- define "cairn.name" -}}
-{{- ternary .Release.Name (printf "%s-cairn" .Release.Name) (contains "cairn" .Release.Name) | trunc 52 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-cairn" .Release.Name) (contains "cairn" .Release.Name)) | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
 {{/* The DNS name of the clients' Service. */}}
@@ -8,11 +10,24 @@
 {{ include "cairn.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* Every name of the clients' Service, as a JSON list. */}}
+{{/* Every name of the Services for clients and for the admin API, as a JSON list. */}}
 {{- define "cairn.serviceHosts" -}}
-{{- $name := include "cairn.name" . -}}
-{{- $short := printf "%s.%s" $name .Release.Namespace -}}
-{{- concat (list $name $short (printf "%s.svc" $short) (include "cairn.serviceHost" .)) .Values.extraHosts | toJson -}}
+{{- $hosts := list -}}
+{{- range $name := list (include "cairn.name" .) (printf "%s-admin" (include "cairn.name" .)) -}}
+  {{- $short := printf "%s.%s" $name $.Release.Namespace -}}
+  {{- $hosts = concat $hosts (list $name $short (printf "%s.svc" $short) (printf "%s.svc.%s" $short $.Values.clusterDomain)) -}}
+{{- end -}}
+{{- concat $hosts .Values.extraHosts | toJson -}}
+{{- end }}
+
+{{/* It is "true" if the clients' Service has the admin port too, and else empty. */}}
+{{- define "cairn.serviceHasAdmin" -}}
+{{- if or (ne .Values.service.type "LoadBalancer") .Values.service.publishAdmin }}true{{ end -}}
+{{- end }}
+
+{{/* The service account of the pods, or nothing for the default one. */}}
+{{- define "cairn.serviceAccount" -}}
+{{- (.Values.serviceAccount).name | default (ternary "" (include "cairn.name" .) (empty (.Values.serviceAccount).create)) -}}
 {{- end }}
 
 {{/* The domain in which the headless Service gives each pod a name. */}}
@@ -29,27 +44,26 @@ app.kubernetes.io/name: cairn
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
-{{/* The labels that select the nodes, and not the pod of the Job. An upgrade cannot change them. */}}
+{{/* The labels that select the nodes, and not the pods of the Jobs. An upgrade cannot change them. */}}
 {{- define "cairn.nodeLabels" -}}
 app.kubernetes.io/name: cairn
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
-{{/* What the pods of the nodes and of the Job share. It meets the Pod Security Standard "restricted". */}}
+{{/* What the pods of the nodes and of the Jobs share. It meets the Pod Security Standard "restricted". */}}
 {{- define "cairn.podSettings" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 637
-  runAsGroup: 637
-  fsGroup: 637
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if not .Values.assignedIds }}{{ $context = merge $context (dict "runAsUser" 637 "runAsGroup" 637 "fsGroup" 637) }}{{ end }}
+{{- range $field, $value := .Values.podSecurityContext }}{{ $_ := set $context $field $value }}{{ end }}
+securityContext: {{- toYaml $context | nindent 2 }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -64,6 +78,16 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . | quote }}
+{{- end }}
+{{- end }}
+
+{{/* The pod of a Job runs on the hosts on which the nodes may. */}}
+{{- define "cairn.jobSettings" -}}
+{{ include "cairn.podSettings" . }}
+restartPolicy: Never
+{{- with (.Values.affinity).nodeAffinity }}
+affinity:
+  nodeAffinity: {{- toYaml . | nindent 4 }}
 {{- end }}
 {{- end }}
 
@@ -101,5 +125,9 @@ securityContext:
   {{- fail "backup.schedule.beforeFlush needs backup.schedule.every" -}}
 {{- else if and (or $backup.schedule.keepLast $backup.schedule.keepFor) (not $backup.schedule.every) -}}
   {{- fail "backup.schedule.keepLast and keepFor need backup.schedule.every" -}}
+{{- else if and (.Values.serviceAccount).annotations (not (.Values.serviceAccount).create) -}}
+  {{- fail "serviceAccount.annotations needs serviceAccount.create" -}}
+{{- else if and (or (.Values.podMonitor).labels (.Values.podMonitor).tokenSecret) (not (.Values.podMonitor).enabled) -}}
+  {{- fail "podMonitor.labels and podMonitor.tokenSecret need podMonitor.enabled" -}}
 {{- end -}}
 {{- end }}

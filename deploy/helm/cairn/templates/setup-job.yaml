@@ -1,4 +1,7 @@
 {{- $schedule := .Values.backup.schedule -}}
+{{- $firstPod := printf "%s-0.%s" (include "cairn.name" .) (include "cairn.podDomain" .) -}}
+{{- /* A certificate of the user's may lack the name of the admin Service. */ -}}
+{{- $host := include "cairn.serviceHasAdmin" . | empty | ternary $firstPod (include "cairn.serviceHost" .) -}}
 {{- if or .Values.users.secretName $schedule.every -}}
 # Users and schedules are data of the cluster and no configuration of a node, so a Job sets them through the admin API.
 apiVersion: batch/v1
@@ -19,8 +22,10 @@ spec:
         {{- include "cairn.labels" . | nindent 8 }}
         app.kubernetes.io/component: setup
     spec:
-      {{- include "cairn.podSettings" . | nindent 6 }}
-      restartPolicy: Never
+      {{- include "cairn.jobSettings" . | nindent 6 }}
+      {{- with include "cairn.serviceAccount" . }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       containers:
         - name: setup
           {{- include "cairn.containerSettings" . | nindent 10 }}
@@ -28,7 +33,7 @@ spec:
             - sh
             - -ec
             - |
-              set -- --address {{ include "cairn.serviceHost" . }}:8379 --token-file /run/cairn/auth/token
+              set -- --address {{ $host }}:8379 --token-file /run/cairn/auth/token
               {{- if .Values.tls.enabled }} --cacert /run/cairn/tls/ca.crt{{ end }}
               until cairnd probe "$@"; do sleep 1; done
               {{- if .Values.users.secretName }}

@@ -21,7 +21,11 @@ spec:
     matchLabels: {{- include "cairn.nodeLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "cairn.nodeLabels" . | nindent 8 }}
+      labels:
+        {{- include "cairn.nodeLabels" . | nindent 8 }}
+        {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         checksum/config: {{ include "cairn.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
@@ -29,8 +33,15 @@ spec:
         {{- end }}
     spec:
       {{- include "cairn.podSettings" . | nindent 6 }}
+      {{- with include "cairn.serviceAccount" . }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 25 }}
       affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
         podAntiAffinity:
           {{- if .Values.onePodPerHost }}
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -45,6 +56,7 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "cairn.nodeLabels" . | nindent 20 }}
           {{- end }}
+        {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -93,6 +105,9 @@ spec:
             - {name: peer, containerPort: 7379}
             - {name: admin, containerPort: 8379}
             - {name: cluster, containerPort: 9379}
+            {{- if (.Values.sentinel).enabled }}
+            - {name: sentinel, containerPort: 26379}
+            {{- end }}
           # Both probes answer plain HTTP also under TLS. The liveness probe passes while the data loads, so no startup probe is needed.
           readinessProbe:
             httpGet: {path: "/readyz?caught_up", port: admin}
