@@ -18,7 +18,9 @@ async function search(client, on) {
   await ft.alter('huts', {[path('look')]: {type: 'VECTOR', AS: 'look', ALGORITHM: 'HNSW', TYPE: 'FLOAT32', DIM: 2, DISTANCE_METRIC: 'L2'}});
   await ft.aliasAdd('lodging', 'huts');
   for (const [key, hut] of Object.entries(HUTS)) await (isJson ? client.json.set(key, '$', hut) : client.hSet(key, {...hut, look: blob(hut.look)}));
-  const info = await ft.info('lodging');
+  let info = await ft.info('lodging');
+  equal(+(info.numDocs ?? info.num_docs), 3);
+  while (+info.indexing) info = await ft.info('lodging');
   equal([info.indexName ?? info.index_name, +(info.numDocs ?? info.num_docs), +(info.percentIndexed ?? info.percent_indexed)], ['huts', 3, 1]);
   equal(info.attributes.map(field => field.type), ['TEXT', 'NUMERIC', 'VECTOR']);
 
