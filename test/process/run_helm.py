@@ -107,7 +107,8 @@ def values_reach_the_manifests(workspace):
     expect(all(name.startswith("store") and "team" in found["metadata"]["labels"] for (_, name), found in placed.items()), "the names and labels")
     pod = placed["StatefulSet", "store"]["spec"]["template"]
     expect(pod["metadata"]["labels"]["tier"] == "database" and pod["spec"]["serviceAccountName"] == "store", "the labels and the account of a pod")
-    expect(set(pod["spec"]["affinity"]) == {"nodeAffinity", "podAntiAffinity"} and not re.search("runAsUser|runAsGroup|fsGroup'", str(placed)), "affinity and ids")
+    expect(set(pod["spec"]["affinity"]) == {"nodeAffinity", "podAntiAffinity"}, "the affinity")
+    expect(not re.search("runAsUser|runAsGroup|fsGroup'", str(placed)), "fixed ids are left")
     monitor = placed["PodMonitor", "store"]
     endpoint, = monitor["spec"]["podMetricsEndpoints"]
     expect((monitor["metadata"]["labels"]["team"], endpoint["scheme"], endpoint["authorization"]["credentials"]["name"]) == ("metrics", "https", "viewer"),
