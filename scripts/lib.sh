@@ -19,10 +19,10 @@ BUILD_PACKAGES=(
 PACKAGE_PACKAGES=(dpkg-dev file)
 # shellcheck disable=SC2034
 # What scripts/test needs: the test library, the peer of the differential test and its tools, what the process tests look at
-# processes and networks with, and judges of metrics and schemas.
+# processes and networks with, and judges of metrics, schemas and distances.
 TEST_PACKAGES=(
   catch2 git python3 redis-server redis-tools python3-redis strace iproute2 nftables procps util-linux curl jq
-  prometheus python3-jsonschema python3-yaml
+  prometheus python3-jsonschema python3-yaml python3-numpy
 )
 # shellcheck disable=SC2034
 # What scripts/check needs. mypy reads the types of NumPy, which a benchmark imports.
@@ -34,6 +34,7 @@ REST_PACKAGES=(
   clang-19 libclang-rt-19-dev chromium systemd mandoc mmdebstrap librocksdb-dev libleveldb-dev
   libhiredis-dev prometheus-redis-exporter
   php-cli php-redis ruby-redis  # cluster clients that do not name their library
+  php-predis libredis-perl  # Sentinel clients
   python3-celery python3-rq  # job queues that run on Cairn
   python3-botocore  # the judge of signatures for S3
 )

@@ -122,7 +122,7 @@ cairn_process_test(memory_budget 20 REST process)
 cairn_process_test(memory_loads 25 REST process)
 cairn_process_test(libraries 20 REST applications)
 cairn_process_test(package 50 REST package ALONE)
-cairn_process_test(sentinel 20 REST applications)
+cairn_process_test(sentinel 30 REST applications)
 cairn_process_test(snapshot 19 REST process)
 cairn_process_test(socket_threads 50 REST process)
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""redis-py, ioredis, node-redis, BullMQ and Celery list three nodes as their sentinels, and outlive the node that they use.
-That node is killed; with passwords and TLS it is also drained and stopped.
+"""Client libraries list three nodes as their sentinels, and outlive the node that they use. That node is killed; with passwords
+and TLS it is also drained and stopped. `plain` and `secure` list the client ports, and `own_port` the Sentinel ports.
+If REDIS_PY names a Python with a later redis-py, that runs too.
 
 --full kills the node of each library 20 times, and fails if a library pauses for longer than it may. A pause is the time
 between two acknowledged writes, or between two jobs that a worker runs."""
@@ -23,6 +24,9 @@ LIBRARIES = [Library("redis-py", (), "write", [[*PYTHON, "redis-py"]]),
              Library("node-redis", (), "write", node("sentinel_app.js", "node-redis")),
              Library("bullmq", (), "write", node("sentinel_app.js", "bullmq")),
              Library("celery", (), "write result", worker_and_producer(*PYTHON))]
+# These run without passwords and TLS. Predis 1 sends no password to a sentinel.
+PLAIN_LIBRARIES = [*(Library(name, (), "write", [["php", "sentinel_app.php", name]]) for name in ("predis", "predis-quick", "phpredis")),
+                   Library("redis-rb", (), "write", [["ruby", "sentinel_app.rb"]]), Library("perl", (), "write", [["perl", "sentinel_app.pl"]])]
 SETTINGS = {"client.close_if_indeterminate": True, "cluster.ranges": 3, "cluster.sentinel_names": "mymaster"}
 PASSWORD, SENTINEL_PASSWORD = "of-the-data", "of-the-sentinels"
 # These are the rules of docs/using/sentinel.md.
@@ -34,11 +38,11 @@ PATIENCE = 40
 class Clients:
     """The applications of all libraries. `connect` makes a connection of the test to a node."""
 
-    def __init__(self, stack, directory, cluster, port_of, connect, variables):
+    def __init__(self, stack, directory, cluster, port_of, connect, variables, libraries):
         self.cluster, self.port_of, self.connect, self.password = cluster, port_of, connect, variables.get("PASSWORD")
         environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "CLIENT": "sentinel", "TAG": "",
                        "PORTS": ",".join(str(port_of(member)) for member in cluster.nodes), **variables}
-        self.applications = {library.name: Application(library, directory, environment) for library in LIBRARIES}
+        self.applications = {library.name: Application(library, directory, environment) for library in libraries}
         for application in self.applications.values():
             stack.callback(application.stop)
         self.await_progress()
@@ -126,11 +130,33 @@ class Clients:
         expect(not bounded or not slow, "%s paused for more than %g s" % (slow, PAUSE_MAX))
 
 
-def plain(workspace, kills, bounded):
-    cluster = Cluster(workspace.path, 3, SETTINGS).start()
+def outlive_without_tls(workspace, cluster, variables, libraries, kills, bounded):
     with contextlib.ExitStack() as stack:
-        clients = Clients(stack, workspace.path, cluster, lambda member: member.client, lambda member: Client(member.client), {})
+        clients = Clients(stack, workspace.path, cluster, lambda member: member.client, lambda member: Client(member.client), variables, libraries)
         clients.outlive_kills(kills, bounded)
+
+
+def plain(workspace, kills, bounded, libraries=(*LIBRARIES, *PLAIN_LIBRARIES)):
+    outlive_without_tls(workspace, Cluster(workspace.path, 3, SETTINGS).start(), {}, libraries, kills, bounded)
+
+
+def own_port(workspace, kills, bounded):
+    """No master is named in the configuration, so the client ports refuse SENTINEL MASTERS, as Redis Insight needs it."""
+    certs = Certs(workspace.path)
+    cluster = TlsCluster(workspace.path, 3, {**SETTINGS, "tls.dir": certs.dir, "cluster.sentinel_names": "", "client.cluster_listen": "off"})
+    ports = [member.client + 3000 for member in cluster.nodes]
+    for member, port in zip(cluster.nodes, ports):
+        member.write({"client.sentinel_listen": "127.0.0.1:%d" % port})
+    first = cluster.start().nodes[0]
+    with Client(first.client) as client:
+        expect("lists no masters" in client("SENTINEL", "MASTERS") and b"redis_mode:sentinel" not in client("INFO"), "the client port is no sentinel")
+    for client, master in ((Client(ports[0]), first.client), (TlsClient(ports[0], context_for(certs.ca)), first.tls)):
+        with client:
+            # StackExchange.Redis asks these three.
+            expect(b"redis_mode:sentinel" in client("INFO", "server") and client("SENTINEL", "MASTERS")[0][5] == b"%d" % master, "the Sentinel port")
+            wait_for(lambda: sorted(int(other[5]) for other in client("SENTINEL", "SENTINELS", "mymaster")) == ports[1:], "the other Sentinel ports")
+            expect("Sentinel port" in client("GET", "a"), "the Sentinel port has data")
+    outlive_without_tls(workspace, cluster, {"PORTS": ",".join(map(str, ports))}, LIBRARIES + PLAIN_LIBRARIES, kills, bounded)
 
 
 def secure(workspace, kills, bounded):
@@ -148,7 +174,7 @@ def secure(workspace, kills, bounded):
     with contextlib.ExitStack() as stack:
         # redis-py reads all authorities of the machine for every connection, and Celery makes dozens. That would be most of its pause.
         variables = {"CA": certs.ca, "SSL_CERT_FILE": certs.ca, "PASSWORD": PASSWORD, "SENTINEL_PASSWORD": SENTINEL_PASSWORD}
-        clients = Clients(stack, workspace.path, cluster, lambda member: member.tls, connect, variables)
+        clients = Clients(stack, workspace.path, cluster, lambda member: member.tls, connect, variables, LIBRARIES)
         drain(clients)
         clients.outlive_kills(kills, bounded)
 
@@ -169,8 +195,10 @@ def drain(clients):
 def main():
     runner = Runner(__doc__)
     install_modules()
-    for check in (plain, secure):
+    for check in (plain, own_port, secure):
         runner.check("sentinel_" + check.__name__, lambda workspace: check(workspace, runner.rounds(1, 20), runner.arguments.full))
+    runner.check_with("REDIS_PY", "sentinel_later_redis_py", lambda workspace, python: plain(
+        workspace, runner.rounds(1, 20), runner.arguments.full, [LIBRARIES[0]._replace(commands=[[python, *PYTHON[1:], "redis-py"]])]))
     runner.finish()
 
 

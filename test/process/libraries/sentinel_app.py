@@ -15,8 +15,11 @@ FOR_SENTINELS = {"ssl": True, **TLS, "username": "sentinel", "password": os.envi
 
 
 def count():
+    from redis.backoff import NoBackoff
+    from redis.retry import Retry
     from redis.sentinel import Sentinel
-    sentinel = Sentinel([("127.0.0.1", port) for port in PORTS], min_other_sentinels=2, sentinel_kwargs=FOR_SENTINELS)
+    no_retry = {"retry": Retry(NoBackoff(), 0)}  # From release 6 on, redis-py would try a dead sentinel again for seconds.
+    sentinel = Sentinel([("127.0.0.1", port) for port in PORTS], min_other_sentinels=2, sentinel_kwargs={**FOR_SENTINELS, **no_retry})
     options = {"password": PASSWORD, "ssl": bool(TLS), **TLS}
     master, replica = sentinel.master_for(NAME, client_name="redis-py", **options), sentinel.slave_for(NAME, **options)
     values = [0]
