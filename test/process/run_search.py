@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Secondary indexes from outside: local, global and asynchronous ones, on one cluster of four nodes.
 
   sqlite        Random queries and aggregations get SQLite's answers, while documents and ranges change. With --full: 50,000.
@@ -10,13 +10,14 @@
   no_majority, churn, backfill
   unique        50 clients race for 10 values while leaders die; swaps, takeovers, duplicates; the order of a pipeline.
   documents     The same for filtered and altered indexes of hashes and of JSON, with KNN, across splits and a failover.
-  json, vectors, long_texts, alter, aliases, cursors
+  nearest       KNN finds the hits of NumPy, under writes, a split, a merge and a failover.
+  json, vectors, long_texts, alter, failed_alter, options, counts, aliases, cursors
   misspelt      Every option of every FT command, misspelt, is refused by name.
   refusals      What Cairn cannot do, and the limits.
-  libraries     redis-py, node-redis and Redis OM for Node work unchanged.
+  libraries     redis-py, node-redis, Redis OM for Node and LangChain's vector store work unchanged, also at their second start.
 
 SEARCH_SEED is the first seed of `sqlite`. Debian's redis-py speaks only RESP2: if REDIS_PY names a Python with redis-py 5 or
-later, that runs too, with RESP2 and RESP3."""
+later, that runs too, with RESP2 and RESP3. REDISVL names a Python with RedisVL. Debian's Python runs this script, for its NumPy."""
 import os
 import re
 import subprocess
@@ -25,6 +26,7 @@ import search_answers
 import search_changes
 import search_documents
 import search_faults
+import search_nearest
 import search_unique
 import search_writes
 from cluster import Runner, expect
@@ -111,12 +113,18 @@ def newer_redis_py(shared, python):
     run_programs([[python, os.path.join(CLIENTS, "redis_py_search.py"), port, resp] for resp in "23"], os.environ)
 
 
+def redisvl(shared, python):
+    port = str(shared.cluster.ports()[1])
+    run_programs([[python, os.path.join(CLIENTS, "redisvl_search.py"), port, start] for start in "12"], os.environ)
+
+
 def libraries(shared):
     port = str(shared.cluster.ports()[1])
     python, node = os.path.join(CLIENTS, "redis_py_search.py"), os.path.join(CLIENTS, "node_search.js")
     commands = [["/usr/bin/python3", python, port, "2"], *(["node", os.path.join(CLIENTS, "node_om.js"), port, on] for on in ("HASH", "JSON"))]
     commands += [["node", os.path.join(CLIENTS, "node_search_documents.js"), package, port] for package in ("redis4", "redis5", "redis")]
     commands += [["node", node, mode, port, resp] for mode, resp in (("plain", "2"), ("plain", "3"), ("cluster", "3"))]
+    commands += [["node", os.path.join(CLIENTS, "node_langchain.js"), port, start] for start in "12"]
     run_programs(commands, dict(os.environ, CAIRN_NODE_MODULES=node_modules()))
 
 
@@ -148,8 +156,12 @@ def main():
         "documents": lambda s: search_documents.random_queries(s, 30 if full else 2, int(os.environ.get("SEARCH_SEED", 1))),
         "json": search_documents.json_rules,
         "vectors": search_documents.vectors,
+        "nearest": lambda s: search_nearest.beside_numpy(s, *((30_000, 10) if full else (2000, 2))),
         "long_texts": search_documents.long_texts,
         "alter": search_changes.alter,
+        "failed_alter": search_changes.failed_alter,
+        "options": search_changes.told_options,
+        "counts": search_changes.counts,
         "aliases": search_changes.aliases,
         "cursors": search_changes.cursors,
         "misspelt": search_changes.misspelt,
@@ -158,6 +170,7 @@ def main():
     for name, check in checks.items():
         runner.check("search_" + name, lambda workspace: shared.run(workspace, check))
     runner.check_with("REDIS_PY", "search_libraries_newer", lambda workspace, python: shared.run(workspace, lambda s: newer_redis_py(s, python)))
+    runner.check_with("REDISVL", "search_libraries_redisvl", lambda workspace, python: shared.run(workspace, lambda s: redisvl(s, python)))
     runner.check("search_databases", search_writes.databases)
     runner.finish()
 

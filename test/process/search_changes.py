@@ -1,4 +1,5 @@
-"""Checks of run_search.py: FT.ALTER, aliases, cursors, and misspelt options."""
+"""Checks of run_search.py: FT.ALTER, FT.INFO, aliases, cursors, and misspelt options."""
+import random
 import re
 import shlex
 
@@ -150,3 +151,89 @@ def cursors(shared):
     equal(set(client.pipeline([["FT.CURSOR", "DEL", "i", cursor] for cursor in opened])), {"OK"}, "FT.CURSOR DEL")
     refused(client, "^Cursor does not exist", "FT.CURSOR", "DEL", "i", opened[0])
     equal(open_cursors(), 0, "open cursors")
+
+
+def told_options(shared):
+    """FT.INFO gives back every option. The last lines make sure that none of SPELT_RIGHTLY is left out here."""
+    keyspace = shared.keyspace(ranges=1)
+    client = keyspace.connect()
+    vector = "TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE"
+    told = ("FT.CREATE all ON HASH PREFIX 2 b a FILTER @t STOPWORDS 2 Zu ab SCORE 0.5 LANGUAGE german NOOFFSETS NOHL NOFIELDS NOFREQS MAXTEXTFIELDS "
+            "SCOPE GLOBAL ASYNC SCHEMA w AS words TEXT WEIGHT 2.5 NOSTEM WITHSUFFIXTRIE SORTABLE UNF plain TEXT g GEO NOINDEX "
+            "t TAG SEPARATOR ; CASESENSITIVE INDEXEMPTY INDEXMISSING WITHSUFFIXTRIE f VECTOR FLAT 10 %s INITIAL_CAP 9 BLOCK_SIZE 8" % vector,
+            "FT.ALTER all SCHEMA ADD h VECTOR HNSW 14 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP M 4 EF_CONSTRUCTION 9 EF_RUNTIME 7 EPSILON 0.1",
+            "FT.CREATE few ON JSON SCOPE GLOBAL SCHEMA $.n NUMERIC UNIQUE $.v VECTOR HNSW 6 " + vector, "FT.CREATE none STOPWORDS 0 SCOPE LOCAL SCHEMA t TAG")
+    for command in told:
+        client.must(*command.split())
+
+    def shown(index):
+        info = keyspace.connect().info(index)
+        return ([" ".join(map(str, field[1::2][:3] + field[6:])) for field in info["attributes"]], info["index_definition"], info["index_options"],
+                info.get("stopwords_list"), info["scope"])
+    equal(shown("all"), (["w words TEXT WEIGHT 2.5 SORTABLE UNF NOSTEM WITHSUFFIXTRIE", "plain plain TEXT WEIGHT 1", "g g GEO NOINDEX",
+                          "t t TAG SEPARATOR ; CASESENSITIVE WITHSUFFIXTRIE INDEXEMPTY INDEXMISSING",
+                          "f f VECTOR algorithm FLAT data_type FLOAT32 dim 2 distance_metric COSINE initial_cap 9 block_size 8",
+                          "h h VECTOR algorithm HNSW data_type FLOAT64 dim 3 distance_metric IP M 4 ef_construction 9 ef_runtime 7 epsilon 0.1"],
+                         ["key_type", "HASH", "prefixes", ["b", "a"], "filter", "@t", "default_language", "german", "default_score", "0.5"],
+                         ["NOFREQS", "NOFIELDS", "NOOFFSETS", "NOHL", "MAXTEXTFIELDS"], ["Zu", "ab"], "GLOBAL ASYNC"), "all options")
+    equal(shown("few"), (["$.n $.n NUMERIC UNIQUE",
+                          "$.v $.v VECTOR algorithm HNSW data_type FLOAT32 dim 2 distance_metric COSINE M 16 ef_construction 200 ef_runtime 10"],
+                         ["key_type", "JSON", "prefixes", [""], "default_score", "1"], [], None, "GLOBAL"), "the defaults")
+    equal(shown("none")[3:], ([], "LOCAL"), "no stop words")
+    last = keyspace.connect(proto=3).info("all")["attributes"][-1]
+    equal((last["M"], float(last["epsilon"]), last["flags"]), (4, 0.1, []), "a field in RESP3")
+    known = {word for line in SPELT_RIGHTLY.splitlines() if line.startswith("FT.CREATE") for word in line.split() if word.isupper()}
+    equal(known - set(" ".join(told).split()), set(), "options without a test")
+
+
+def counts(shared):
+    """num_docs has every acknowledged write, whether the index is built or not."""
+    keyspace, chance, written = shared.keyspace(ranges=2), random.Random(1), 0
+
+    def write_and_count(when):
+        nonlocal written
+        keyspace.load({"c:%d" % i: {"n": i, "note": "x" * 100} for i in range(written, written + 300)})
+        written += 300
+        info = keyspace.connect().info("i")
+        equal((info["num_docs"], info["hash_indexing_failures"]), (written, 1), "the documents and failures " + when)
+    keyspace.load({"c:bad": {"n": "none"}, "c:hidden": {"n": -1}, "other": {"n": 1}})
+    client = keyspace.connect()
+    created = client.pipeline([["FT.CREATE", "i", "PREFIX", 1, "c:", "FILTER", "@__key != 'c:hidden'", "SCHEMA", "n", "NUMERIC"], ["FT.INFO", "i"]])
+    equal(named(created[1])["Index Errors"][5], "c:bad", "the key of a failure right behind FT.CREATE")
+    write_and_count("after FT.CREATE")
+    altered = client.pipeline([["FT.ALTER", "i", "SCHEMA", "ADD", "note", "TEXT"], ["FT.INFO", "i"]])
+    equal(named(altered[1])["num_docs"], written, "the documents right behind FT.ALTER")
+    for kind in ("split", "merge"):
+        keyspace.reshape(chance, kind)
+        write_and_count("after a " + kind)
+    keyspace.settle("i")
+    # So many keys of one transaction are only noted as stale at first.
+    script = "for n = ARGV[1], ARGV[1] + 2999 do redis.call('HSET', 'c:' .. n, 'n', n) end"
+    replies = client.pipeline([["EVAL", script, 0, written], ["FT.INFO", "i"]])
+    written += 3000
+    equal(named(replies[1])["num_docs"], written, "the documents behind a large transaction")
+    client.must("FT.ALTER", "i", "SCHEMA", "ADD", "more", "TAG")
+    for node in shared.cluster.nodes:
+        node.kill()
+    shared.cluster.start()
+    write_and_count("after a restart")
+
+
+def failed_alter(shared):
+    keyspace = shared.keyspace()
+    client = keyspace.connect()
+    keyspace.load({"u:%d" % i: {"mail": "m%d" % i, "n": min(i, 198)} for i in range(200)})
+    for name, schema in (("users", "mail TAG UNIQUE"), ("loose", "mail TAG")):
+        keyspace.create(name, "global", "u:", schema)
+        for _ in range(2):
+            client.must("FT.ALTER", name, "SCHEMA", "ADD", "n", "NUMERIC", "UNIQUE")
+            wait_for(lambda: len(client.info(name)["attributes"]) == 1, "the change is undone")
+            refused(client, "unique index users", "HSET", "u:twin", "mail", "m7")
+            info = keyspace.settle(name)
+            status = info["Index Errors"][7]
+            expect(info["num_docs"] == 200 and all(word in status for word in ("undone", "u:198", "u:199")), "FT.INFO says %s" % status)
+            equal(client.profile(name, "@mail:{m5}")[:2], (["u:5"], "term"), "a query by the earlier field")
+    client.must("HSET", "u:199", "n", 199)
+    client.must("FT.ALTER", "users", "SCHEMA", "ADD", "n", "NUMERIC", "UNIQUE")
+    equal(keyspace.settle("users")["Index Errors"][7], "OK", "the status of a change that holds")
+    refused(client, "unique index users", "HSET", "u:twin", "n", 5)
