@@ -37,7 +37,7 @@ FEATURES = {
     "pipeline-pairs": Section(any_keys.pipeline_pairs, rounds=9, keys=2000),
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
     "json-indexes": Section(indexes.json_indexes, rounds=3, seconds=1, keys=20_000),
-    "vectors": Section(indexes.vectors, rounds=5, keys=10_000),
+    "vectors": Section(indexes.vectors, rounds=5, keys=100_000),
     "users": Section(security.users, rounds=5, seconds=1),
     "tls": Section(security.tls, rounds=3, seconds=3),
     "socket-threads": Section(socket_threads.socket_threads, rounds=5, seconds=1, rate=15_000, before=None),

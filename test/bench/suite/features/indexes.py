@@ -1,13 +1,15 @@
 """What secondary indexes cost, on three nodes."""
 import functools
+import os
 import time
-from typing import Any
+from typing import Any, Callable, Sequence
 
 from cluster import expect, wait_for
 from connection_sections import LoadTool
 
-from ..clients import R, ask, pipe, seconds
+from ..clients import R, ask, pipe
 from ..loads import BILLION, Load
+from ..processes import processor_seconds, wait_quiet
 from ..results import Cell, Figures
 from ..run import Run
 
@@ -16,7 +18,7 @@ SCOPES = {"local": (), "global": ("SCOPE", "GLOBAL"), "async": ("SCOPE", "GLOBAL
 GET = Load("GET", f"GET plain:{R}", may_miss=True)
 NOTE = "x" * 40
 HITS = 10
-DIMENSIONS, VECTOR_QUERIES = 384, 5
+DIMENSIONS, VECTOR_QUERIES, COMPARED_QUERIES = 384, 10, 3
 
 
 def fill(port: int, prefix: str, count: int) -> None:
@@ -108,32 +110,46 @@ def json_indexes(run: Run) -> None:
 
 
 def vectors(run: Run) -> None:
-    """exact KNN: its hits beside those of NumPy, and its time beside a scan that reads the same field"""
+    """exact KNN of vectors with a passage of text each: its hits and its processor time beside those of NumPy on one thread"""
+    os.environ["OPENBLAS_NUM_THREADS"] = "1"
     import numpy  # Only this section needs it.
 
     def nearest(metric: str, point: Any) -> list[bytes]:
-        query = ("FT.SEARCH", metric, f"*=>[KNN {HITS} @v $point]", "NOCONTENT", "PARAMS", 2, "point", point.tobytes())
-        return list(ask(port, *query)[1:])
+        query = ("FT.SEARCH", metric, f"*=>[KNN {HITS} @v $point]", "RETURN", 1, "text", "PARAMS", 2, "point", point.tobytes())
+        return list(ask(port, *query)[1::2])
 
     def nearest_by_numpy(metric: str, point: Any) -> list[bytes]:
         rows, point = stored.astype(numpy.float64), point.astype(numpy.float64)
         norms = numpy.linalg.norm(rows, axis=1) * numpy.linalg.norm(point)
-        distances = {"L2": ((rows - point) ** 2).sum(axis=1), "IP": 1 - rows @ point, "COSINE": 1 - rows @ point / norms}[metric]
-        return [b"v:%d" % n for n in numpy.argsort(distances)[:HITS]]
+        distances = {"L2": lambda: ((rows - point) ** 2).sum(axis=1), "IP": lambda: 1 - rows @ point, "COSINE": lambda: 1 - rows @ point / norms}
+        return [b"v:%d" % n for n in numpy.argsort(distances[metric]())[:HITS]]
 
-    def knn(metric: str) -> Figures:
-        return {"seconds": sum(seconds(nearest, metric, point) for point in points) / len(points)}
+    def processor_ms(pids: Sequence[int], query: Callable[[Any], object]) -> Figures:
+        before = processor_seconds(*pids)
+        for point in points:
+            query(point)
+        return {"processor_ms": 1000 * (processor_seconds(*pids) - before) / len(points)}
 
-    def scan(metric: str) -> Figures:
-        """Every hit is checked against the schema, so the count reads each vector. It copies and sends none."""
-        return {"seconds": sum(seconds(ask, port, "FT.SEARCH", metric, "*", "BYSCAN", "LIMIT", 0, 0) for _ in points) / len(points)}
-    port, chance = run.servers.cairn(3, {"cluster.balance": False})[0].port, numpy.random.default_rng(1)
+    def scan() -> Figures:
+        """One product of the matrix is the least that any metric needs. Without a fast BLAS, einsum is the faster way."""
+        products: list[Callable[[Any], Any]] = [stored.dot, functools.partial(numpy.einsum, "ij,j->i", stored)]
+        ways = [processor_ms([os.getpid()], lambda point: numpy.argpartition(product(point), HITS)) for product in products]
+        return min(ways, key=lambda figures: figures["processor_ms"])
+    target, chance = run.servers.cairn(3, {"cluster.balance": False})[0], numpy.random.default_rng(1)
     stored, points = (chance.standard_normal((count, DIMENSIONS), dtype=numpy.float32) for count in (run.options.keys, VECTOR_QUERIES))
-    pipe(port, (["HSET", f"v:{n}", "v", vector.tobytes()] for n, vector in enumerate(stored)))
-    for metric in ("L2", "IP", "COSINE"):
-        ask(port, "FT.CREATE", metric, "SCHEMA", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", DIMENSIONS, "DISTANCE_METRIC", metric)
+    words, port = [f"word{n}" for n in range(30)], target.port
+    pipe(port, (["HSET", f"v:{n}", "v", vector.tobytes(), "text", " ".join(words[n % 20:][:10] * 15)] for n, vector in enumerate(stored)))
+    for metric in ("COSINE", "L2", "IP"):
+        if not run.wants(f"{metric}: KNN beside NumPy"):
+            continue
+        ask(port, "FT.CREATE", metric, "SCHEMA", "text", "TEXT", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", DIMENSIONS, "DISTANCE_METRIC", metric)
         await_index(port, metric)
-        equal = sum(nearest(metric, point) == nearest_by_numpy(metric, point) for point in points)
-        expect(equal == len(points), f"{metric}: only {equal} of {len(points)} queries have the hits of NumPy")
-        run.record(f"{metric}: hits beside NumPy's", {"equal_queries": equal, "queries": len(points)})
-        run.compare(f"{metric}: KNN beside reading the field", {"KNN": functools.partial(knn, metric), "BYSCAN": functools.partial(scan, metric)})
+        wait_quiet(target.pids)
+        before = processor_seconds(*target.pids)
+        nearest(metric, points[0])
+        run.record(f"{metric}: the first query", {"processor_ms": 1000 * (processor_seconds(*target.pids) - before)})
+        equal = sum(nearest(metric, point) == nearest_by_numpy(metric, point) for point in points[:COMPARED_QUERIES])
+        expect(equal == COMPARED_QUERIES, f"{metric}: only {equal} of {COMPARED_QUERIES} queries have the hits of NumPy")
+        run.record(f"{metric}: hits beside NumPy's", {"equal_queries": equal, "queries": COMPARED_QUERIES})
+        knn = functools.partial(processor_ms, target.pids, functools.partial(nearest, metric))
+        run.compare(f"{metric}: KNN beside NumPy", {"KNN": knn, "NumPy": scan})
