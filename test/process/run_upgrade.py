@@ -2,6 +2,7 @@
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
 CAIRND_RELEASED names a cairnd of a release; `scripts/endure 1 upgrade` builds each and sets it."""
 import os
+import struct
 import threading
 
 from cluster import BINARY, Cluster, Failure, Node, Runner, expect, free_base, wait_for
@@ -10,7 +11,7 @@ from operations import call, get, join, order, wait_whole
 from resp import Error
 from run_failover import check_history
 
-LEVEL = 21
+LEVEL = 22
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
@@ -263,6 +264,36 @@ def indexes(workspace):
     write_and_find("əli", ["old", "alias"], 0)
 
 
+def index_options(workspace):
+    """An index from before level 22 keeps the meaning of its paths. What the released build cannot read waits for that level."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 6}, binary=RELEASED).start()
+    first = cluster.nodes[0]
+    if not 20 <= level_of(first) < 22:
+        return
+    several = "ON JSON PREFIX 1 j SCHEMA $.notes[?(@.tags[*]==1)].id AS id NUMERIC"
+    knn = ["*=>[KNN 2 @v $p]", "NOCONTENT", "PARAMS", 2, "p", struct.pack("f", 6.9)]
+    ask(first, "FT.CREATE", "old", *several.split())
+    ask(first, *"FT.CREATE near PREFIX 1 k SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2".split())
+    ask(first, "JSON.SET", "j", "$", '{"n":2,"notes":[{"id":5,"tags":[1,2]}]}')
+    for i in range(30):
+        ask(first, "HSET", "k%d" % i, "v", struct.pack("f", i), "w", "stone")
+    changes = [["FT.CREATE", "new", *several.split()], ["JSON.NUMPOWBY", "j", "$.n", 2], ["FT.SEARCH", "near", *knn, "WITHSCORES"]]
+    for node in cluster.nodes:
+        expect(node is first or all(isinstance(ask(first, *change), Error) for change in changes), "a feature of level 22 in a mixed cluster")
+        node.terminate()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"])
+        cluster.wait_ready()
+        expect(node is not first or ask(first, *"FT.CREATE mixed SCHEMA w TEXT WEIGHT 2 NOSTEM".split()) == b"OK", "options in a mixed cluster")
+        for door in cluster.nodes:
+            expect(ask(door, "FT.SEARCH", "near", *knn) == [2, b"k7", b"k6"], "KNN at node %d" % door.number)
+            expect(ask(door, "FT.SEARCH", "mixed", "stone", "LIMIT", 0, 0) == [30] and b"num_docs" in ask(door, "FT.INFO", "mixed"), "the mixed index")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    for change in changes:
+        expect(not isinstance(ask(first, *change), Error), change[0] + " at the new level")
+    expect([ask(first, "FT.SEARCH", name, "@id:[5 5]", "NOCONTENT") for name in ("old", "new")] == [[0], [1, b"j"]], "the paths of both indexes")
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -276,6 +307,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_machines", lambda workspace, _: machines(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_index_options", lambda workspace, _: index_options(workspace))
     runner.finish()
 
 
