@@ -123,9 +123,9 @@ class Clients:
             self.restart(nodes[name])
         for name, own in pauses.items():
             print("  %s: %d kills of its node, median pause %.2f s, longest %.2f s" % (name, len(own), statistics.median(own), max(own)), flush=True)
-        queue = self.applications["bullmq"]
-        due = set(queue.sent)
-        wait_for(lambda: queue.read() or due <= queue.ran, "BullMQ runs every job that was acknowledged", PATIENCE)
+        if queue := self.applications.get("bullmq"):
+            due = set(queue.sent)
+            wait_for(lambda: queue.read() or due <= queue.ran, "BullMQ runs every job that was acknowledged", PATIENCE)
         slow = [name for name, own in pauses.items() if max(own) > PAUSE_MAX]
         expect(not bounded or not slow, "%s paused for more than %g s" % (slow, PAUSE_MAX))
 
@@ -156,7 +156,8 @@ def own_port(workspace, kills, bounded):
             expect(b"redis_mode:sentinel" in client("INFO", "server") and client("SENTINEL", "MASTERS")[0][5] == b"%d" % master, "the Sentinel port")
             wait_for(lambda: sorted(int(other[5]) for other in client("SENTINEL", "SENTINELS", "mymaster")) == ports[1:], "the other Sentinel ports")
             expect("Sentinel port" in client("GET", "a"), "the Sentinel port has data")
-    outlive_without_tls(workspace, cluster, {"PORTS": ",".join(map(str, ports))}, LIBRARIES + PLAIN_LIBRARIES, kills, bounded)
+    libraries = [library for library in LIBRARIES + PLAIN_LIBRARIES if library.name != "celery"]  # Celery asks through redis-py.
+    outlive_without_tls(workspace, cluster, {"PORTS": ",".join(map(str, ports))}, libraries, kills, bounded)
 
 
 def secure(workspace, kills, bounded):
