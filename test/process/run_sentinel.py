@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Client libraries list three nodes as their sentinels, and outlive the node that they use. That node is killed; with passwords
-and TLS it is also drained and stopped. `plain` and `secure` list the client ports, and `own_port` the Sentinel ports.
+and TLS it is also drained and stopped. `own_port` lists the Sentinel ports, and the other checks the client ports.
 If REDIS_PY names a Python with a later redis-py, that runs too.
 
 --full kills the node of each library 20 times, and fails if a library pauses for longer than it may. A pause is the time
@@ -136,8 +136,13 @@ def outlive_without_tls(workspace, cluster, variables, libraries, kills, bounded
         clients.outlive_kills(kills, bounded)
 
 
-def plain(workspace, kills, bounded, libraries=(*LIBRARIES, *PLAIN_LIBRARIES)):
+def plain(workspace, kills, bounded, libraries=LIBRARIES):
     outlive_without_tls(workspace, Cluster(workspace.path, 3, SETTINGS).start(), {}, libraries, kills, bounded)
+
+
+def other_languages(workspace, kills, bounded):
+    """These libraries run apart, because Celery's worker falls behind its producer beside so many processes."""
+    plain(workspace, kills, bounded, PLAIN_LIBRARIES)
 
 
 def own_port(workspace, kills, bounded):
@@ -196,7 +201,7 @@ def drain(clients):
 def main():
     runner = Runner(__doc__)
     install_modules()
-    for check in (plain, own_port, secure):
+    for check in (plain, other_languages, own_port, secure):
         runner.check("sentinel_" + check.__name__, lambda workspace: check(workspace, runner.rounds(1, 20), runner.arguments.full))
     runner.check_with("REDIS_PY", "sentinel_later_redis_py", lambda workspace, python: plain(
         workspace, runner.rounds(1, 20), runner.arguments.full, [LIBRARIES[0]._replace(commands=[[python, *PYTHON[1:], "redis-py"]])]))
