@@ -33,7 +33,8 @@ XTRIM K MAXLEN 0 | XNACK K g FAIL IDS 1 1-1 | XREADGROUP GROUP g c STREAMS K > |
 TS.CREATE K | TS.ADD K 1 1 | TS.ALTER K LABELS a b | TS.INCRBY K 1 | TS.DECRBY K 1 | TS.DEL K 0 1 | TS.MADD K 1 1 | TS.CREATERULE K O AGGREGATION avg 10
 TS.DELETERULE K O | BF.ADD K v | BF.MADD K v | BF.INSERT K ITEMS v | BF.RESERVE K 0.1 9
 JSON.SET K $ 1 | JSON.MSET K $ 1 | JSON.MERGE K $ 1 | JSON.DEL K | JSON.FORGET K | JSON.CLEAR K | JSON.TOGGLE K $ | JSON.NUMINCRBY K $ 1
-JSON.NUMMULTBY K $ 1 | JSON.STRAPPEND K $ "v" | JSON.ARRAPPEND K $ 1 | JSON.ARRINSERT K $ 0 1 | JSON.ARRPOP K | JSON.ARRTRIM K $ 0 1"""
+JSON.NUMMULTBY K $ 1 | JSON.NUMPOWBY K $ 1
+JSON.STRAPPEND K $ "v" | JSON.ARRAPPEND K $ 1 | JSON.ARRINSERT K $ 0 1 | JSON.ARRPOP K | JSON.ARRTRIM K $ 0 1"""
 OF_LARGE = "RENAME K O | RENAME STRANGER K | COPY K FREE | RESTORE K 0 DUMP REPLACE | DEL K O | HSET K t new"
 ELSEWHERE = {"flushall", "flushdb", "move", "swapdb", "function"}  # `flush` and `databases` below; functions are no keys
 SOURCES = {":string": ["SET", "v"], ":set": ["SADD", 1, 2], ":zset": ["ZADD", 1, "m"], ":geo": ["GEOADD", 1, 1, "m"], ":list": ["RPUSH", "v"]}
@@ -184,7 +185,7 @@ def flush(shared):
                 client.must(command)
                 crowd.advance(10)
             expect(keyspace.connect().must("FT._LIST") == [], "indexes are left after " + command)
-            expect(client("FT.SEARCH", "local", "*") == "Unknown index name", "a query after " + command)
+            expect("no such index" in client("FT.SEARCH", "local", "*"), "a query after " + command)
             expect(bystander.must("FT._LIST") == (["other"] if command == "FLUSHDB" else []), "the index of another keyspace after " + command)
 
 

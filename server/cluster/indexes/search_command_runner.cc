@@ -52,12 +52,6 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
   return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
 }
 
-// Clients compare these words.
-std::string_view unknown_index_error(std::string_view command) {
-  if (command == "FT.ALIASDEL") return "Alias does not exist";
-  return command.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name";
-}
-
 // Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
 void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
                     ReplyDone done) {
@@ -107,7 +101,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
     });
   }
   if (name == "FT._LIST") return list(call);
-  if (index == nullptr) return refuse(call, unknown_index_error(name));
+  if (index == nullptr) return refuse(call, acl::unknown_index_error(name, named));
   if (name.starts_with("FT.DROP")) return drop(call, *index);
   if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
   if (name == "FT.CURSOR") return use_cursor(call, *index);
@@ -120,10 +114,10 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
 // The reply for a UNIQUE field waits until the ranges check it.
 void SearchCommandRunner::create(const CommandCall& call) {
   const bool is_upgraded = node_.level() >= kDocumentsLevel;
-  const Result<search::Definition> index = search::parse_definition(
+  Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return refuse(call, index.error().message);
-  if (!is_upgraded && index->needs_documents_level()) return refuse(call, kNeedsDocumentsLevel);
+  if (const Result<void> fits = fit_to_level(*index, node_.level()); !fits) return refuse(call, fits.error().message);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
   request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
           delivery(call), index->scope == search::Scope::kGlobal);
@@ -189,12 +183,14 @@ void SearchCommandRunner::list(const CommandCall& call) {
 }
 
 void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
-  const search::IndexFigures known{.building = false,
-                                   .broken = index.failure,
-                                   .aliases = index.aliases,
-                                   .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
-                                   .cursors_of_node = cursors_.size(),
-                                   .cursors_max = SearchCursors::kCursorsMax};
+  const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
+  const search::IndexFigures known{
+      .building = false,
+      .broken = is_undone ? "FT.ALTER is undone, because " + index.failure_of_change : index.failure,
+      .aliases = index.aliases,
+      .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
+      .cursors_of_node = cursors_.size(),
+      .cursors_max = SearchCursors::kCursorsMax};
   if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
   const auto tell = [index, known, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
                                                                                  std::string_view error) {
@@ -214,7 +210,7 @@ void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
     figures.lag_ms = all.lag_ms;
     deliver(search::info_reply(index.definition, figures, proto));
   };
-  ask_index_status(asker_, call, index.definition.id, true, tell);
+  ask_index_status(asker_, call, index.definition, true, tell);
 }
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
@@ -249,6 +245,8 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
                         finds_by_terms(index), call.spec->name == "FT.PROFILE"};
+  if (plan.question->with_scores() && node_.level() < kIndexOptionsLevel)
+    return refuse(call, needs_level("WITHSCORES"));
   if (plan.question->cursor()) {
     if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
     if (node_.level() < kDocumentsLevel) return refuse(call, kNeedsDocumentsLevel);

@@ -34,6 +34,8 @@ inline constexpr uint32_t kDocumentsLevel = 20;
 inline constexpr uint32_t kUndoLevel = 21;
 // Two ranges prepare before they freeze for a merge, and the leader of a sole range runs an EXEC with a SORT.
 inline constexpr uint32_t kPreparedMergesLevel = 22;
-inline constexpr uint32_t kBuildLevel = kPreparedMergesLevel;
+// Indexes keep all options of FT.CREATE, and outlive a failed FT.ALTER. KNN takes WITHSCORES, and JSON.NUMPOWBY runs.
+inline constexpr uint32_t kIndexOptionsLevel = 22;
+inline constexpr uint32_t kBuildLevel = kIndexOptionsLevel;
 
 }  // namespace cairn::server

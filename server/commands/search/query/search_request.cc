@@ -31,7 +31,7 @@ class PlanPageMaker final : public SearchPageBuilder {
       return 1;
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
-    if (!judge_.accepts(document, work)) return 1 + work.done;
+    if (!judge_.accepts(document, work) || is_too_far(work) || !judge_.is_indexed()) return 1 + work.done;
     if (load(document, true, work) && has_distance() && gathering_.admit(row_, document.key(), work)) {
       if (content_ == PageContent::kRanks) {
         gathering_.keep_key(document.key());
@@ -44,6 +44,7 @@ class PlanPageMaker final : public SearchPageBuilder {
   }
 
   size_t bytes() const override { return gathering_.bytes(); }
+  double farthest() const override { return gathering_.highest_number(); }
 
   Result<std::string> finish() override {
     if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, failure_};
@@ -55,6 +56,15 @@ class PlanPageMaker final : public SearchPageBuilder {
     for (const Source& source : plan_.sources)
       if (source.early == early && work.ok()) row_[source.slot] = read(source, document, work);
     return work.ok();
+  }
+
+  // Most candidates of KNN end here, so their other fields are never read.
+  bool is_too_far(Work& work) {
+    if (plan_.nearest == nullptr || !work.ok()) return false;
+    Work own;
+    const std::optional<double> distance = plan_.nearest->distance_to(judge_.values(plan_.nearest->field()), own);
+    work.add_free(own.done);
+    return own.ok() && (!distance || *distance > farthest());
   }
 
   bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
@@ -236,7 +246,9 @@ class PlannedQuestion final : public SearchRequest {
   const Definition& index() const override { return index_; }
   const Lookup& lookup() const override { return lookup_; }
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
+  Neighbours neighbours() const override { return {plan_.nearest.get(), plan_.stages[0].to}; }
   bool by_scan() const override { return plan_.by_scan; }
+  bool with_scores() const override { return plan_.with_scores; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }
   const std::optional<CursorOptions>& cursor() const override { return plan_.cursor; }
   std::string explain() const override {

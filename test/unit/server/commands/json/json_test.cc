@@ -127,6 +127,32 @@ TEST_CASE("numbers and strings of a document come back exactly") {
             .contains("UTF-16"));
 }
 
+TEST_CASE("JSON.NUMPOWBY keeps integers exact") {
+  run_script(R"(
+    JSON.SET d $ {"i":3,"f":1.5,"s":"x","one":-1,"zero":0} -> +OK
+    JSON.NUMPOWBY d .i 40 -> 12157665459056928801
+    JSON.NUMPOWBY d .i 2 -> -ERR numeric overflow
+    JSON.NUMPOWBY d .i 18446744073709551615 -> -ERR numeric overflow
+    JSON.NUMPOWBY d .one 18446744073709551615 -> -1
+    JSON.NUMPOWBY d .one 0.5 -> -ERR result is not a number
+    JSON.NUMPOWBY d .zero -1 -> -ERR result is not a number
+    JSON.NUMPOWBY d $.* 0 -> [1,1.0,null,1,1]
+    JSON.SET d $ 4 -> +OK
+    JSON.NUMPOWBY d . -1 -> 0.25
+    JSON.NUMPOWBY d . 0.5 -> 0.5
+  )");
+}
+
+TEST_CASE("JSON.MERGE changes every match, the inner ones first") {
+  run_script(R"(
+    JSON.SET d $ {"a":{"old":1,"a":{"l":[{"a":7}]}},"b":2} -> +OK
+    JSON.MERGE d $..a {"new":1,"old":null} -> +OK
+    JSON.GET d -> {"a":{"a":{"l":[{"a":{"new":1}}],"new":1},"new":1},"b":2}
+    JSON.MERGE d $..a {"a":5} -> +OK
+    JSON.GET d -> {"a":{"a":5,"new":1},"b":2}
+  )");
+}
+
 TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
   run_script(R"(
     JSON.ARRLEN d -> nil
@@ -153,6 +179,19 @@ TEST_CASE("with a legacy path a JSON command gives one answer or an error") {
     JSON.RESP d .b -> *3 +{ a *2 +[ :7
     JSON.TYPE d .no -> nil
   )");
+}
+
+TEST_CASE("a comparison in a filter holds if it does for any value") {
+  run_script(R"script(
+    JSON.SET d $ {"want":["x","b"],"l":[{"n":1,"t":["a"]},{"n":2,"t":["b","a"]},{"n":3,"t":["b",5]},{"n":4}]} -> +OK
+    JSON.GET d $.l[?(@.t[*]=="a")].n -> [1,2]
+    JSON.GET d $.l[?("a"!=@.t[*])].n -> [3,4]
+    JSON.GET d $.l[?(@..*>3)].n -> [3,4]
+    JSON.GET d $.l[?(@.t[0,1]=~"^a")].n -> [1,2]
+    JSON.GET d $.l[?(@.t[*]==$.want[*])].n -> [2,3]
+    JSON.DEL d $.l[?(@.t[*]!="a")] -> :2
+    JSON.GET d $.l[*].n -> [1,2]
+  )script");
 }
 
 TEST_CASE("filters of paths compare, match and nest") {
