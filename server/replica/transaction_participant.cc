@@ -48,7 +48,10 @@ bool only_reads(const CommandCall& call) {
   return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
 }
 
+// The attempt of a blocked client mostly finds nothing, and its timeout must hold. It waits only when it would take an
+// element (Evaluation::Outcome::kWouldWrite).
 bool wants_to_write(const CommandCall& call) {
+  if (is_attempt(*call.spec)) return false;
   return is_lock_step(call) ? !only_reads(call) : (call.spec->flags & kWrite) != 0;
 }
 

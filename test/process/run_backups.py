@@ -174,6 +174,8 @@ def conflicts_with_the_cluster(workspace):
     new.run("keyspace create beta --ranges 1")
     new.send([("SELECT", new.number("beta")), ("FT.CREATE", "people", "SCHEMA", "name", "TAG")])
     new.run("backup restore --keyspace alpha --as beta", 1, "another index")
+    new.send([("SELECT", new.number("beta")), ("FT.DROPINDEX", "people"), ("FT.CREATE", "people", "SCORE", 0.5, "SCHEMA", "mail", "TAG")])
+    new.run("backup restore --keyspace alpha --as beta")  # SCORE changes no answer, so the index is the same.
     new.run("backup restore --keyspace alpha --as gamma --users")
     with new.asked.client_connection() as client:
         _, live, selected = client.pipeline([("AUTH", "app", "pw"), ("GET", "order:1"), ("SELECT", 1)])

@@ -167,10 +167,13 @@ class Restoration {
     for (const IndexRecord::Index& index : saved_.indexes(saved).record.indexes) {
       const IndexRecord::Index* present = live_.indexes(live).record.find(index.definition.name);
       if (present == nullptr) continue;
-      search::Definition wanted = index.definition;
+      search::Definition wanted = index.definition, there = present->definition;
+      // These options change no answer, and an index from below kIndexOptionsLevel has lost them.
+      wanted.forget_inert_options();
+      there.forget_inert_options();
       wanted.id = present->definition.id;
       wanted.folding = present->definition.folding;
-      if (wanted != present->definition)
+      if (wanted != there)
         return objection("the keyspace {} has another index {}. Drop it", name_of(saved),
                          sharding::quoted(wanted.name));
     }
@@ -451,6 +454,23 @@ class Restoration {
     return objection("{} has failed, because {}", what, found()->failure);
   }
 
+  // The backup may hold an FT.ALTER that was still being built. If that fails, it is undone here too.
+  Result<void> make_index_or_predecessor(KeyspaceId saved, const IndexRecord::Index& index, std::string& remarks) {
+    Result<void> made = make_index(saved, index.definition);
+    if (made || !index.predecessor) return made;
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const auto failed_id = [&]() -> uint32_t {
+      const IndexRecord::Index* present = live_.indexes(id).record.find(index.definition.name);
+      return present != nullptr && !present->failure.empty() ? present->definition.id : 0;
+    };
+    if (failed_id() == 0) return made;
+    CAIRN_TRY_VOID(bring_about(
+        "the drop of the index " + sharding::quoted(index.definition.name), [&] { return failed_id() == 0; },
+        asking({.kind = Request::Kind::kDropIndex, .slot = id.value, .serial = failed_id()})));
+    remarks += "; an unfinished FT.ALTER is undone: " + made.error().message;
+    return make_index(saved, *index.predecessor);
+  }
+
   Result<void> make_alias(KeyspaceId saved, const std::string& alias, const std::string& index) {
     CAIRN_TRY(const KeyspaceId id, live_id(saved));
     const auto is_there = [&] {
@@ -559,7 +579,7 @@ class Restoration {
       names.push_back(name);
       for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
         if (index.failure.empty()) {
-          note(make_index(id, index.definition));
+          note(make_index_or_predecessor(id, index, remarks));
           for (const std::string& alias : index.aliases) note(make_alias(id, alias, index.definition.name));
         } else {
           remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));

@@ -2,7 +2,8 @@
 from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, console, documents, failover, ill_nodes, indexes, job_queues, large_commands,
-                       larger_than_memory, memory, messages, placement, scripts, security, series, sharding, socket_threads, transfer)
+                       larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding, socket_threads,
+                       transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -70,6 +71,8 @@ FEATURES = {
     "bloom": Section(documents.bloom, rounds=5, seconds=0.5, keys=1_000_000),
     "scripts": Section(scripts.scripts, rounds=3),
     "endless-script": Section(scripts.endless_script, rounds=3),
+    "long-scripts": Section(long_scripts.long_scripts, rounds=3),
+    "fresh-merges": Section(long_scripts.fresh_merges, rounds=20),
     "fanout": Section(messages.fanout, rounds=3),
     "kill": Section(failover.kill, rounds=50),
     "pause": Section(failover.pause, rounds=30),

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "test/sim/crossing/deleted_keyspace.h"
+#include "test/sim/crossing/planned_reshapes.h"
 #include "test/sim/crossing/revocation.h"
 #include "test/sim/crossing/rival_clients.h"
 #include "test/sim/crossing/tiny_limit.h"
@@ -28,6 +29,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       ++report.faults[fmt::format("({})", trial.choices().name(kMeanwhile))];
     }
     if (!stage.convergent()) meet_rival_clients(stage);
+    if (choices.is(kProtocol, "raft") && choices.is(kSharding, "hash")) let_the_planner_reshape(stage);
     stage.subject().run_for(200 * kMillisecond);  // leaders delete the rows that commands have left unfinished
     stage.subject().settle();
     stage.subject().audit_rows();

@@ -448,6 +448,9 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
     if (!reader.has_reply() || writer.has_reply() || late_reader.has_reply() ||
         reader.receive().items.at(0).text != "1")
       throw Violation("during a write hold a read waits, or a write does not");
+    reader.send({{"BLPOP", "idle", "0.02"}});
+    cluster.run_for(5 * kPrompt);
+    if (!reader.has_reply() || !reader.receive().nil()) throw Violation("a write hold puts off the timeout of BLPOP");
 
     if (event == kCut) {
       door.run_on_loop([&cuts = door.node()->shard(0).cuts()] {
