@@ -87,7 +87,10 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   // The next leader waits for the copy of the dead one, which may lead again before it has it.
   const bool lacks_copies = failure.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && failure.text.contains("before it was confirmed"));
-  if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies)
+  // The system range keeps no receipts.
+  const auto changes_index = [](const Command& one) { return one.spec().group == "search" && one.writes(); };
+  if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies &&
+      std::ranges::none_of(unit, changes_index))
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(failure)));
   const bool overtaken = failure.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)

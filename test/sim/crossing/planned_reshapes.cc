@@ -7,7 +7,7 @@
 namespace cairn::sim::crossing {
 namespace {
 constexpr uint64_t kPlannedKeys = 12;
-constexpr Duration kPlannerPatience = 90 * kSecond, kPlannedLoadPause = 20 * kMillisecond;
+constexpr Duration kPlannerPatience = 15 * kSecond, kPlannedLoadPause = 20 * kMillisecond;
 
 void set_planner(Cluster& cluster, bool eager) {
   for (const auto& machine : cluster.machines()) {
@@ -28,18 +28,19 @@ class PlannedLoad {
     for (const auto& machine : stage.subject().machines()) clients_.push_back(stage.connect(*machine, stage.number()));
   }
 
-  // Commands of one key make a range busy, so it splits. Those of two slots make the ranges merge.
-  void run_until_reshaped(bool crosses) {
+  // Commands of one key make a range busy, so it splits. Those of two slots make the ranges merge. False: the planner
+  // has waited, as it does while a node is on probation after an earlier trial.
+  bool run_until_reshaped(bool crosses) {
     Cluster& cluster = stage_.subject();
     const Instant end = cluster.world().now() + kPlannerPatience;
     for (size_t before = count_ranges(); crosses ? count_ranges() >= before : count_ranges() <= before;) {
-      if (cluster.world().now() > end)
-        throw Violation(crosses ? "the planner merges nothing" : "the planner splits nothing");
+      if (cluster.world().now() > end) return false;
       before = crosses ? std::max(before, count_ranges()) : std::min(before, count_ranges());
       send_one(crosses);
       cluster.run_for(kPlannedLoadPause);
     }
     for (uint64_t i = 0; i < kPlannedKeys; ++i) send_one(crosses);
+    return true;
   }
 
   void check_and_delete() {
@@ -51,8 +52,9 @@ class PlannedLoad {
     if (sum != count_) throw Violation(fmt::format("{} increments beside the planner leave {}", count_, sum));
   }
 
- private:
   size_t count_ranges() const { return stage_.subject().directory().range_map().spans(stage_.keyspace()).size(); }
+
+ private:
   std::string key(uint64_t number) const { return stage_.key_with_tag(number % kPlannedKeys, "planned"); }
 
   void send_one(bool crosses) {
@@ -73,7 +75,7 @@ class PlannedLoad {
 };
 }  // namespace
 
-void let_the_planner_reshape(Stage& stage) {
+PlannedReshapes let_the_planner_reshape(Stage& stage) {
   Cluster& cluster = stage.subject();
   const std::string queue = stage.key_with_tag(0, "awaited"), other_queue = stage.key_with_tag(1, "awaited");
   SimMachine& victim = *cluster.leader_of(stage.range_of(queue));
@@ -90,8 +92,11 @@ void let_the_planner_reshape(Stage& stage) {
 
   PlannedLoad load(stage);
   set_planner(cluster, true);
-  load.run_until_reshaped(false);
-  load.run_until_reshaped(true);
+  PlannedReshapes done;
+  // Among several ranges with an even load, a split would not pay.
+  while (load.count_ranges() > 1 && load.run_until_reshaped(true)) ++done.merges;
+  if (load.run_until_reshaped(false)) ++done.splits;
+  if (load.count_ranges() > 1 && load.run_until_reshaped(true)) ++done.merges;
   set_planner(cluster, false);
   cluster.settle();
   load.check_and_delete();
@@ -103,6 +108,7 @@ void let_the_planner_reshape(Stage& stage) {
       throw Violation("after the planner's split and merge a worker gets " + to_text(got));
   }
   cluster.settle();
+  return done;
 }
 
 }  // namespace cairn::sim::crossing

@@ -5,8 +5,12 @@
 
 namespace cairn::sim::crossing {
 
+struct PlannedReshapes {
+  uint64_t splits = 0, merges = 0;
+};
+
 // No command gets an error, and clients that wait outlive a failover, the split and the merge in a row.
 // Requires: the keyspace has Raft and the sharding hash.
-void let_the_planner_reshape(Stage& stage);
+PlannedReshapes let_the_planner_reshape(Stage& stage);
 
 }  // namespace cairn::sim::crossing

@@ -88,8 +88,9 @@ Allowance Trial::allowance() const {
                   (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .session_ends = choices_.is(kProtocol, "quorum") && level("SESSION") && other_origin,
-      .withdrawal =
-          form_.closes && (other_origin || (choices_.is(kMeanwhile, "slow but healthy") && stage_.any_slots())),
+      // A client that has closed does not wait for the end of a CLIENT PAUSE either.
+      .withdrawal = form_.closes && (other_origin || (last_ != nullptr && last_->name == "CLIENT") ||
+                                     (choices_.is(kMeanwhile, "slow but healthy") && stage_.any_slots())),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
