@@ -74,4 +74,13 @@ bool NearestFilter::pack(StoredDocument& document) {
   return document.state() != StoredDocument::State::kNeedsRows;
 }
 
+void NearestFilter::recall(std::string_view position, StoredDocument& document) const {
+  if (vectors_.is_known_as_indexed(position, ctx_.rows.vectors->applied_batch())) document.note_as_indexed();
+}
+
+void NearestFilter::remember(std::string_view position, const StoredDocument& document) {
+  if (document.is_known_as_indexed() && document.state() == StoredDocument::State::kRead && !ctx_.rows.work.exceeded())
+    vectors_.note_as_indexed(position, ctx_.rows.vectors->applied_batch());
+}
+
 }  // namespace cairn::server::indexing

@@ -24,6 +24,9 @@ class NearestFilter {
   bool wants(std::string_view position) const;  // Whether the document should be given to pack().
   // False: rows are missing. Requires: wants(), and this evaluation has not written the document.
   bool pack(StoredDocument& document);
+  // These two carry over from one query to the next that the index has taken a document.
+  void recall(std::string_view position, StoredDocument& document) const;
+  void remember(std::string_view position, const StoredDocument& document);
   bool has_guessed_wrongly() const { return page_.farthest() > guess_; }
 
  private:

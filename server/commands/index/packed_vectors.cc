@@ -81,6 +81,21 @@ void PackedVectors::count_bytes(uint64_t added, uint64_t removed) {
 void PackedVectors::note_write(std::string_view position, uint64_t batch) {
   if (unread_.insert_or_assign(std::string(position), batch).second)
     count_bytes(kUnreadKeyOverhead + position.size(), 0);
+  last_batch_ = std::max(last_batch_, batch);
+  if (const auto known = indexed_.find(position); known != indexed_.end()) {
+    indexed_.erase(known);
+    count_bytes(0, kUnreadKeyOverhead + position.size());
+  }
+}
+
+void PackedVectors::note_as_indexed(std::string_view position, uint64_t applied) {
+  if (applied < last_batch_ || unread_.contains(position) || !is_packed(position)) return;
+  if (room_for_packed_vectors(budget_) > 0 && indexed_.emplace(position).second)
+    count_bytes(kUnreadKeyOverhead + position.size(), 0);
+}
+
+bool PackedVectors::is_known_as_indexed(std::string_view position, uint64_t applied) const {
+  return applied >= last_batch_ && indexed_.contains(position);
 }
 
 bool PackedVectors::is_outrun() const { return unread_.size() > std::max(kUnreadKeysKept, rows_); }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "base/memory_budget.h"
 #include "server/commands/index/candidates.h"
@@ -36,6 +37,11 @@ class PackedVectors {
   // Whether the document should be read, and given to pack().
   bool wants(std::string_view position, uint64_t applied) const;
   void pack(std::string_view position, std::span<const std::string_view> vectors);  // Requires: wants().
+
+  // A packed document that a query has found to be in the index stays known as that until its key is written. Both
+  // functions do nothing for a caller that may lack a write.
+  void note_as_indexed(std::string_view position, uint64_t applied);
+  bool is_known_as_indexed(std::string_view position, uint64_t applied) const;
 
   // Returns the least distance that the document may have. It is infinite for one that has no vector.
   double least_distance(std::string_view position, const search::DistanceBounds& query) const;
@@ -80,6 +86,8 @@ class PackedVectors {
   size_t rows_ = 0;
   // The keys that every query reads, each with the batch of its last write, or with 0 if it was only listed.
   std::map<std::string, uint64_t, std::less<>> unread_;
+  std::set<std::string, std::less<>> indexed_;  // None of them is unread.
+  uint64_t last_batch_ = unnoted_batch_;        // No write of a key has a later batch.
 };
 
 }  // namespace cairn::server::indexing

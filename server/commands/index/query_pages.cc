@@ -146,7 +146,9 @@ class PageWalk {
       if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
       if (nearest_->rules_out(position)) return Reading::kDone;
     }
+    nearest_->recall(position, document);
     judge(document);
+    if (ctx_.rows.written().count == rows_written_before_) nearest_->remember(position, document);
     return Reading::kDone;
   }
 

@@ -49,6 +49,9 @@ class StoredDocument final : public search::Document {
   std::optional<std::string_view> value(std::string_view field) override;
   void visit_fields(const FieldVisit& visit) override;
   std::string walk_json(const JsonWalk& walk) override;
+  // The object meets only one index. The expiry of a field can change the answer, so such a hash is never known.
+  bool is_known_as_indexed() const override { return is_indexed_ && meta_.first_due.ms == 0; }
+  void note_as_indexed() override { is_indexed_ = true; }
 
  private:
   class JsonPieces;
@@ -63,7 +66,7 @@ class StoredDocument final : public search::Document {
   RespWriter reply_{no_reply_, 2};
   EvalContext ctx_;
   State state_ = State::kRead;
-  bool found_ = false, reads_long_values_ = true;
+  bool found_ = false, reads_long_values_ = true, is_indexed_ = false;
   MetaRow meta_;
   std::vector<HashField> fields_;            // The fields of the hash, if it is stored inline.
   std::unique_ptr<JsonPieces> json_pieces_;  // It is made for the first walk through a JSON document of several rows.

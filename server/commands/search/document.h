@@ -26,6 +26,10 @@ class Document {
   // Gives a JSON document to `walk`, and returns the error of the source. Each walk has its own limit of steps, so its
   // outcome does not depend on earlier walks.
   virtual std::string walk_json(const JsonWalk& /*walk*/) { return {}; }
+
+  // A query reads all fields to find out that its index has taken the document. These two let it do so only once.
+  virtual bool is_known_as_indexed() const { return false; }
+  virtual void note_as_indexed() {}
 };
 
 }  // namespace cairn::server::search

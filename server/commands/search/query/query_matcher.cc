@@ -30,12 +30,14 @@ bool QueryMatcher::accepts(Document& document, Work& work) {
 }
 
 bool QueryMatcher::is_indexed() {
+  if (document_->is_known_as_indexed()) return true;
   uint64_t units = 0;
   bool indexed = index_.filter == nullptr || index_.filter->passes(*document_, units);
   for (size_t field = 0; indexed && field < values_.size(); ++field)
     if (!index_.fields[field].no_index) values(field);
   indexed = indexed && can_be_indexed(index_, values_, units);
   work_->add_free(units);
+  if (indexed) document_->note_as_indexed();
   return indexed;
 }
 

@@ -79,7 +79,13 @@ TEST_CASE("packed vectors keep within the memory budget, and give way") {
   const auto used = [&] { return budget->used(MemoryConsumer::kKeyCaches); };
   CHECK((packed.size() > 700 && used() > packed.size() * 1024 && used() < (1U << 20) + (32U << 10)));
 
+  for (size_t i = 2; i < 600; ++i) vectors.pack(packed[i], {});  // This makes room.
+  for (const std::string& position : {packed[0], packed[1]}) vectors.note_as_indexed(position, 0);
+  CHECK(vectors.is_known_as_indexed(packed[0], 0));
   vectors.note_write(packed[0], 5);
+  CHECK((!vectors.is_known_as_indexed(packed[0], 5) && !vectors.is_known_as_indexed(packed[1], 4)));
+  CHECK(vectors.is_known_as_indexed(packed[1], 5));
+  vectors.note_write(packed[1], 5);
   CHECK((!vectors.wants(packed[0], 4) && vectors.wants(packed[0], 5)));
   for (const std::string& position : packed) vectors.pack(position, {});
   CHECK(used() < 1024);
