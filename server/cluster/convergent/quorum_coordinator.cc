@@ -157,15 +157,7 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   if (stopped_) return give_up(call, kNoQuorum);
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
-  if (range == nullptr || !range->coordinates() || !range->chosen) {
-    // A part that is passed on would overtake a call that is sent back.
-    const bool part_follows = lines_.at(call->line)->parts != call->parts;
-    if (call->done || call->wrote || part_follows) return pass_on(call);
-    std::vector<std::string_view> argv;
-    call->phase = Call::Phase::kOver;
-    host_.redispatch(call->command.call(argv), call->range);
-    return leave_line(call);
-  }
+  if (range == nullptr || !range->coordinates() || !range->chosen) return hand_over(call);
   if (call->level() == Consistency::kLocal && target.node.value != 0 &&
       !ranges_.same_site(target.node, exchange_.self()))
     return finish(call, kOtherSite);
@@ -173,6 +165,11 @@ void QuorumCoordinator::begin(const CallPointer& call) {
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
+    // The site has lost its quorum since the command came, and new commands go to another site already.
+    const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
+    if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
+        call->level() == Consistency::kDefault)
+      return hand_over(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
     return again_later(call, &QuorumCoordinator::begin);
   }
@@ -182,8 +179,18 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   reads ? read(call, *range) : evaluate(call, *range);
 }
 
-// The replica here has gone. The router cannot run the whole command again, because a part of it is done: other keys,
-// or the first stamp of a blind write. The call keeps its place in the line meanwhile.
+void QuorumCoordinator::hand_over(const CallPointer& call) {
+  // A part that is passed on would overtake a call that is sent back.
+  const bool part_follows = lines_.at(call->line)->parts != call->parts;
+  if (call->done || call->wrote || part_follows) return pass_on(call);
+  std::vector<std::string_view> argv;
+  call->phase = Call::Phase::kOver;
+  host_.redispatch(call->command.call(argv), call->range);
+  leave_line(call);
+}
+
+// Another node has to coordinate. The router cannot run the whole command again, because a part of it is done: other
+// keys, or the first stamp of a blind write. The call keeps its place in the line meanwhile.
 void QuorumCoordinator::pass_on(const CallPointer& call) {
   call->begin(Call::Phase::kPassedOn);
   const bool had_written = call->wrote;

@@ -89,6 +89,7 @@ class QuorumCoordinator : ShardPart {
   // quorum_coordinator.cc
   void start_each_key(const CommandCall& command, RangeId range);
   void begin(const CallPointer& call);
+  void hand_over(const CallPointer& call);  // Gives the call to another coordinator.
   void pass_on(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool is_met(const ConvergentRange& range, const Call& call) const;

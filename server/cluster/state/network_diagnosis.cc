@@ -8,7 +8,6 @@ namespace {
 constexpr Duration kSlowConfirmedAfter = 500 * kMillisecond;
 constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes have lost a dead one by then.
 constexpr Duration kSlowHolds = 3 * kSecond;
-constexpr Duration kSlowHoldsAlone = 10 * kSecond;        // A node that hears nobody has no news that it is well.
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
 constexpr Duration kProbationMin = 5 * kSecond, kProbationMax = 640 * kSecond;
 // A narrow link looks well as soon as it carries less, so only a new load can show whether it is.
@@ -98,8 +97,7 @@ Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ail
 }  // namespace
 
 template <class Subject>
-void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found,
-                                                Duration slow_holds) {
+void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
   for (const auto& [subject, ailment] : found) {
     Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
     // A node that loses many packets seems cut off now and then, and stays slow meanwhile.
@@ -111,21 +109,24 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
       confirmed[subject] = ailment;
   }
   std::erase_if(seen, [&](const auto& entry) {
-    return now > entry.second.last + (of(entry.first) == Ailment::kSlow ? slow_holds : 0);
+    return now > entry.second.last + (of(entry.first) == Ailment::kSlow ? kSlowHolds : 0);
   });
   std::erase_if(confirmed, [&](const auto& entry) { return !seen.contains(entry.first); });
 }
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
   Found found = examine(views, links_.confirmed, suspects());
-  nodes_.update(now, found.nodes, found.living == 1 ? kSlowHoldsAlone : kSlowHolds);
+  // A node that hears nobody has no news that it is well.
+  if (found.living == 1 && of(views.begin()->first) == Ailment::kSlow)
+    found.nodes[views.begin()->first] = Ailment::kSlow;
+  nodes_.update(now, found.nodes);
   // The links of an ill node go bad one after the other, and recover so too.
   const auto has_ill_end = [&](const auto& link) {
     return of(link.first.first) != Ailment::kNone || of(link.first.second) != Ailment::kNone;
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
-  links_.update(now, found.links, kSlowHolds);
+  links_.update(now, found.links);
   update_probations(now, unfit_to_lead(now, found.living), views);
   add_crash_loops(now, views);
 }

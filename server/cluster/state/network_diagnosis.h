@@ -54,7 +54,7 @@ class NetworkDiagnosis {
       Ailment ailment = Ailment::kNone;
       Instant first = 0, last = 0;
     };
-    void update(Instant now, const std::map<Subject, Ailment>& found, Duration slow_holds);
+    void update(Instant now, const std::map<Subject, Ailment>& found);
     Ailment of(const Subject& subject) const {
       const auto found = confirmed.find(subject);
       return found == confirmed.end() ? Ailment::kNone : found->second;

@@ -110,6 +110,20 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
   CHECK(cluster.diagnosis.ill_links().empty());
 }
 
+TEST_CASE("a slow node that hears nobody stays slow until it has other news") {
+  DiagnosedCluster cluster(3);
+  cluster.slow_node(3);
+  cluster.run(kSecond);
+  cluster.views.erase({1});
+  cluster.views.erase({2});
+  cluster.views[{3}] = {};
+  cluster.run(60 * kSecond);
+  CHECK(cluster.diagnosis.of({3}) == Ailment::kSlow);
+  cluster.heal();
+  cluster.run(4 * kSecond);
+  CHECK(cluster.blames_nobody());
+}
+
 TEST_CASE("each relapse doubles a probation, and a restart ends it") {
   DiagnosedCluster cluster(3);
   const auto fall_ill_and_recover = [&] {
