@@ -88,9 +88,11 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   const bool lacks_copies = failure.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && failure.text.contains("before it was confirmed"));
   // The system range keeps no receipts.
-  const auto changes_index = [](const Command& one) { return one.spec().group == "search" && one.writes(); };
+  const auto changes_system_range = [](const Command& one) {
+    return one.writes() && (one.spec().group == "search" || one.spec().name == "FUNCTION");
+  };
   if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies &&
-      std::ranges::none_of(unit, changes_index))
+      std::ranges::none_of(unit, changes_system_range))
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(failure)));
   const bool overtaken = failure.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)

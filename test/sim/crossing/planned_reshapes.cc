@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace cairn::sim::crossing {
 namespace {
 constexpr uint64_t kPlannedKeys = 12;
+constexpr uint64_t kPlannedPipeline = 36;  // A range knows where to split only after about 4,000 commands.
 constexpr Duration kPlannerPatience = 15 * kSecond, kPlannedLoadPause = 20 * kMillisecond;
 
 void set_planner(Cluster& cluster, bool eager) {
@@ -49,7 +51,8 @@ class PlannedLoad {
       sum += clients_.front()->require({"INCRBY", key(i), "0"}).number;
       clients_.front()->require({"DEL", key(i)});
     }
-    if (sum != count_) throw Violation(fmt::format("{} increments beside the planner leave {}", count_, sum));
+    if (std::cmp_not_equal(sum, count_))
+      throw Violation(fmt::format("{} increments beside the planner leave {}", count_, sum));
   }
 
   size_t count_ranges() const { return stage_.subject().directory().range_map().spans(stage_.keyspace()).size(); }
@@ -64,14 +67,18 @@ class PlannedLoad {
       client.require(
           {"EVAL", "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])", "2", key(first), key(first + 1)});
     } else {
-      client.require({"INCR", key(first)});
+      std::vector<Words> pipeline;
+      for (uint64_t i = 0; i < kPlannedPipeline; ++i) pipeline.push_back({"INCR", key(first + i)});
+      for (const Reply& reply : client.ask_all(pipeline)) {
+        if (reply.type != ':') throw Violation("beside the planner INCR gets " + to_text(reply));
+      }
     }
-    count_ += crosses ? 2 : 1;
+    count_ += crosses ? 2 : kPlannedPipeline;
   }
 
   Stage& stage_;
   std::vector<std::unique_ptr<Connection>> clients_;
-  int64_t count_ = 0;
+  uint64_t count_ = 0;
 };
 }  // namespace
 

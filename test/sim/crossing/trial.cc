@@ -96,7 +96,7 @@ Allowance Trial::allowance() const {
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
-      .lost_watch = other_origin,
+      .lost_watch = other_origin || (maps_databases && choices_.is(kMeanwhile, "FLUSHDB")),
       .anything = anything,
       .no_ok = all && meanwhile_->has(Meanwhile::kLacksCopy),
       .copies = stage_.convergent() || other_origin || may_lose_writes() || maps_databases ? 0U
