@@ -335,10 +335,13 @@ def few_keys_expire(workspace):
             ok(client, "SET", key, page, "EX", 1000)
         return metrics(node.admin)["cairn_lsm_disk_fetches_total"] - before
     fetches_for(names("p", 20))
-    ok(client, "PERSIST", "p0000019")
+    # An eviction that is under way may take even the newest page, so the page is written and persisted in one step.
+    expect(client.pipeline([("MULTI",), ("SET", "p0000019", page, "EX", 1000), ("PERSIST", "p0000019"), ("EXEC",)])[-1] == [b"OK", 1], "PERSIST")
     ok(client, "EXPIRE", lasting[0], 1000)
     expect((fetches := fetches_for(names("q", 100))) < 100, "100 evictions have fetched %d pages" % fetches)
-    expect(share_left(client, ["p0000019", *lasting[1:]]) == 1 and client("EXISTS", lasting[0]) == 0, "the keys that have stayed")
+    expect(client("EXISTS", "p0000019") == 1, "the persisted key is gone")
+    expect(share_left(client, lasting[1:]) == 1, "a key without an expiry is gone")
+    expect(client("EXISTS", lasting[0]) == 0, "the key that has got an expiry has stayed")
 
 
 def mixed_sizes(workspace):

@@ -47,7 +47,7 @@ def clients(workspace):
         connections = connect_everywhere()
         far = connections[2]("CLIENT", "ID")
         expect(workers() == workers("TYPE", "normal") == [b"worker0", b"worker1", b"worker2"] and workers("ID", far) == [b"worker2"], workers())
-        expect(admin("CLIENT", "KILL", "ID", far) == 0, "another filter has left its node")
+        expect(admin("CLIENT", "KILL", "LADDR", "127.0.0.1:%d" % cluster.nodes[2].client) == 0, "another filter has left its node")
         expect(admin("CLIENT", "KILL", "USER", "ada") == 3 and workers() == [], "CLIENT KILL USER")
         connections = connect_everywhere()
         expect(admin.pipeline([("MULTI",), ("CLIENT", "KILL", "USER", "ada"), ("EXEC",)])[2] == [1], "in a transaction")

@@ -2,12 +2,13 @@
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
 CAIRND_RELEASED names a cairnd of a release; `scripts/endure 1 upgrade` builds each and sets it."""
 import os
+import signal
 import struct
 import threading
 
 from cluster import BINARY, Cluster, Failure, Node, Runner, expect, free_base, wait_for
 from load import Load
-from operations import call, get, join, order, wait_whole
+from operations import call, get, join, merge, order, post, wait_whole
 from resp import Error
 from run_failover import check_history
 
@@ -211,6 +212,32 @@ def one_range(workspace):
     expect(ask(cluster.nodes[0], "GET", "declared") == b"%d" % -moves, "a script has run in part")
 
 
+def frozen_ranges(workspace):
+    """The released build stops between the freeze of two ranges and their merge, and this build goes on."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False}, binary=RELEASED).start()
+    if level_of(cluster.nodes[0]) < 4:  # That release merges no ranges.
+        return
+    keys = ["key%d" % i for i in range(100)]
+    for key in keys:
+        ask(cluster.nodes[0], "INCR", key)
+    left = cluster.ranges()[0]["id"]
+    # The last node does not report the freeze, so the ranges stay frozen for a second.
+    wait_for(lambda: post(cluster, "/v1/ranges/%d/merge?dry_run=true" % left)[0] < 300, "two ranges that may merge")
+    cluster.nodes[2].process.send_signal(signal.SIGSTOP)
+    status, answer = post(cluster, "/v1/ranges/%d/merge" % left)
+    expect(status == 202 and [job["kind"] for job in get(cluster, "/v1/jobs")].count("merge") > 0, "the merge: %s" % answer)
+    cluster.kill()
+    for node in cluster.nodes:
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"])
+    cluster.wait_ready()
+    wait_for(lambda: all(map(has_level, cluster.nodes)) and not get(cluster, "/v1/jobs"), "the new level, and the end of the freeze")
+    expect([ask(cluster.nodes[2], "INCR", key) for key in keys] == [2] * len(keys), "a key of a frozen range is lost")
+    if len(cluster.ranges()) == 2:
+        merge(cluster, left)
+    expect([ask(cluster.nodes[1], "INCR", key) for key in keys] == [3] * len(keys), "a key of the merged range is lost")
+
+
 def machines(workspace):
     """No node of the released build gets a machine, or a rule that names SENTINEL. Upgraded nodes are sentinels at once."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}, binary=RELEASED).start()
@@ -305,6 +332,7 @@ def main():
     runner.check("level_of_new_cluster", new_cluster)
     runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_frozen_ranges", lambda workspace, _: frozen_ranges(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_machines", lambda workspace, _: machines(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_index_options", lambda workspace, _: index_options(workspace))
