@@ -56,18 +56,24 @@ Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
   return answers;
 }
 
-// What is shown afterwards tells how it has ended.
-void wait_until_well(const OperatorCall& call) {
+// Returns the answers that have ended the wait, because later ones may meet the next change. None: the cluster was not
+// well in time, or nobody has asked to wait.
+std::optional<ClusterAnswers> wait_until_well(const OperatorCall& call) {
+  std::optional<ClusterAnswers> well;
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
     const Result<json> cluster = call.client.get("/v1/cluster");
     if (!cluster && cluster.error().code != ErrorCode::kUnavailable) return cluster.error();
     if (!cluster) return std::optional(WorkLeft{0, 1, "nodes"});
     const json& copies = cluster->at("copies");
     const auto ranges = copies.at("ranges").get<uint64_t>(), lacking = copies.at("short_of_copies").get<uint64_t>();
-    if (cluster->at("status") == "ok" && lacking == 0) return std::optional<WorkLeft>();
+    if (cluster->at("status") == "ok" && lacking == 0) {
+      if (Result<ClusterAnswers> all = ask_for_status(call.client); all && is_well(*all)) well = std::move(*all);
+      if (well) return std::optional<WorkLeft>();
+    }
     return std::optional(WorkLeft{ranges - lacking, ranges, "ranges are whole"});
   };
   if (call.number("--wait") != 0) (void)wait_for_work(call, "waiting", look, call.number("--wait"));
+  return well;
 }
 
 Result<bool> show_status(const CliInput& input) {
@@ -75,8 +81,8 @@ Result<bool> show_status(const CliInput& input) {
   client.timeout_s = kStatusTimeout;
   const OperatorCall call{input, client};
   try {
-    wait_until_well(call);
-    CAIRN_TRY(const ClusterAnswers answers, ask_for_status(client));
+    std::optional<ClusterAnswers> well = wait_until_well(call);
+    CAIRN_TRY(const ClusterAnswers answers, well ? Result<ClusterAnswers>(std::move(*well)) : ask_for_status(client));
     call.show({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
               [&](const json&) { return status_page(answers); });
     return is_well(answers);

@@ -452,9 +452,7 @@ HealthView NodeHealthMonitor::view() const {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;
       node.unchanged_at = peer->second.unchanged_at;
-      // Late reports look like a clock that is behind, and some of them still count when the way is well again.
-      const bool was_slow = state_.network.on_probation(view.self) || state_.network.on_probation(id);
-      if (!was_slow && !state_.is_slow(view.self, id)) node.clock_ms = clock_ms(id);
+      if (!state_.is_slow(view.self, id)) node.clock_ms = clock_ms(id);  // Late reports look like a clock behind.
     }
   }
   const auto add = [&](RangeId id) -> HealthView::Range& {
