@@ -40,7 +40,7 @@ void Ambush::ask_for_change(server::Node& node) {
   for (const auto& [id, range] : directory.ranges()) {
     if (range.keyspace == stage_.choice.keyspace.name) ranges.push_back(&range);
   }
-  if (ranges.empty()) return;
+  if (ranges.empty() || directory.nodes().empty()) return;  // The node has not read all rows of group 0 yet.
   const sharding::RangeDescriptor& range = *ranges[random.below(ranges.size())];
   const auto key_of_one = [&](const auto& map) {
     return std::next(map.begin(), static_cast<ptrdiff_t>(random.below(map.size())))->first;
