@@ -1,9 +1,10 @@
-// The version of this tree, said in one place: INFO, /v1/version, the command line, metrics.
+// The version of this tree. The program and the package take it from here, and a test holds the Helm chart to it.
 #pragma once
 
 namespace cairn {
 
-inline constexpr const char* kVersion = "0.1.0";
+// The version is 0.LEVEL.N: the highest cluster level of the build, and the number of earlier releases with that level.
+inline constexpr const char* kVersion = "0.22.0";
 inline constexpr const char* kRedisVersion = "7.0.15";  // whose commands and replies clients may expect
 
 }  // namespace cairn

@@ -1,6 +1,6 @@
 # The image of one node. From the top of the repository:
 #   docker build -f deploy/Dockerfile -t cairn .
-# With --build-arg PACKAGE=build/package/cairn_0.1.0_amd64.deb it takes cairnd from that package, and compiles nothing.
+# With --build-arg PACKAGE=build/package/cairn_VERSION_amd64.deb it takes cairnd from that package, and compiles nothing.
 FROM debian:12-slim AS build
 ARG PACKAGE=
 WORKDIR /src

@@ -3,7 +3,7 @@
 
 The checks need helm, and that of the API server also kube-apiserver, etcd and kubectl. Each is taken from its variable (HELM,
 KUBE_APISERVER, ETCD, KUBECTL), or else from PATH. The API server runs only with --full. It listens on loopback, and no other
-cluster is asked. CAIRN_REWRITE=1 writes the rendered manifests and the chart's list of keys anew.
+cluster is asked. CAIRN_REWRITE=1 writes the rendered manifests, the chart's version and its list of keys anew.
 run_helm_pods.py runs the manifests.
 """
 import contextlib
@@ -81,10 +81,14 @@ def render(workspace, name, *words, **more):
 
 
 def version(_):
-    with open(os.path.join(CHART, "Chart.yaml")) as file:
-        named = yaml.safe_load(file)["appVersion"]
-    built = subprocess.run([BINARY, "--version"], capture_output=True, text=True, timeout=60).stdout
-    expect(named in re.findall(r"[0-9.]+", built), "the chart names the version %s, and the program says %s" % (named, built))
+    built = subprocess.run([BINARY, "--version"], capture_output=True, text=True, timeout=60, check=True).stdout.strip()
+    path = os.path.join(CHART, "Chart.yaml")
+    if os.environ.get("CAIRN_REWRITE"):
+        renewed = re.sub(r'(?m)^((?:version|appVersion): "?)[0-9.]+', r"\g<1>" + built, text_of(path))
+        with open(path, "w") as out:
+            out.write(renewed)
+    chart = yaml.safe_load(text_of(path))
+    expect(chart["version"] == chart["appVersion"] == built, "the chart lacks the program's version %s; set CAIRN_REWRITE=1" % built)
 
 
 def keys(_):
