@@ -68,6 +68,11 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   return runner.conclude(call, reply, start, result, waiting);
 }
 
+void BlockingCommands::withdraw_early(const CommandCall& call) {
+  const auto attempt = call.spec == &kAttemptCommand ? Attempt::parse(call.argv) : std::nullopt;
+  if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw) (void)waiters_.admit(attempt->ticket);
+}
+
 bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
   replica_.arrival_us = std::max(replica_.arrival_us, attempt.ticket.arrival_us);
   const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;

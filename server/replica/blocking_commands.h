@@ -28,6 +28,8 @@ class BlockingCommands {
   void serve(CommandRunner& runner) {
     if (waiters_.has_work() && !serving_) serve_woken(runner);
   }
+  // If `call` says that a blocked client has gone, that client's queued attempts take no element any more.
+  void withdraw_early(const CommandCall& call);
   void dismiss(NodeId node);  // Removes the waiters of a node that is lost.
   void expire();              // Removes the waiters whose nodes have not renewed them in time.
   void answer_dismissed();    // Tells the nodes of removed waiters to try again.

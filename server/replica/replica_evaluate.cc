@@ -158,6 +158,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
     if (!replied) leadership_.blocking().serve(*this);
     return replied;
   }
+  if (participant_.write_holder() != 0) leadership_.blocking().withdraw_early(call);
   WaitingCommand* waiting = enqueue(call, reply);
   if (waiting == nullptr) return true;
   if (!detached && !locked)

@@ -3,6 +3,8 @@
 import os
 import random
 import shutil
+import signal
+import time
 
 from cluster import Cluster, Runner, expect, slot_of, wait_for
 from operations import call, get, id_of, join, order, reshape_at_random, rest, wait_whole
@@ -68,6 +70,22 @@ def one_of_three(workspace):
     expect(set(read(cluster.nodes[1]).values()) == {b"new"}, "the keys on the new nodes")
 
 
+def slow_survivor(workspace):
+    """No peer is left that could tell the survivor that it is well again."""
+    cluster = Cluster(workspace.path).start()
+    survivor, *others = cluster.nodes
+
+    def starve():
+        os.kill(survivor.pid, signal.SIGSTOP)
+        time.sleep(0.3)  # This pause is the fault.
+        os.kill(survivor.pid, signal.SIGCONT)
+        return "late" in str(call(survivor, "GET", "/readyz")[1])
+    wait_for(starve, "the survivor counts as slow", 60, 0.05)
+    recover(cluster, lose(cluster, others))
+    survivor.wait_ready()
+    write(survivor, "new")
+
+
 def three_of_five(workspace):
     cluster = Cluster(workspace.path, nodes=5).start()
     write(cluster.nodes[0], "old")
@@ -129,6 +147,7 @@ def founder_without_disk(workspace):
 def main():
     runner = Runner(__doc__)
     runner.check("one_of_three", one_of_three)
+    runner.check("slow_survivor", slow_survivor)
     runner.check("three_of_five", three_of_five)
     runner.check("survivors_differ", lambda w: [survivors_differ(w, seed) for seed in range(runner.rounds(2, 20))])
     runner.check("founder_without_disk", founder_without_disk)

@@ -259,6 +259,11 @@ int main(int argc, char** argv) {
     }
   }
   const bool covers = a.plant.empty() && sim::crossing::must_cover_all(a.first, totals.seeds);
+  for (const auto& [kind, count] : totals.faults) {
+    if (!coverage || !covers || count != 0) continue;
+    ++totals.violations;
+    std::printf("violation: the event %s has never taken place\n", kind.c_str());
+  }
   if (coverage) coverage->print_give_ups(stdout);
   if (coverage && (covers || a.each_pair) && coverage->print_pairs(stdout, a.each_pair) != 0 && covers) {
     ++totals.violations;

@@ -160,7 +160,7 @@ void BlockedInRange::conclude() {
 }
 
 void BlockedInRange::connection_closed() {
-  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) == BlockingTicket::Mode::kWait) send();
+  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) != BlockingTicket::Mode::kWithdraw) send();
 }
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "server/call/outcome.h"
 #include "server/call/peers.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/values/key_commands.h"
@@ -165,11 +166,12 @@ void QuorumCoordinator::begin(const CallPointer& call) {
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
-    // The site has lost its quorum since the command came, and new commands go to another site already.
+    // The site has lost its quorum since the command came, and new commands go to another site already. A call
+    // behind this one may need another quorum and run here, so this one must not leave the line before it has run.
     const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
     if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
         call->level() == Consistency::kDefault)
-      return hand_over(call);
+      return call->next ? pass_on(call) : hand_over(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
     return again_later(call, &QuorumCoordinator::begin);
   }
@@ -199,8 +201,10 @@ void QuorumCoordinator::pass_on(const CallPointer& call) {
   std::vector<std::string_view> argv;
   host_.pass_on(call->command.call(argv), call->range,
                 [this, call, had_written, round = call->round](std::string_view reply) {
-                  if (call->round == round)
-                    finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
+                  if (call->round != round) return;
+                  // The calls behind this one wait in a line that moves.
+                  if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
+                  finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
                 });
 }
 

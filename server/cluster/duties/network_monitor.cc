@@ -20,10 +20,19 @@ std::vector<NodeId> members_among(std::vector<NodeId> nodes, const NodeState& st
   std::ranges::sort(nodes);
   return nodes;
 }
+
+bool has_peers(const NodeState& state) {
+  return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) {
+    return node.first != state.identity.node && !state.given_up(node.first) &&
+           node.second.membership != Membership::kLost;
+  });
+}
 }  // namespace
 
 void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
+  // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
+  if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views());
   follow_nodes(now);
   follow_links();

@@ -73,6 +73,9 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
+    // Late reports look like a clock that is behind, also those that came before the way was found slow.
+    if (const auto peer = peers_.find(id); peer != peers_.end() && state_.is_slow(state_.identity.node, id))
+      peer->second.clocks.clear();
     const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
     slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
   }
@@ -452,7 +455,7 @@ HealthView NodeHealthMonitor::view() const {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;
       node.unchanged_at = peer->second.unchanged_at;
-      if (!state_.is_slow(view.self, id)) node.clock_ms = clock_ms(id);  // Late reports look like a clock behind.
+      node.clock_ms = clock_ms(id);
     }
   }
   const auto add = [&](RangeId id) -> HealthView::Range& {

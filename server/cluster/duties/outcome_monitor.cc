@@ -4,6 +4,7 @@
 
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
 
 namespace cairn::server {
 namespace {
@@ -29,9 +30,12 @@ uint64_t OutcomeMonitor::failed_commands() const {
 bool OutcomeMonitor::commits_stall(Instant now) {
   std::map<RangeId, Waiting> waiting;
   bool stall = false;
-  for (const Replica* replica : shards_.attended()) {
+  for (Replica* replica : shards_.attended()) {
     const consensus::ReplicatedLog& core = replica->core();
-    if (core.role() != consensus::Role::kLeader || core.commit_index() >= core.last_index()) continue;
+    const TransactionParticipant* participant = replica->participant();
+    const bool holds_writes = participant != nullptr && participant->write_holder() != 0;
+    if (core.role() != consensus::Role::kLeader || (core.commit_index() >= core.last_index() && !holds_writes))
+      continue;
     const auto known = waiting_.find(replica->range());
     const bool same = known != waiting_.end() && known->second.commit == core.commit_index();
     const Waiting& wait = waiting[replica->range()] = same ? known->second : Waiting{core.commit_index(), now};

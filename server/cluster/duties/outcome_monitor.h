@@ -17,7 +17,7 @@ class OutcomeMonitor : NodePart {
   void tick(Instant now);
 
  private:
-  struct Waiting {  // A leader has entries that are not committed.
+  struct Waiting {  // A leader has entries that are not committed, or a long script holds its writes.
     LogIndex commit;
     Instant since = 0;  // Since when its commit index has stood there.
   };

@@ -11,6 +11,7 @@ namespace {
 using Contact = PeerReport::Contact;
 
 constexpr size_t kLinksToldMax = 3;
+constexpr Duration kSlowSilenceMax = 10 * kSecond;
 
 bool rejects(const HealthView::Node& node) { return node.contact == Contact::kRejected && !node.given_up; }
 
@@ -158,7 +159,11 @@ std::vector<HealthMessage> network_messages(const HealthView& view) {
 bool explains_silence(const HealthView& view, const HealthView::Node& node) {
   if (rejects(node) || node.ailment != Ailment::kNone) return true;
   const HealthView::Node* self = view.find(view.self);
-  return self != nullptr && self->ailment != Ailment::kNone;
+  if (self == nullptr || self->ailment == Ailment::kNone) return false;
+  // A slow node that has long reached nobody cannot tell whether the others still run.
+  return self->ailment != Ailment::kSlow || std::ranges::any_of(view.nodes, [&](const HealthView::Node& peer) {
+           return peer.id != view.self && (peer.reachable || view.now < peer.changed_at + kSlowSilenceMax);
+         });
 }
 
 std::vector<HealthMessage> probation_notes(const HealthView& view) {
@@ -191,7 +196,8 @@ std::vector<HealthMessage> outcome_messages(const HealthView& view) {
     messages.push_back(
         {"range_stuck", false,
          fmt::format("a range that is led by {} has committed none of its writes for seconds", view.names_of(nodes)),
-         "The other messages say why. `cairnd range list` shows how far its copies lag."});
+         "The other messages say why. `cairnd range list` shows how far its copies lag. If that node's INFO counts "
+         "long_scripts, one of them may hold the writes, and SCRIPT KILL ends it."});
   }
   return messages;
 }

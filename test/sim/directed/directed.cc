@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/router/range_router.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/replica/evaluation/intents.h"
@@ -323,7 +324,8 @@ void flushes_and_closed_clients_beside_merges(SpreadCluster& nodes) {
   }
 }
 
-// At each stage of a merge the operator cancels it, or a node loses its power. Ranges that prepare go on serving.
+// At each stage of a merge the operator cancels it, a node loses its power, or the ranges lose their majority for
+// longer than a merge may take. Ranges that prepare go on serving.
 void merge_is_interrupted_at_each_stage(SpreadCluster& nodes) {
   using Stage = sharding::RangeOrder::Kind;
   Cluster& cluster = nodes.cluster;
@@ -336,7 +338,7 @@ void merge_is_interrupted_at_each_stage(SpreadCluster& nodes) {
         throw Violation(fmt::format("around a merge INCR number {} gets {}", count, to_text(got)));
     }
   };
-  for (int round = 0; round < 6; ++round) {
+  for (int round = 0; round < 8; ++round) {
     if (count_ranges(cluster) == 1) reshape(cluster);
     const Stage stage = round % 2 == 0 ? Stage::kPrepareMerge : Stage::kFreeze;
     const server::Request merge = next_reshape(cluster);
@@ -353,6 +355,12 @@ void merge_is_interrupted_at_each_stage(SpreadCluster& nodes) {
     SimMachine* victim = round < 4 ? cluster.leader_of(server::kSystemRange) : cluster.machine_of(row()->preferred);
     if (round < 2) {
       cluster.ask({.kind = server::Request::Kind::kMove, .range = merge.range, .serial = row()->serial});
+    } else if (round >= 6) {
+      const SimMachine* planner = cluster.leader_of(server::kSystemRange);
+      for (const auto& machine : cluster.machines()) {
+        if (machine.get() != planner && cluster.replica(*machine, merge.range) != nullptr) machine->kill(true);
+      }
+      cluster.run_for(12 * kSecond);
     } else {
       require_situation(victim != nullptr, "the victim runs");
       victim->kill(true);
@@ -472,6 +480,42 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
   }
 }
 
+// Status tells of a write hold that lasts. Workers close meanwhile, before and after their timeouts, and take no job.
+void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
+  constexpr Duration kRunTime = 8 * kSecond;
+  Cluster& cluster = nodes.cluster;
+  reshape(cluster);
+  set_script_time(cluster, kRunTime);
+  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
+  Connection client(cluster, leader), producer(cluster, leader);
+  client.send({long_script("redis.call('KEYS', 'cache:*') return redis.call('INCR', 'n')", {})});
+  cluster.run_for(kSecond);
+  Words queues{"EXISTS"};
+  for (size_t i = 0; i < 2 * cluster.machines().size(); ++i)
+    producer.require({"RPUSH", queues.emplace_back(fmt::format("queue{}", i)), "job"});
+  const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
+  require_situation(cluster.run_until([&] { return holds.get() > 0; }, kRunTime), "the script holds writes");
+
+  std::vector<std::unique_ptr<Connection>> workers;
+  for (const auto& machine : cluster.machines()) {
+    for (const char* timeout : {"0", "1"}) {
+      workers.push_back(std::make_unique<Connection>(cluster, *machine));
+      workers.back()->send({{"BLPOP", queues.at(workers.size()), timeout}});
+    }
+  }
+  cluster.run_for(5 * kSecond);
+  for (const auto& machine : cluster.machines()) {
+    const auto& messages = machine->node()->health().summary().messages;
+    if (std::ranges::none_of(messages, [](const auto& message) { return message.name == "range_stuck"; }))
+      throw Violation("status says nothing of a long write hold");
+  }
+  workers.clear();
+  require_situation(client.receive().number == 1, "the script ends");
+  cluster.run_for(kSecond);
+  if (const int64_t lost = std::ssize(queues) - 1 - producer.require(queues).number; lost != 0)
+    throw Violation(fmt::format("{} jobs have gone to workers that closed during a write hold", lost));
+}
+
 struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
@@ -490,6 +534,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a script across ranges is killed", &script_across_ranges_is_killed},
     {"scripts wait for a thread", &scripts_wait_for_a_thread},
     {"commands during a write hold", &commands_during_a_write_hold},
+    {"workers close during a long write hold", &workers_close_during_a_long_write_hold},
 });
 }  // namespace
 

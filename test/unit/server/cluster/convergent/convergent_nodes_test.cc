@@ -97,6 +97,19 @@ struct LargeKeyNodes : ConvergentNodes {
   }
 };
 
+TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of its commands") {
+  ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
+                    [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
+  const size_t door = c.nodes[0]->shard(0).convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  HarnessNode& client = *c.nodes[door].running;
+  REQUIRE(c.ask(c.nodes[door], {"SET", "k", "0"}) == "+OK\r\n");
+  c.cut_off(c.nodes[1 - door]);
+  client.session->on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) +
+                           request({"CAIRN.WITH", "QUORUM", "SET", "k", "2"}) + request({"GET", "k"}));
+  c.h.run_for(10 * kSecond);
+  CHECK(client.take() == "$1\r\n0\r\n+OK\r\n+OK\r\n$1\r\n2\r\n");
+}
+
 TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, serves other keys meanwhile, and has patience") {
   const bool writes = GENERATE(false, true);
   h.background_hangs = true;

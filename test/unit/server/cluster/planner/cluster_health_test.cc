@@ -327,6 +327,17 @@ TEST_CASE("the followers of a slow leader are not blamed for their lag") {
   CHECK(summary.messages[0].nodes == std::vector<NodeId>{{3}});
 }
 
+TEST_CASE("a slow node names the others once it has long reached none of them") {
+  ReportedCluster cluster;
+  cluster.view.nodes[0].ailment = Ailment::kSlow;
+  const Duration silence = GENERATE(5 * kSecond, 15 * kSecond);
+  for (const size_t peer : {1, 2}) {
+    cluster.view.nodes[peer].reachable = false;
+    cluster.view.nodes[peer].changed_at = cluster.view.now - silence;
+  }
+  CHECK((find(cluster.look(), "node_unreachable") != nullptr) == (silence > 10 * kSecond));
+}
+
 TEST_CASE("failing commands and stalled commits are told although no cause is known") {
   ReportedCluster cluster;
   cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true};
