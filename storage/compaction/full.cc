@@ -7,6 +7,9 @@
 namespace cairn::storage {
 namespace {
 
+// A table of so many times the present limit is cut up, because the disk's account has to keep room for its merge.
+constexpr uint64_t kOversizedTable = 4;
+
 bool asked_for(const RunView& run, std::span<const uint64_t> asked) {
   return !run.busy && std::ranges::all_of(run.tables, [&](const SstableInfo& table) {
     return std::ranges::binary_search(asked, table.id);
@@ -39,7 +42,10 @@ std::optional<CompactionPlan> next_part(const LsmView& view, std::span<const uin
     }
     const size_t count = end - begin;
     const bool misplaced = kind == StrategyKind::kLcs && runs[begin].level == 0;
-    if (count > 1 || misplaced || has_waste(runs[begin], view.now_ms)) {
+    const bool oversized = std::ranges::any_of(runs[begin].tables, [&](const SstableInfo& table) {
+      return table.bytes / kOversizedTable > options.table_bytes_max(kind);
+    });
+    if (count > 1 || misplaced || oversized || has_waste(runs[begin], view.now_ms)) {
       const std::string why = std::to_string(count) + (count == 1 ? " run" : " runs") + " on request";
       CompactionPlan plan =
           merge_runs(runs, {begin, count, CompactionCause::kRequest, why}, options.table_bytes_max(kind));

@@ -104,6 +104,18 @@ bool StoreSpace::follow(const News& news) {
   return reclaims_;
 }
 
+// One run of small tables owes less than many runs or a large table, and that is room too. Many runs can be merged in
+// groups, but a large table has to fit on the disk twice.
+uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
+  if (!disk_is_full()) return 0;
+  const CompactionOptions& options = store_.options().compaction;
+  const uint64_t owed = bytes_to_merge(tablet, options);
+  const uint64_t avoidable = owed - std::min(owed, 4 * options.table_bytes_max(std::get<0>(tablet.profile())));
+  if (avoidable == 0 || tablet.version()->runs.size() > 2) return avoidable;
+  const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
+  return free && *free >= owed ? avoidable : 0;
+}
+
 void StoreSpace::reclaim_best(uint64_t share) {
   look_at_ = store_.env().clock->now() + kReclaimLookEvery;
   TabletImpl* best = nullptr;
@@ -111,14 +123,8 @@ void StoreSpace::reclaim_best(uint64_t share) {
   for (const auto& [range, tablet] : tablets_) {
     if (tablet->version()->runs.empty() || tablet->unfreezable() || !tablet->writable()) continue;
     const auto illusion = illusions_.find(range);
-    const uint64_t seen = reclaimable_bytes(*tablet);
-    uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
-    // One run of small tables owes less than many runs, and that is room too.
-    if (disk_is_full() && tablet->version()->runs.size() > 2) {
-      const CompactionOptions& options = store_.options().compaction;
-      const uint64_t owed = bytes_to_merge(*tablet, options);
-      gain += owed - std::min(owed, 4 * options.table_bytes_max(std::get<0>(tablet->profile())));
-    }
+    const uint64_t seen = reclaimable_bytes(*tablet) + avoidable_debt(*tablet);
+    const uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
     const std::pair rank(range != failed_, gain);
     const uint64_t least = disk_is_full() ? 0 : store_.options().memtable_bytes / kGainShareIfLow;
     if (gain <= std::max(least, tablet->table_bytes() / share) || (best != nullptr && rank <= best_rank)) continue;
@@ -128,6 +134,7 @@ void StoreSpace::reclaim_best(uint64_t share) {
   if (best == nullptr) return;
   reclaims_ = true;
   deletions_before_ = best->stats().deletions;
+  debt_before_ = avoidable_debt(*best);
   best->compact([this, range = best->range(), alive = store_.alive()](const Result<void>& result) {
     if (!alive.expired()) reclaimed(range, result.has_value());
   });
@@ -141,7 +148,8 @@ void StoreSpace::reclaimed(RangeId range, bool succeeded) {
   if (const TabletImpl* tablet = store_.find_impl(range); succeeded && tablet != nullptr) {
     const uint64_t left = reclaimable_bytes(*tablet);
     const uint64_t later = (tablet->stats().deletions - deletions_before_) * mean_row_bytes(*tablet->version());
-    illusions_[range] = left - std::min(left, later);
+    const uint64_t debt = avoidable_debt(*tablet);
+    illusions_[range] = left - std::min(left, later) + (debt < debt_before_ ? 0 : debt);
   }
   for (const auto& [id, other] : tablets_) other->maybe_compact();  // Their sweeps have waited.
 }

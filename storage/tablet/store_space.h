@@ -55,6 +55,7 @@ class StoreSpace {
   void tables_changed() { needs_.reset(); }
 
  private:
+  uint64_t avoidable_debt(const TabletImpl& tablet) const;
   void reclaim_best(uint64_t share);
   void reclaimed(RangeId range, bool succeeded);
 
@@ -64,7 +65,8 @@ class StoreSpace {
   mutable std::optional<Needs> needs_;
   std::optional<News> news_;
   bool reclaims_ = false;
-  uint64_t deletions_before_ = 0;  // Of the tablet that is being compacted, when that began.
+  // The deletions and the avoidable debt that the tablet had when its compaction began.
+  uint64_t deletions_before_ = 0, debt_before_ = 0;
   Instant look_at_ = 0;
   // The gain that a tablet still seemed to offer after its compaction. Estimates err, and must not keep the disk busy.
   std::map<RangeId, uint64_t> illusions_;

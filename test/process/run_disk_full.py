@@ -181,7 +181,7 @@ def way_out(workspace, nodes, size, foreign):
             else:
                 expect(share >= (0.6 if size < 1 << 30 else 0.75), "the first write is refused with tables of %.2f of the disk" % share)
             wait_for(lambda: {"disk_full", "disk_low"} & set(names(first)), "status to name the disk")
-        for _ in range(10 if nodes == 1 or size < 1 << 30 else 3):
+        for _ in range(10):
             first.kill()
             disks[0].fill()
             first.start(prefix=disks[0].prefix)

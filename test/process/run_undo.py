@@ -154,6 +154,9 @@ def a_deleted_keyspace_returns(workspace):
     site.send([("SET", "order:1", 1)])
     site.run("keyspace delete orders --yes")
     expect(site.get("backups")[0]["before"] == "the deletion of orders" and site.call("GET", "order:1") is None, "the deletion")
+    site.send([("SET", "order:2", 1)])
+    site.run("backup restore --keyspace orders", 1, "holds keys with the prefix")
+    site.send([("DEL", "order:2")])
     site.run("backup restore --keyspace orders")
     expect(site.call("GET", "order:1") == b"1", "the keyspace and its rule")
     site.run("keyspace create other --ranges 1")
@@ -168,6 +171,35 @@ def a_deleted_keyspace_returns(workspace):
     command.result()
     expect("other" not in str(site.get("keyspaces")), "the command has ended before the deletion")
     wait_for(lambda: "orders" not in str(site.get("keyspaces")), "the deletion after its backup")
+
+
+def restart_with_small_disk(node):
+    node.kill()
+    node.flags.append("--disk.budget=64MiB")
+    node.start().wait_ready()
+
+
+def replaced_keys_count_as_room(workspace):
+    """The data lies in one table of half the new budget, which the node has to cut up before it has any room."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 1, {"cluster.ranges": 1})
+    site.send([*strings(2100, 16_000), ("SAVE",)])
+    site.run("storage compact --node=all")
+    restart_with_small_disk(site.asked)
+    wait_for(lambda: site.call("SET", "since", 1) == b"OK" and site.get("cluster")["status"] == "ok", "room within the budget", 60)
+    site.run("backup restore --keyspace default --as copy", 1, "too little room")
+    site.run("backup restore --replace --yes")
+    expect(site.call("DBSIZE") == 2100 and site.call("GET", "since") is None, "the keys after the restore")
+
+
+def a_backup_does_without_a_full_node(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    site.send(strings(4200, 16_000))
+    site.wait_caught_up(lag=0)
+    restart_with_small_disk(site.nodes[2])
+    wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
+    site.run("backup create")
+    expect(site.get("backups")[0]["keys"] == 4200, "the keys of the backup")
 
 
 def a_schedule_keeps_the_last_good_backup(workspace):
@@ -319,6 +351,7 @@ def main():
     global RUNNER
     RUNNER = Runner(__doc__)
     checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
+              replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
     for check in checks + [a_flush_without_a_majority] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)

@@ -9,6 +9,7 @@
 #include "server/backup/job/store_outages.h"
 #include "server/backup/reading.h"
 #include "server/backup/restore_sink.h"
+#include "server/call/internal_commands.h"
 #include "server/client/retry.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/index_grants.h"
@@ -273,6 +274,23 @@ class Restoration {
     return std::ranges::count(backup_task_.job.shares.at(backup_task_.share).ranges, part.range.id) != 0;
   }
 
+  // The tables of this node that the restore deletes before it writes.
+  Result<uint64_t> bytes_to_replace() const {
+    std::vector<RangeId> ranges;
+    for (const auto& [saved, name] : names_) {
+      const auto live = live_.keyspace_named(name);
+      if (!order_.replace || !live) continue;
+      for (const auto& span : live_.range_map().spans(*live)) ranges.push_back(span.range);
+    }
+    return backup_task_.on_loop<uint64_t>([ranges](const NodeParts& node, auto done) {
+      uint64_t bytes = 0;
+      for (const RangeId range : ranges) {
+        if (const auto replica = node.admin.replica(range)) bytes += replica->tablet.amplification.total_bytes;
+      }
+      done(bytes);
+    });
+  }
+
   // Its share of all copies, and the files of one range.
   Result<CatalogEdit> check_room() {
     const uint64_t nodes = live_.nodes().size();
@@ -291,7 +309,9 @@ class Restoration {
     CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
     const auto ask_room = [](const NodeParts& node, auto done) { done(node.admin.disk_facts().room_bytes); };
     CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
-    const uint64_t room = std::min(free, room_for_rows + largest);  // The files do not count for the disk's budget.
+    CAIRN_TRY(const uint64_t replaced, bytes_to_replace());
+    // The files do not count for the disk's budget.
+    const uint64_t room = std::min(free, room_for_rows + largest) + replaced;
     if (needed + largest <= room) return end_of_share(backup_task_);
     return Error{ErrorCode::kNoSpace,
                  fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};

@@ -31,7 +31,8 @@ void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
   replica.tablet().image([part](Result<Image> image) { part->image = std::move(image); });
 }
 
-// A replica answers a long write before it has applied all of it.
+// A replica answers a long write before it has applied all of it. A full node would soon drop its copy, so it offers
+// none, and the cut does without it.
 void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);
@@ -39,7 +40,7 @@ void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
            replica->applier().sound();
   };
   loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
-    if (ready()) hold(*ranges_.find(convergent), cut, {});
+    if (ready() && !node_.full.own) hold(*ranges_.find(convergent), cut, {});
     open(cut, convergent, {}, done);
   });
 }
@@ -67,12 +68,15 @@ void CutImages::open(uint64_t cut, RangeId range, LogIndex mark, Opened done) {
   const auto settled = [=, this] {
     const Part* part = find(cut, range, mark);
     const Replica* replica = ranges_.find(range);
-    return part != nullptr ? part->image.has_value() : replica == nullptr || replica->applied() >= mark;
+    return part != nullptr ? part->image.has_value()
+                           : replica == nullptr || node_.full.own || replica->applied() >= mark;
   };
   loop_.run_later([=, this, done = std::move(done)] {
     loop_.poll_until(loop_.now() + kImageAwaited, settled, [=, this] {
       const Part* part = find(cut, range, mark);
       if (part != nullptr && part->image) return done(*part->image);
+      if (part == nullptr && node_.full.own)
+        return done(Error{ErrorCode::kNotFound, fmt::format("the disk of node {} is full", node_.identity.node.value)});
       done(Error{part != nullptr ? ErrorCode::kUnavailable : ErrorCode::kNotFound,
                  fmt::format("node {} {} range {} as of that moment", node_.identity.node.value,
                              part != nullptr ? "has not yet written out" : "does not have", range.value)});

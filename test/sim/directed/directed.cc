@@ -28,6 +28,13 @@ void require_situation(bool reached, std::string_view situation) {
   if (!reached) throw Violation(fmt::format("the scenario has missed its situation: {}", situation));
 }
 
+void require_message(Cluster& cluster, std::string_view name) {
+  for (const auto& machine : cluster.machines()) {
+    if (std::ranges::count(machine->node()->health().summary().messages, name, &server::HealthMessage::name) == 0)
+      throw Violation(fmt::format("the status of a node lacks {}", name));
+  }
+}
+
 // Group 0 and the two ranges of `default` have three different leaders, and a fourth node leads nothing.
 class SpreadCluster {
  public:
@@ -504,16 +511,40 @@ void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
     }
   }
   cluster.run_for(5 * kSecond);
-  for (const auto& machine : cluster.machines()) {
-    const auto& messages = machine->node()->health().summary().messages;
-    if (std::ranges::none_of(messages, [](const auto& message) { return message.name == "range_stuck"; }))
-      throw Violation("status says nothing of a long write hold");
-  }
+  require_message(cluster, "range_stuck");
   workers.clear();
   require_situation(client.receive().number == 1, "the script ends");
   cluster.run_for(kSecond);
   if (const int64_t lost = std::ssize(queues) - 1 - producer.require(queues).number; lost != 0)
     throw Violation(fmt::format("{} jobs have gone to workers that closed during a write hold", lost));
+}
+
+// ---- full disks ----
+
+// Other programs take every free byte of all disks, and keep doing so. Reads go on, writes are refused by name, and
+// status says why. The nodes need no restart when the room comes back.
+void all_disks_stay_full(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  Connection(cluster, *nodes.bystander).require({"MSET", nodes.low.key, "kept", nodes.high.key, "kept"});
+  cluster.settle();
+  for (int round = 0; round < 3; ++round) {
+    for (int step = 0; step < 1000; ++step) {
+      for (const auto& machine : cluster.machines()) machine->set_capacity(machine->used_bytes());
+      cluster.run_for(10 * kMillisecond);
+    }
+    for (const auto& machine : cluster.machines()) {
+      Connection client(cluster, *machine);
+      for (const std::string& key : {nodes.low.key, nodes.high.key}) {
+        const Reply write = client.ask({"SET", key, "refused"}), read = client.ask({"GET", key});
+        if (!write.text.starts_with("MISCONF") || read.text != "kept")
+          throw Violation(fmt::format("on full disks SET gets {}, and GET {}", to_text(write), to_text(read)));
+      }
+    }
+    require_message(cluster, "disk_full");
+  }
+  for (const auto& machine : cluster.machines()) machine->set_capacity(uint64_t{1} << 40);
+  cluster.run_for(10 * kSecond);
+  Connection(cluster, *nodes.bystander).require({"MSET", nodes.low.key, "new", nodes.high.key, "new"});
 }
 
 struct DirectedScenario {
@@ -535,6 +566,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"scripts wait for a thread", &scripts_wait_for_a_thread},
     {"commands during a write hold", &commands_during_a_write_hold},
     {"workers close during a long write hold", &workers_close_during_a_long_write_hold},
+    {"all disks stay full", &all_disks_stay_full},
 });
 }  // namespace
 
