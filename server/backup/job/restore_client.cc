@@ -71,7 +71,8 @@ Result<void> RestoreClient::finish() {
     for (transfer::Request& request : running_.requests) {
       std::string_view reply;
       take_verdict(replies, request.commands, reply);
-      if (request.must_repeat(reply)) {
+      // The room was checked, so a disk is full only until its compactions have caught up.
+      if (request.must_repeat(reply) || reply.starts_with("-MISCONF")) {
         again.requests.push_back(std::move(request));
         trouble = reply;
       } else {

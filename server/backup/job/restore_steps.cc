@@ -28,6 +28,7 @@ namespace cairn::server::backup {
 namespace {
 
 constexpr uint64_t kGrantLookMs = 100, kGrantTries = 300;
+constexpr uint64_t kRoomLookMs = 250, kRoomTries = 2400;
 
 template <class... Args>
 Error objection(fmt::format_string<Args...> format, Args&&... args) {
@@ -306,15 +307,22 @@ class Restoration {
       largest = std::max(largest, bytes);
       if (is_mine(part)) backup_task_.bytes += bytes;
     }
-    CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
     const auto ask_room = [](const NodeParts& node, auto done) { done(node.admin.disk_facts().room_bytes); };
-    CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
-    CAIRN_TRY(const uint64_t replaced, bytes_to_replace());
-    // The files do not count for the disk's budget.
-    const uint64_t room = std::min(free, room_for_rows + largest) + replaced;
-    if (needed + largest <= room) return end_of_share(backup_task_);
-    return Error{ErrorCode::kNoSpace,
-                 fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
+    // The files of emptied keyspaces leave the disk only after a while.
+    const bool has_emptied = !backup_task_.job.replacement.saved_as.empty();
+    CAIRN_TRY(const uint64_t replaced, has_emptied ? Result<uint64_t>(0) : bytes_to_replace());
+    for (uint64_t tries = 0;; ++tries) {
+      CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
+      CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
+      // The downloaded files do not count for the disk's budget.
+      const uint64_t room = std::min(free, room_for_rows + largest) + replaced;
+      if (needed + largest <= room) return end_of_share(backup_task_);
+      if (!has_emptied || tries == kRoomTries) {
+        return Error{ErrorCode::kNoSpace,
+                     fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
+      }
+      CAIRN_TRY_VOID(rest(kRoomLookMs, store_.go_on()));
+    }
   }
 
   // Asks until the directory shows it, for an answer may get lost.
