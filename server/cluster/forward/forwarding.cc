@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "consensus/protocol.h"
 #include "server/call/command_sink.h"
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
@@ -326,10 +327,11 @@ bool Forwarding::precedes_write(Stream& stream, Item& read) {
 }
 
 // False: no leader is known, it is another one than what was sent before went to, or it has to set a fence first.
+// Or the command would overtake one that still runs here.
 bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   if (!unfenced_.empty() && unfenced_.contains(range) && item.command.spec() != &kOutcomeCommand) return false;
   const NodeId leader = host_.leader_of(range);
-  if (leader.value == 0) {
+  if (leader.value == 0 || (consensus::is_convergent(item.command.place().keyspace) && host_.is_behind(item.command))) {
     pump_later(kRetry);
     return false;
   }

@@ -82,6 +82,8 @@ class ForwardingHost {
   // `range`: the one that the command was added for.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
   virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
+  // Whether this node still coordinates an earlier command of the same connection on a convergent key of `command`.
+  virtual bool is_behind(const OwnedCommand& /*command*/) const { return false; }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
   // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
   // splits, merges or has just been replaced.

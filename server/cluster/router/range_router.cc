@@ -167,6 +167,11 @@ bool RangeRouter::is_elected(RangeId range) const {
   return replica != nullptr && !replica->convergent() && replica->is_elected();
 }
 
+bool RangeRouter::is_behind(const OwnedCommand& command) const {
+  std::vector<std::string_view> argv;
+  return command.target().kind == ReplyTarget::Kind::kSession && convergent_.is_behind(command.call(argv));
+}
+
 bool RangeRouter::counts_as_led(RangeId range) const {
   if (is_elected(range)) return true;
   if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;

@@ -86,6 +86,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   // ForwardingHost
   Destination destination(const OwnedCommand& command, RangeId range) override;
   bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
+  bool is_behind(const OwnedCommand& command) const override;
   bool counts_as_led(RangeId range) const override;
   bool leads(RangeId range) override;
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;

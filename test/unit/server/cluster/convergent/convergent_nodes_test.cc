@@ -106,8 +106,16 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
   c.cut_off(c.nodes[1 - door]);
   client.session->on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) +
                            request({"CAIRN.WITH", "QUORUM", "SET", "k", "2"}) + request({"GET", "k"}));
-  c.h.run_for(10 * kSecond);
-  CHECK(client.take() == "$1\r\n0\r\n+OK\r\n+OK\r\n$1\r\n2\r\n");
+  // Commands keep coming while the earlier ones leave the site.
+  std::string wanted = "$1\r\n0\r\n+OK\r\n+OK\r\n$1\r\n2\r\n", got;
+  c.h.events_a_turn = 20;
+  for (int count = 1; count <= 400; ++count) {
+    client.session->on_input(request({"INCR", "fresh" + std::to_string(count)}) + request({"INCR", "n"}));
+    wanted += ":1\r\n:" + std::to_string(count) + "\r\n";
+    c.h.run_for(5 * kMillisecond);
+  }
+  c.h.run_until([&] { return (got += client.take()).size() >= wanted.size(); });
+  CHECK(got == wanted);
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, serves other keys meanwhile, and has patience") {
