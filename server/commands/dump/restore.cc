@@ -259,7 +259,7 @@ void run_restore(Call& call) {
   const uint64_t expire_ms =
       std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);
   call.reply.ok();
-  if (expire_ms != 0 && expire_ms <= call.ctx.rows.expired_by_ms()) return key.erase();
+  if (expire_ms != 0 && expire_ms <= call.ctx.rows.deletes_by_ms()) return key.erase();
   key.drop();
   restore_value(call, *value, expire_ms);
   notify(call.ctx, kGenericEvent, "restore", call.argv[1]);

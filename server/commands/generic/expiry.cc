@@ -62,7 +62,7 @@ EvalStatus expire(EvalContext& ctx, Argv argv, bool seconds, bool relative, std:
                        (conditions.gt && (!has_expiry || when <= current)) ||
                        (conditions.lt && has_expiry && when >= current);
   if (refused) return answer(ctx, 0);
-  if (when <= static_cast<int64_t>(ctx.rows.expired_by_ms())) {
+  if (when <= static_cast<int64_t>(ctx.rows.deletes_by_ms())) {
     key.erase();
   } else {
     key.set_expiry(static_cast<uint64_t>(when));

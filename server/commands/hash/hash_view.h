@@ -53,7 +53,7 @@ class HashView {
   }
   // Sets the expiry of a field that exists. If that time has passed, it deletes the field and returns false.
   bool expire(std::string_view name, uint64_t ms) {
-    const bool lives = ms > call_.ctx.rows.expired_by_ms();
+    const bool lives = ms > call_.ctx.rows.deletes_by_ms();
     if (lives && !key_.exploded()) set({}, {.explode = true});
     lives ? set_expiry(name, ms) : erase(name);
     expiring_ = expiring_ || lives;

@@ -185,6 +185,8 @@ class RowView : public RowLimits {
   uint64_t expiry_clock_ms() const { return std::min(now_ms(), expiry_stops_at_ms); }
   // The source of an import says what expires.
   uint64_t expired_by_ms() const { return importing ? 0 : expiry_clock_ms(); }
+  // A command that sets an expiry up to this time deletes at once. It is the clock of relative times, as in EXPIRE k 0.
+  uint64_t deletes_by_ms() const { return importing ? 0 : now_ms(); }
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 

@@ -97,7 +97,7 @@ std::optional<std::string_view> string_of(const KeyAccess& key) {
 
 // Of a key that was loaded for it. Set and expired in one step: only the deletion is left, and the events of both.
 void overwrite(EvalContext& ctx, KeyAccess& key, std::string_view value, uint64_t expire_ms) {
-  const bool due = expire_ms != 0 && expire_ms <= ctx.rows.expired_by_ms();
+  const bool due = expire_ms != 0 && expire_ms <= ctx.rows.deletes_by_ms();
   if (due) {
     if (!key.found()) notify(ctx, kNewKeyEvent, "new", key.user_key());
     key.drop();
@@ -260,7 +260,7 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
   uint64_t expire_ms = 0;
   if (!read_expiry(ctx, options, "getex", expire_ms)) return EvalStatus::kDone;
   answer(ctx, string_of(key));
-  if (expire_ms != 0 && expire_ms <= ctx.rows.expired_by_ms()) {
+  if (expire_ms != 0 && expire_ms <= ctx.rows.deletes_by_ms()) {
     key.erase();
   } else if (expire_ms != 0 || (options.persist && key.meta().expire_ms != 0)) {
     key.set_expiry(expire_ms);
