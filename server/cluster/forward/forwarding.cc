@@ -67,6 +67,17 @@ auto each_of(auto& items) {
 
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
 
+// A PUBLISH whose answer is lost is sent again like a read. But its subscribers may have the message already, so it
+// must not end with a refusal, which says that nothing has happened.
+bool may_have_published(const auto& item) {
+  const bool only_publishes = (item.command.spec()->flags & (kSendsMessages | kWrite)) == kSendsMessages;
+  return only_publishes && (item.lost > 0 || item.request != 0);
+}
+
+std::string_view refusal_for(const auto& item, std::string_view refusal) {
+  return may_have_published(item) ? kLost : refusal;
+}
+
 [[gnu::noinline]] void trace_answer(const Loop& loop, const OwnedCommand& command, RangeId range, NodeId from,
                                     uint64_t request, const char* what) {
   loop.traces().add_arrival(command.target().trace, range, from, what, message_id(TracedMessage::kReply, request));
@@ -291,7 +302,7 @@ void Forwarding::withdraw(const Key& key) {
   CAIRN_ASSERT(waiting_ >= items.size());
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
-  for (const auto& item : items) host_.deliver(item->command.target(), kWithdrawn);
+  for (const auto& item : items) host_.deliver(item->command.target(), refusal_for(*item, kWithdrawn));
   withdraw_unrouted(key.first);
 }
 
@@ -629,7 +640,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
         continue;
       }
       if (may_have_run) note_overtaking(stream, *item);
-      (may_have_run ? unknown : expired).push_back(item->command.target());
+      (may_have_run || may_have_published(*item) ? unknown : expired).push_back(item->command.target());
       --waiting_;
       at = stream.items.erase(at);
     }
@@ -762,7 +773,9 @@ void Forwarding::expire(const Key& key) {
       continue;
     }
     const bool writes = is_write(item->command);
-    expired.emplace_back(item->command.target(), !sent ? kNoLeader : writes ? kNoOutcome : kNoAnswer);
+    expired.emplace_back(item->command.target(), refusal_for(*item, !sent    ? kNoLeader
+                                                                    : writes ? kNoOutcome
+                                                                             : kNoAnswer));
     if (sent) {
       fence(*item);
       note_overtaking(stream, *item);
@@ -788,7 +801,7 @@ void Forwarding::fail_all(std::string_view error) {
   waiting_ = 0;
   for (auto& [key, stream] : streams) {
     for (const Item& item : each_of(stream.items))
-      host_.deliver(item.command.target(), item.request == 0 ? error : kLost);
+      host_.deliver(item.command.target(), item.request == 0 ? refusal_for(item, error) : kLost);
   }
   for (const ReplyTarget& target : unrouted) host_.deliver(target, error);
 }

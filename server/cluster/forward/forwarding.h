@@ -86,7 +86,7 @@ class ForwardingHost {
   virtual bool is_behind(const OwnedCommand& /*command*/) const { return false; }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
   // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
-  // splits, merges or has just been replaced.
+  // splits, merges or has just been replaced. While all its nodes answer, it only passes from one leader to the next.
   virtual bool counts_as_led(RangeId /*range*/) const { return false; }
   // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;

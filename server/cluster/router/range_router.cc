@@ -176,7 +176,8 @@ bool RangeRouter::counts_as_led(RangeId range) const {
   if (is_elected(range)) return true;
   if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
-  return row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges();
+  if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges()) return true;
+  return std::ranges::all_of(row->members, [this](const auto& member) { return node_.reaches(member.first); });
 }
 
 bool RangeRouter::leads(RangeId range) {
