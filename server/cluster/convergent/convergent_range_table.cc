@@ -217,7 +217,8 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   for (const NodeId node : range.replicas.all) {
     // If all disks are slow, no node is well, and the other ranks decide as usual.
     const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
-                      node_.is_slow(self, node) || node_.network.keeps_restarting(node);
+                      node_.is_slow(self, node) ||
+                      node_.network.may_keep_restarting(node, node_.peer(node).incarnation);
     well |= ails ? 0 : heard & bit_of(range.replicas, node);
   }
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;

@@ -116,9 +116,11 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
   Found found = examine(views, links_.confirmed, suspects());
-  // A node that hears nobody has no news that it is well.
-  if (found.living == 1 && of(views.begin()->first) == Ailment::kSlow)
-    found.nodes[views.begin()->first] = Ailment::kSlow;
+  // A slow node that reaches no majority has no news that it is well.
+  for (const auto& [node, view] : views) {
+    const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
+    if (!reaches_most && of(node) == Ailment::kSlow) found.nodes.try_emplace(node, Ailment::kSlow);
+  }
   nodes_.update(now, found.nodes);
   // The links of an ill node go bad one after the other, and recover so too.
   const auto has_ill_end = [&](const auto& link) {
@@ -129,6 +131,11 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   links_.update(now, found.links);
   update_probations(now, unfit_to_lead(now, found.living), views);
   add_crash_loops(now, views);
+}
+
+bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const {
+  const auto known = lives_.find(node);
+  return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
 }
 
 std::set<NodeId> NetworkDiagnosis::suspects() const {
@@ -180,8 +187,12 @@ void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkV
   restarting_.clear();
   for (const auto& [node, view] : views) {
     Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
-    if (life.incarnation != view.life)
-      life = {view.life, now + kShortLife, now < life.short_until ? life.short_ones + 1 : 0};
+    if (life.incarnation != view.life) {
+      // Lives that have ended before this node heard of them count as short.
+      const bool has_gap = life.incarnation.value != 0 && view.life > life.incarnation;
+      const uint64_t unheard = has_gap ? view.life.value - life.incarnation.value - 1 : 0;
+      life = {view.life, now + kShortLife, (now < life.short_until ? life.short_ones + 1 : 0) + unheard};
+    }
     if (life.short_ones >= kShortLivesOfCrashLoop && now < life.short_until) restarting_.insert(node);
   }
   on_probation_.insert(restarting_.begin(), restarting_.end());

@@ -44,6 +44,8 @@ class NetworkDiagnosis {
   // on probation too, until one of its lives has lasted.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
   bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
+  // Also true while no update() has judged this new life of the node.
+  bool may_keep_restarting(NodeId node, Incarnation life) const;
 
  private:
   // Nodes notice a change one after the other. So a finding counts only when it has lasted, and a slow one for a while
@@ -72,7 +74,7 @@ class NetworkDiagnosis {
   struct Life {
     Incarnation incarnation;
     Instant short_until = 0;  // The life is short if it ends before this time. 0: its beginning was not seen.
-    uint32_t short_ones = 0;  // So many lives in a row before this one were short.
+    uint64_t short_ones = 0;  // So many lives in a row before this one were short.
   };
 
   std::set<NodeId> suspects() const;

@@ -117,6 +117,7 @@ TEST_CASE("a slow node that hears nobody stays slow until it has other news") {
   cluster.views.erase({1});
   cluster.views.erase({2});
   cluster.views[{3}] = {};
+  if (GENERATE(false, true)) cluster.views[{3}].slow = {{1}};
   cluster.run(60 * kSecond);
   CHECK(cluster.diagnosis.of({3}) == Ailment::kSlow);
   cluster.heal();
@@ -153,4 +154,15 @@ TEST_CASE("a node that keeps restarting is on probation until a life has lasted"
   cluster.views[{3}].life = {6};
   cluster.run(kSecond);
   CHECK_FALSE(cluster.diagnosis.on_probation({3}));
+}
+
+TEST_CASE("lives that were too short to be heard count for a crash loop") {
+  DiagnosedCluster cluster(3);
+  cluster.views[{3}].life = {1};
+  cluster.run(10 * kSecond);
+  const Incarnation next{GENERATE(2U, 5U)};
+  CHECK(cluster.diagnosis.may_keep_restarting({3}, next));
+  cluster.views[{3}].life = next;
+  cluster.run(kSecond);
+  CHECK(cluster.diagnosis.may_keep_restarting({3}, next) == (next.value == 5));
 }
