@@ -29,6 +29,16 @@ LogIndex last_index_of(Cluster& cluster, RangeId range) {
   SimMachine* leader = cluster.leader_of(range);
   return leader != nullptr ? cluster.replica(*leader, range)->core().last_index() : LogIndex{};
 }
+
+// Each sample of a TS.MADD is a write of its own, and one that gets an error needs no copies.
+Words accepted_keys(const Command& command, const Reply& reply) {
+  if ((command.spec().flags & server::kTakesSamples) == 0 || reply.items.empty()) return command.keys();
+  Words keys;
+  for (size_t sample = 0; sample < reply.items.size(); ++sample) {
+    if (!reply.items[sample].error()) keys.push_back(command.words().at(1 + 3 * sample));
+  }
+  return keys;
+}
 }  // namespace
 
 void Judge::load_script(Line& line) {
@@ -110,8 +120,9 @@ std::optional<GiveUp> Judge::excuse_for_reply(const Command& command) const {
 
 void Judge::compare(const Command& command, const Reply& got, const Reply& plain, bool wrote) {
   const Words keys = command.keys();
-  const bool in_range = std::ranges::any_of(
-      keys, [&](const std::string& key) { return key != kStranger && stage_.range_of(key) == stage_.range_of(key_); });
+  const bool in_range = std::ranges::any_of(accepted_keys(command, got), [&](const std::string& key) {
+    return key != kStranger && stage_.range_of(key) == stage_.range_of(key_);
+  });
   if (wrote && in_range && command.writes() && !std::ranges::count(keys, kStranger) && !got.error()) {
     if (allowance_.no_ok)
       throw Violation(

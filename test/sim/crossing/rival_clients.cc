@@ -147,8 +147,10 @@ void repeat_and_settle_tokens(Stage& stage) {
   const auto transfer = [&key](Connection& connection, const std::string& token) {
     return connection.ask_all({{"MULTI"}, {"INCR", key}, {"CAIRN.ONCE", token, "EXEC"}}).back();
   };
+  const Instant watched_at = stage.subject().world().now();
   first->require({"WATCH", key});
   const Reply done = transfer(*first, sent);
+  if (done.nil() && stage.subject().has_transferred_since(watched_at)) return;  // A watch ends with its leader.
   for (const Reply& again : {second->ask({"CAIRN.SETTLE", key, sent}), transfer(*second, sent)}) {
     if (done.items.size() != 1 || again != done)
       throw Violation(fmt::format("a token gets {}, and on another connection {}", to_text(done), to_text(again)));

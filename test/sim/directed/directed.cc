@@ -519,6 +519,17 @@ void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
     throw Violation(fmt::format("{} jobs have gone to workers that closed during a write hold", lost));
 }
 
+// The time of a script across ranges rises while it fetches keys. An expiry of zero deletes at once all the same.
+void script_across_ranges_expires_at_once(SpreadCluster& nodes) {
+  Connection client(nodes.cluster, *nodes.bystander);
+  const std::string script =
+      "for i = 1, 50 do local key = redis.call('TIME')[2] redis.call('HSET', key, 'a', 1, 'b', 1) "
+      "redis.call('HPEXPIRE', key, 0, 'FIELDS', 1, 'a') if redis.call('HLEN', key) ~= 1 then return 'a field' end "
+      "redis.call('PEXPIRE', key, 0) if redis.call('EXISTS', key) ~= 0 then return 'a key' end end";
+  if (const Reply left = client.require({"EVAL", script, "2", nodes.low.key, nodes.high.key}); !left.nil())
+    throw Violation(left.text + " outlives an expiry of zero");
+}
+
 // ---- full disks ----
 
 // Other programs take every free byte of all disks, and keep doing so. Reads go on, writes are refused by name, and
@@ -550,6 +561,7 @@ void all_disks_stay_full(SpreadCluster& nodes) {
 struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
+  bool needs_usual_log = false;  // A tiny segment keeps no room for the election that a full disk brings.
 };
 // test/sim/zoo.txt names the scenarios by their seeds, so a new one goes to the end.
 constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
@@ -566,7 +578,8 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"scripts wait for a thread", &scripts_wait_for_a_thread},
     {"commands during a write hold", &commands_during_a_write_hold},
     {"workers close during a long write hold", &workers_close_during_a_long_write_hold},
-    {"all disks stay full", &all_disks_stay_full},
+    {"all disks stay full", &all_disks_stay_full, true},
+    {"a script across ranges expires at once", &script_across_ranges_expires_at_once},
 });
 }  // namespace
 
@@ -574,7 +587,9 @@ LifeReport run_life(uint64_t seed, bool verbose) {
   const DirectedScenario& scenario = kDirectedScenarios.at((seed - 1) % kDirectedScenarios.size());
   LifeReport report;
   report.seed = seed;
-  Cluster cluster(seed, Cluster::quiet_options(), {"", "", "", ""}, verbose);
+  server::NodeOptions options = Cluster::quiet_options();
+  if (scenario.needs_usual_log) options.log.first_segment_bytes = options.log.segment_bytes;
+  Cluster cluster(seed, options, {"", "", "", ""}, verbose);
   try {
     SpreadCluster nodes(cluster);
     scenario.play(nodes);
