@@ -315,7 +315,8 @@ class Restoration {
       CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
       CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
       // The downloaded files do not count for the disk's budget.
-      const uint64_t room = std::min(free, room_for_rows + largest) + replaced;
+      // A full node would miss the flush, so it frees nothing.
+      const uint64_t room = std::min(free, room_for_rows + largest) + (room_for_rows != 0 ? replaced : 0);
       if (needed + largest <= room) return end_of_share(backup_task_);
       if (!has_emptied || tries == kRoomTries) {
         return Error{ErrorCode::kNoSpace,

@@ -262,6 +262,11 @@ void Forwarding::pump(Streams::iterator at) {
     end_stream(at);
     if (outdated_.contains(key)) pump_later(0);
   } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
+    if (const OwnedCommand& next = stream.items.front()->command;
+        consensus::is_convergent(next.place().keyspace) && host_.is_behind(next)) {
+      stream.patient_until = loop_.now() + wait_for_leader_;  // The earlier commands have their own time limits.
+      return;
+    }
     if (is_in_grace(stream, *stream.items.front(), key.second)) return;
     stream.lacks_leader = true;
     const ReplyTarget& first = stream.items.front()->command.target();

@@ -4,6 +4,7 @@
 
 #include "server/cluster/router/leased_import.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "storage/log/shared_log.h"
 
 namespace cairn::server {
@@ -122,6 +123,7 @@ void Shard::hand_over(Replica& replica, NodeId to) {
 }
 
 void Shard::pass_on(CommandCall call, RangeId range, ReplyDone done) {
+  if (!range_router_.awaited(call.target)) return done(error_reply(kClientClosed));
   call.target.reply_to(range_router_.callback(std::move(done)));
   range_router_.redispatch(call, range);
 }
