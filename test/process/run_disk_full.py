@@ -165,7 +165,8 @@ def in_batches(client, command, keys):
     return [reply for at in range(0, len(keys), 500) for reply in client.pipeline([(command, key) for key in keys[at:at + 500]])]
 
 
-def way_out(workspace, nodes, size, foreign):
+def way_out(workspace, nodes, size, foreign, idle):
+    """Unless `idle`, a client goes on writing after the deletions. docs/operating/disk.md says why a full follower may need that."""
     cluster, disks = start(workspace, nodes, size, {"storage.compression": "none"})
     first = cluster.nodes[0]
     try:
@@ -193,7 +194,12 @@ def way_out(workspace, nodes, size, foreign):
             began = time.monotonic()
             wait_for(lambda: all(r == b"OK" for r in write_all(client, b"1")), "writes to go on", 60, 0.1)
             resumed = time.monotonic() - began
-            wait_for(lambda: all(said(node)["status"] == "ok" for node in cluster.nodes), "all to be well", 180, 0.2)
+
+            def is_well():
+                if not idle and nodes > 1 and metrics(first.admin)["cairn_disk_has_room"] == 0:
+                    client.pipeline([("SET", "k0", os.urandom(VALUE))] * 20)
+                return all(said(node)["status"] == "ok" for node in cluster.nodes)
+            wait_for(is_well, "all to be well", 180, 0.2)
             expect(in_batches(client, "STRLEN", keys[1::2]) == [VALUE] * len(keys[1::2]), "keys are missing in the end")
         print("  %stables took %.2f of the disk; writes resume %.1f s after the deletions, and all is well after %.1f s" %
               ("another program fills the disk; " * foreign, share, resumed, time.monotonic() - began))
@@ -234,7 +240,7 @@ def main():
     cases = itertools.product((1, 3), (128, 2048), (False, True)) if runner.arguments.full else [(1, 128, True), (3, 128, False)]
     for nodes, mebibytes, foreign in cases:
         runner.check("way_out_%d_%d_%s" % (nodes, mebibytes, "foreign" if foreign else "clients"),
-                     lambda workspace: way_out(workspace, nodes, mebibytes << 20, foreign))
+                     lambda workspace: way_out(workspace, nodes, mebibytes << 20, foreign, runner.arguments.full))
     runner.check("never_without_space", lambda workspace: never_without_space(workspace, runner.rounds(50, 1000) * 10 ** 6))
     runner.finish()
 
