@@ -263,6 +263,21 @@ void script_without_keys_behind_select(SpreadCluster& nodes) {
     throw Violation(fmt::format("EXEC answers {}, and the selected keyspace has {}", to_text(done), to_text(got)));
 }
 
+// A blocking pop at the level ALL gets no element while a replica is down.
+void blocking_pop_demands_all_copies(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  Connection client(cluster, *nodes.low.leader);
+  client.require({"RPUSH", nodes.low.key, "job"});
+  client.require({"CAIRN.CONSISTENCY", "ALL"});
+  const auto follower = std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
+    return machine.get() != nodes.low.leader && cluster.replica(*machine, nodes.low.id) != nullptr;
+  });
+  require_situation(follower != cluster.machines().end(), "the range has a follower");
+  (*follower)->kill(false);
+  if (const Reply got = client.ask({"BLPOP", nodes.low.key, "0"}); !got.error())
+    throw Violation("while a replica is down, BLPOP at the level ALL gets " + to_text(got));
+}
+
 // ---- merges ----
 
 size_t count_ranges(Cluster& cluster) { return cluster.directory().range_map().spans({}).size(); }
@@ -580,6 +595,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"workers close during a long write hold", &workers_close_during_a_long_write_hold},
     {"all disks stay full", &all_disks_stay_full, true},
     {"a script across ranges expires at once", &script_across_ranges_expires_at_once},
+    {"a blocking pop demands all copies", &blocking_pop_demands_all_copies},
 });
 }  // namespace
 
