@@ -13,6 +13,13 @@ constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all l
 
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
+  // A script that runs in the background may give the same version to the same key. If it overtook this command, the
+  // removal of these chunks would take its own. So they count as a write of their key, and that script runs again.
+  if (runner_.long_commands().validates_any()) {
+    storage::WriteBatch staged;
+    for (const LongString& text : waiting.state.chunked) staged.put(text.rows_prefix(), {});
+    runner_.long_commands().note_effects(staged.bytes());
+  }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
 }
