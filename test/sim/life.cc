@@ -272,8 +272,12 @@ class Life {
 
   void start_protocol_clients() {
     ProtocolWorkload::Stage stage{
-        world_, network_, machines_, *choice_,
-        [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); }};
+        world_,
+        network_,
+        machines_,
+        *choice_,
+        [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); },
+        report_.seed};
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
     const auto make = options_.mode == "series" ? &make_series_workload
                       : options_.mode == "cuts" ? &make_moment_workload

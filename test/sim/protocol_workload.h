@@ -20,6 +20,7 @@ class ProtocolWorkload {
     std::vector<std::unique_ptr<SimMachine>>& machines;
     ProtocolChoice choice;
     std::function<bool(Instant limit, const std::function<bool()>& done)> run_until;
+    uint64_t seed = 0;
   };
 
   virtual ~ProtocolWorkload() = default;

@@ -25,7 +25,9 @@ class Activity {
   virtual void judge() {}
 };
 
-std::unique_ptr<Activity> make_lists(Activity::Tools tools);
+enum class ListType : uint8_t { kList, kString };  // The keys that hold the lists of make_lists() have this type.
+
+std::unique_ptr<Activity> make_lists(Activity::Tools tools, ListType type);
 std::unique_ptr<Activity> make_bank(Activity::Tools tools);
 std::unique_ptr<Activity> make_twins(Activity::Tools tools);
 std::unique_ptr<Activity> make_herds(Activity::Tools tools);

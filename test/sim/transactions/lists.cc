@@ -1,9 +1,13 @@
 // Clients that append unique numbers to lists and read them: by single commands, EXEC and scripts, alone and in
-// pipelines. check_lists() judges their history.
+// pipelines. check_lists() judges their history. Lists may also be kept as strings, which SORT with a pattern and a
+// script that lists keys can read. Such a survey is one more read of the history.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <map>
+#include <ranges>
 #include <set>
 
 #include "server/call/outcome.h"
@@ -12,7 +16,9 @@
 
 namespace cairn::sim::transactions {
 namespace {
-constexpr std::string_view kSingle = "command";
+constexpr std::string_view kSingle = "command", kSort = "SORT", kListing = "listing";
+
+constexpr size_t kElementDigits = 8;  // Each element of a list that is kept as a string has so many bytes.
 
 // Two arguments for each step: the key, and the element, or nothing for a read.
 constexpr std::string_view kStepsScript = R"(
@@ -22,46 +28,90 @@ for i = 1, #ARGV / 2 do
   replies[i] = element == '' and redis.call('LRANGE', key, 0, -1) or redis.call('RPUSH', key, element)
 end
 return replies)";
+constexpr std::string_view kStringStepsScript = R"(
+local replies = {}
+for i = 1, #ARGV / 2 do
+  local key, element = ARGV[2 * i - 1], ARGV[2 * i]
+  if element == '' then replies[i] = redis.call('GET', key) else replies[i] = redis.call('APPEND', key, element) end
+end
+return replies)";
+// Returns the names and values of all lists. It then idles for ARGV[1] rounds, and may append ARGV[2] to its key.
+constexpr std::string_view kListingScript = R"(
+local found = {}
+for _, key in ipairs(redis.call('KEYS', '*tape*')) do
+  found[#found + 1] = key
+  found[#found + 1] = redis.call('GET', key)
+end
+for i = 1, tonumber(ARGV[1]) do end
+if KEYS[1] then redis.call('APPEND', KEYS[1], ARGV[2]) end
+return found)";
+constexpr std::string_view kRoundsInBackground = "340000";
 
 Requests::Kind kind_of(const std::vector<Step>& steps) {
   const bool appends = std::ranges::any_of(steps, [](const Step& step) { return step.appended.has_value(); });
   return appends ? Requests::Kind::kWrite : Requests::Kind::kRead;
 }
 
-Words command_of(const Step& step) {
-  if (step.appended) return {"RPUSH", step.key, std::to_string(*step.appended)};
-  return {"LRANGE", step.key, "0", "-1"};
+std::string element_of(const Step& step, ListType type) {
+  if (!step.appended) return "";
+  return fmt::format("{:0{}}", *step.appended, type == ListType::kString ? kElementDigits : 1);
 }
 
-Words script_of(const std::vector<Step>& steps, bool read_only) {
+Words command_of(const Step& step, ListType type) {
+  const bool string = type == ListType::kString;
+  if (step.appended) return {string ? "APPEND" : "RPUSH", step.key, element_of(step, type)};
+  return string ? Words{"GET", step.key} : Words{"LRANGE", step.key, "0", "-1"};
+}
+
+Words script_of(const std::vector<Step>& steps, bool read_only, ListType type) {
   Words keys, arguments;
   for (const Step& step : steps) {
     if (step.declared) keys.push_back(step.key);
-    arguments.insert(arguments.end(), {step.key, step.appended ? std::to_string(*step.appended) : ""});
+    arguments.insert(arguments.end(), {step.key, element_of(step, type)});
   }
-  const Words head{read_only ? "EVAL_RO" : "EVAL", std::string(kStepsScript), std::to_string(keys.size())};
-  return joined(joined(head, keys), arguments);
+  const std::string text(type == ListType::kString ? kStringStepsScript : kStepsScript);
+  return joined(joined({read_only ? "EVAL_RO" : "EVAL", text, std::to_string(keys.size())}, keys), arguments);
+}
+
+// False: the text is no number.
+bool add_element(Step& step, std::string_view text) {
+  return std::from_chars(text.begin(), text.end(), step.read.emplace_back()).ec == std::errc();
 }
 
 // False: `reply` does not begin with a reply to the step.
-bool take_result(Step& step, std::string_view& reply) {
+bool take_result(Step& step, std::string_view& reply, ListType type) {
   const server::ReplyHead head = server::take_head(reply);
+  const bool string = type == ListType::kString;
   if (step.appended) {
-    step.length = static_cast<size_t>(head.number);
+    step.length = static_cast<size_t>(head.number) / (string ? kElementDigits : 1);
     return head.type == ':';
   }
-  step.read.resize(head.children);
-  for (uint64_t& element : step.read) {
-    const std::string_view text = server::take_head(reply).text;
-    if (std::from_chars(text.begin(), text.end(), element).ec != std::errc()) return false;
+  if (head.type != (string ? '$' : '*')) return false;
+  for (size_t at = 0; string && head.number > 0 && at < head.text.size(); at += kElementDigits) {
+    if (!add_element(step, head.text.substr(at, kElementDigits))) return false;
   }
-  return head.type == '*';
+  for (size_t i = 0; i < head.children; ++i) {
+    if (!add_element(step, server::take_head(reply).text)) return false;
+  }
+  return true;
+}
+
+// Reads an array of names and values. None: the reply has another form.
+std::optional<std::map<std::string, Step>> reads_of_survey(std::string_view reply) {
+  std::map<std::string, Step> reads;
+  const server::ReplyHead head = server::take_head(reply);
+  for (size_t i = 0; i < head.children; i += 2) {
+    Step step{.key = std::string(server::take_head(reply).text), .declared = false};
+    if (!take_result(step, reply, ListType::kString) || !reads.emplace(step.key, step).second) return std::nullopt;
+  }
+  return head.type == '*' ? std::optional(reads) : std::nullopt;
 }
 
 class Lists final : public Activity {
  public:
-  explicit Lists(Tools tools)
+  Lists(Tools tools, ListType type)
       : tools_(tools),
+        type_(type),
         appends_max_(tools.random.chance(0.2) ? 200 : 30),
         read_only_(tools.random.chance(0.5) ? 0.3 : 0),
         groups_(tools.random.between(1, 4)) {
@@ -77,7 +127,7 @@ class Lists final : public Activity {
     if (!connect(client)) return;
     uint64_t group = random.below(groups_.size());
     for (uint64_t left = random.chance(0.4) ? 1 : random.between(2, 5); left > 0; --left) {
-      send_drawn(client, group);
+      type_ == ListType::kString&& random.chance(0.15) ? send_survey(client, group) : send_drawn(client, group);
       if (random.chance(0.2)) group = random.below(groups_.size());
     }
   }
@@ -86,7 +136,7 @@ class Lists final : public Activity {
     connections_[&client].number = ++last_connection_;
     for (const std::string& key : keys_) {
       const Step step{key};
-      tools_.requests.send(client, command_of(step), Requests::Kind::kRead, begin(client, {step}, kSingle));
+      tools_.requests.send(client, command_of(step, type_), Requests::Kind::kRead, begin(client, {step}, kSingle));
     }
   }
 
@@ -117,7 +167,7 @@ class Lists final : public Activity {
     Random& random = tools_.random;
     List& list = groups_.at(group).at(random.chance(0.3) ? 0 : random.below(kListsOfGroup));
     if (list.appends == appends_max_) list = {list.number + kListsOfGroup, 0};
-    Step step{tools_.keys.in_group(group, "list", list.number)};
+    Step step{tools_.keys.in_group(group, type_ == ListType::kString ? "tape" : "list", list.number)};
     keys_.insert(step.key);
     if (random.chance(0.4)) return step;
     ++list.appends;
@@ -131,16 +181,52 @@ class Lists final : public Activity {
     std::vector<Step> steps(dice < 45 ? 1 : random.between(1, 5));
     for (Step& step : steps) step = draw_step(group);
     const Requests::Kind kind = kind_of(steps);
-    if (dice < 45) return tools_.requests.send(client, command_of(steps[0]), kind, begin(client, steps, kSingle));
+    if (dice < 45)
+      return tools_.requests.send(client, command_of(steps[0], type_), kind, begin(client, steps, kSingle));
     if (dice < 70) {
       for (Step& step : steps) step.declared = dice < 57 || random.chance(0.3);
       // With EVAL, a script that only reads is a write that changes nothing.
-      const Words script = script_of(steps, kind == Requests::Kind::kRead && random.chance(0.5));
+      const Words script = script_of(steps, kind == Requests::Kind::kRead && random.chance(0.5), type_);
       return tools_.requests.send(client, script, kind, begin(client, steps, script[0]));
     }
     std::vector<Words> commands(steps.size());
-    std::ranges::transform(steps, commands.begin(), command_of);
+    std::ranges::transform(steps, commands.begin(), [&](const Step& step) { return command_of(step, type_); });
     tools_.requests.send_exec(client, commands, kind, begin(client, steps, "EXEC"));
+  }
+
+  // SORT reads the lists that a set names. The script reads all lists, and perhaps appends to one of them.
+  void send_survey(SimClient& client, uint64_t group) {
+    Random& random = tools_.random;
+    const Step step = draw_step(group);
+    if (random.chance(0.5)) {
+      const std::string names = tools_.keys.in_group(group, "names", 0);
+      tools_.requests.send(client, {"SADD", names, step.key}, Requests::Kind::kWrite, [](Outcome, std::string_view) {});
+      const Words sort{random.chance(0.5) ? "SORT" : "SORT_RO", names, "BY", "nosort", "GET", "#", "GET", "*"};
+      return tools_.requests.send(client, sort, Requests::Kind::kRead, begin(client, {}, kSort));
+    }
+    const std::vector<Step> steps = step.appended ? std::vector{step} : std::vector<Step>();
+    const std::string rounds(random.chance(0.2) ? kRoundsInBackground : "0");
+    const Words arguments = step.appended ? Words{"1", step.key, rounds, element_of(step, type_)} : Words{"0", rounds};
+    tools_.requests.send(client, joined({"EVAL", std::string(kListingScript)}, arguments), kind_of(steps),
+                         begin(client, steps, kListing));
+  }
+
+  // Puts the reads of a survey before its append. A list that a listing lacks was empty then.
+  bool take_survey(Transaction& survey, std::string_view reply) const {
+    auto reads = reads_of_survey(reply);
+    if (!reads) return false;
+    if (survey.form == kListing) {
+      for (const std::string& key : keys_) reads->try_emplace(key, Step{.key = key, .declared = false});
+    }
+    const auto steps = *reads | std::views::values;
+    survey.steps.insert(survey.steps.begin(), steps.begin(), steps.end());
+    return true;
+  }
+
+  bool take_results(Transaction& transaction, std::string_view reply) const {
+    if (transaction.form == kSort || transaction.form == kListing) return take_survey(transaction, reply);
+    const bool whole = transaction.form == kSingle || server::take_head(reply).children == transaction.steps.size();
+    return whole && std::ranges::all_of(transaction.steps, [&](Step& step) { return take_result(step, reply, type_); });
   }
 
   Requests::Done begin(SimClient& client, const std::vector<Step>& steps, std::string_view form) {
@@ -169,14 +255,15 @@ class Lists final : public Activity {
     for (const Step& step : transaction.steps) {
       if (step.appended) tools_.keys.note_lasting(step.key);
     }
-    const bool whole = transaction.form == kSingle || server::take_head(reply).children == transaction.steps.size();
-    if (whole && std::ranges::all_of(transaction.steps, [&](Step& step) { return take_result(step, reply); })) return;
+    if (take_results(transaction, reply)) return;
     transaction.outcome = Outcome::kUnknown;
     transaction.error = "a reply that does not fit";
-    tools_.requests.complain(describe(history_, index), {transaction.steps[0].key});
+    tools_.requests.complain(describe(history_, index),
+                             transaction.steps.empty() ? Words() : Words{transaction.steps[0].key});
   }
 
   Tools tools_;
+  const ListType type_;
   const uint64_t appends_max_;  // then a new list takes over, so that reads stay short
   const double read_only_;      // the share of connections that send READONLY
   std::vector<std::array<List, kListsOfGroup>> groups_;
@@ -187,6 +274,8 @@ class Lists final : public Activity {
 };
 }  // namespace
 
-std::unique_ptr<Activity> make_lists(Activity::Tools tools) { return std::make_unique<Lists>(tools); }
+std::unique_ptr<Activity> make_lists(Activity::Tools tools, ListType type) {
+  return std::make_unique<Lists>(tools, type);
+}
 
 }  // namespace cairn::sim::transactions

@@ -19,7 +19,8 @@ class TransactionWorkload final : public ProtocolWorkload {
     const Activity::Tools tools{random, stage_.world, keys_, requests_};
     // The fewer activities a life has, the more clients meet in each. The lists get two shares of them.
     const bool indexes = stage_.choice.keyspace.name == "indexes";
-    seats_.assign(2, activities_.emplace_back(indexes ? make_documents(tools) : make_lists(tools)).get());
+    const ListType type = stage_.seed % 5 == 1 ? ListType::kString : ListType::kList;
+    seats_.assign(2, activities_.emplace_back(indexes ? make_documents(tools) : make_lists(tools, type)).get());
     for (const auto make : {&make_bank, &make_twins, &make_herds, &make_queues, &make_census}) {
       if (!indexes && random.chance(0.5)) seats_.push_back(activities_.emplace_back(make(tools)).get());
     }
