@@ -46,7 +46,7 @@ constexpr std::string_view kTooLong =
 constexpr std::string_view kLost =
     "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
 constexpr std::string_view kPassedBy =
-    "-CLUSTERDOWN the leader of the range was lost, and later writes of the connection may have been applied; the "
+    "-CLUSTERDOWN the leader of the range was lost, and later commands of the connection may have been applied; the "
     "command was not applied\r\n";
 
 // Leaders that each hold a command for a while and then go must not keep it for ever.
@@ -527,9 +527,10 @@ void Forwarding::ask_for_fence(RangeId range) {
   host_.inquire({range, write, Consistency::kQuorum, kNever, std::move(done), true});
 }
 
-// The item may have been applied. A write before it that has left no receipt must not run behind it.
+// The item may have been applied, or is a read whose reply is that of a lost leader. A command before it that has left
+// no receipt must not run behind it, for it would undo that write, or see more than that read.
 void Forwarding::note_overtaking(Stream& stream, Item& item) {
-  if (!is_write(item.command)) return;
+  if (!is_write(item.command) && (!item.asking || CAIRN_PLANTED("receipt-passes-doubt"))) return;
   for (Item& earlier : each_of(stream.items)) {
     if (&earlier == &item) return;
     if (!earlier.overtaken && (earlier.log || earlier.doubted))

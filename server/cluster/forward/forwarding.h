@@ -183,7 +183,7 @@ class Forwarding {
     std::optional<KnownLog> log;    // The command has asked for a receipt.
     bool asking = false;            // it is in doubt, and counts as sent
     bool doubted = false;           // now or before
-    bool overtaken = false;         // a later write of one of its keys may have been applied
+    bool overtaken = false;         // A later command on one of its keys may have run.
     const KeyHashes& prints() { return keys ? *keys : keys.emplace(command); }
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }

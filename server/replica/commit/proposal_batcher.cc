@@ -12,6 +12,8 @@
 
 namespace cairn::server {
 namespace {
+constexpr size_t kConnectionsKept =
+    256;  // A larger table of waiting connections gives its memory back when it is empty.
 
 // The reply of a blocking command goes to its node, so only the ticket names the connection.
 uint64_t writer_of(const CommandCall& call) {
@@ -19,6 +21,9 @@ uint64_t writer_of(const CommandCall& call) {
   const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
+
+// Every later read of what such a write has read sees its row in the overlay, and so waits for its commit.
+bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
 
 [[gnu::noinline]] void follow_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().await(trace, replica.range, replica.leaderships, replica.convergent());
@@ -72,6 +77,8 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add(call.target.node, call.target.id, text);
   gate_.add_write(call, text, order);
+  if (!rewrites_all_it_reads(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
+    reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.batch_number();
   if (call.target.trace != 0) [[unlikely]]
     follow_entry(replica_, call.target.trace);
   reply.give_back(reply_start);
@@ -96,13 +103,13 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
     round = held.round > gate_.done_round() ? held.round : 0;
     release_notices();
   }
-  // A read that waits may have to run again. Then no later one of its connection must have shown an older state.
+  // A command that waits may have to run again. Then no later read of its connection must have shown an older state.
   const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
-  const auto earlier = parked_reads_.empty() ? parked_reads_.end() : parked_reads_.find(connection);
-  if (earlier != parked_reads_.end()) seen_batch = std::max(seen_batch, earlier->second);
+  const auto earlier = reads_wait_for_.empty() ? reads_wait_for_.end() : reads_wait_for_.find(connection);
+  if (earlier != reads_wait_for_.end()) seen_batch = std::max(seen_batch, earlier->second);
   const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
   if (waits && connection.second != 0)
-    (earlier != parked_reads_.end() ? earlier->second : parked_reads_[connection]) = seen_batch;
+    (earlier != reads_wait_for_.end() ? earlier->second : reads_wait_for_[connection]) = seen_batch;
   if (call.target.trace != 0) [[unlikely]]
     trace_read(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {
@@ -260,9 +267,9 @@ void ProposalBatcher::commit_oldest() {
   pending_.pop_front();
   CAIRN_ASSERT(batch.number == done_ + 1);
   done_ = batch.number;
-  if (!parked_reads_.empty()) {
-    boost::unordered::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
-    if (parked_reads_.empty()) parked_reads_.rehash(0);
+  if (!reads_wait_for_.empty()) {
+    boost::unordered::erase_if(reads_wait_for_, [&](const auto& read) { return read.second <= done_; });
+    if (reads_wait_for_.empty() && reads_wait_for_.bucket_count() > kConnectionsKept) reads_wait_for_.rehash(0);
   }
   gate_.confirm_round(batch.round);
   release_notices();

@@ -125,8 +125,9 @@ class ProposalBatcher {
   // The newest check of leadership (read round) after which a batch was proposed. Later reads need a new check.
   uint64_t closed_round_ = 0;
   LazyQueue<HeldNotices> outbox_;
-  // For each connection (node, session) with a read waiting in the ReplyGate, the batch that its latest read waits for.
-  boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> parked_reads_;
+  // For each connection (node, session) with a command in the ReplyGate that could see other rows if it ran again, the
+  // batch that the latest such command waits for. Later reads of the connection wait for that batch too.
+  boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> reads_wait_for_;
 };
 
 }  // namespace cairn::server

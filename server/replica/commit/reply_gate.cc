@@ -16,7 +16,7 @@ constexpr size_t kExpectedRepliesMax = 1024;  // memory that is asked for ahead;
 constexpr std::string_view kIndeterminate =
     "-INDETERMINATE the request may have been applied: leadership of its range changed before it was confirmed\r\n";
 constexpr std::string_view kOvertaken =
-    "-CLUSTERDOWN leadership of the range changed, and later writes of the connection may have been applied; the "
+    "-CLUSTERDOWN leadership of the range changed, and later commands of the connection may have been applied; the "
     "command was not applied\r\n";
 
 // Somebody on this node waits for the reply.

@@ -104,7 +104,7 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies &&
       std::ranges::none_of(unit, changes_system_range))
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(failure)));
-  const bool overtaken = failure.text.contains("later writes of the connection");  // their outcome is unknown
+  const bool overtaken = failure.text.contains("later commands of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
     throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
 }

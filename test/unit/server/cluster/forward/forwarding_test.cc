@@ -436,6 +436,29 @@ TEST_CASE("nothing follows a write that was given up before a leader has its fen
   }
 }
 
+TEST_CASE("a command without a receipt does not run again behind a read that has one", "[receipt-passes-doubt]") {
+  Host host;
+  host.leader = {2};
+  host.log = KnownLog{Term{1}, LogIndex{10}};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  // The first write has to wait for a read, so the later read asks for a receipt.
+  add(forwarding, "first", 1);
+  add_write(forwarding, "first", 2);
+  add_write(forwarding, "k", 3);  // It changes nothing, and its reply is too long for a receipt.
+  add(forwarding, "k", 4);
+  add_write(forwarding, "k", 5);
+  answer(forwarding, host.frames.at(0), kOkFrame);
+  answer(forwarding, host.frames.at(1), kOkFrame);
+  forwarding.peer_lost({2});
+  REQUIRE(host.inquiries.size() == 3);
+  host.inquiries[0].done(WriteStatus::kNotApplied, "");
+  host.inquiries[1].done(WriteStatus::kApplied, "+old");
+  host.inquiries[2].done(WriteStatus::kNotApplied, "");
+  host.here = true;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "4 +old", "3 -CLUSTERDOWN", "5 +OK"});
+}
+
 TEST_CASE("what is behind a command under way goes on when the client closes its side") {
   Host host;
   host.leader = {2};

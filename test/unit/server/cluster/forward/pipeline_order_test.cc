@@ -29,6 +29,25 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));
 }
 
+TEST_CASE_METHOD(test::QuietRange, "a write that runs again sees no more than a later read of its connection",
+                 "[read-passes-write]") {
+  test::HarnessNode& first = leader();
+  Session &session = client(first), &rival = client(follower());
+  REQUIRE(ask(session, {"SET", "b", "old"}) == "+OK\r\n");
+  const Commands write =
+      GENERATE(Commands{{"MULTI"}, {"INCR", "a"}, {"GET", "b"}, {"EXEC"}},
+               Commands{{"EVAL", "redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])", "2", "a", "b"}});
+  cut_off(first);  // It still has its lease, and its entry reaches nobody.
+  send(session, write);
+  send(session, {{"GET", "b"}});
+  h.run_for(kSecond);
+  REQUIRE(last_reply(rival, {{"SET", "b", "new"}}) == "+OK\r\n");
+  h.cut.clear();
+  const Words got = replies(session, write.size() + 1);
+  CHECK_THAT(got[write.size() - 1], Catch::EndsWith(test::bulk("new")));
+  CHECK(got.back() == test::bulk("new"));
+}
+
 TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a forwarded read") {
   test::HarnessNode& origin = follower();
   const Counter& sent = origin.node->shard(0).range_router().forwarding().metrics().forwarded;
