@@ -252,6 +252,10 @@ void BackgroundCommands::note_effects(std::string_view operations) {
   for (storage::Op op; reader.next(op);) written_.note(sharding::key_prefix_of(op.key));
 }
 
+void BackgroundCommands::note_staged(std::string_view rows_prefix) {
+  if (validates_any()) written_.note_staged(sharding::key_prefix_of(rows_prefix));
+}
+
 void BackgroundCommands::propose_ready() {
   for (; !ready_.empty(); ready_.pop_front()) {
     WaitingCommand* waiting = queues_.find(ready_.front());

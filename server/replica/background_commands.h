@@ -14,6 +14,8 @@ class CommandRunner;
 
 // Invariant: the effects of a run are proposed only if no key that it used was written since its rows were pinned. A
 // listing uses all keys. Otherwise the command runs again.
+// Invariant: no two commands put rows under the same version of a key. A run counts its versions on from where the
+// range stood at its pin, as other commands do meanwhile. So rows that another command stages count as a write too.
 // Invariant: the write hold belongs to the first command in the queues, and only while that has a run. So its holder
 // waits for no other command. The hold brings progress, and no result depends on it.
 // Thread safety: on the range loop.
@@ -35,6 +37,7 @@ class BackgroundCommands {
   bool may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
   bool validates_any() const { return written_.has_runs(); }
   void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
+  void note_staged(std::string_view rows_prefix);  // Notes that a command has taken this version of a key for its rows.
   size_t script_count() const;
   // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
   size_t end_scripts(Duration least, std::string_view reply);

@@ -13,12 +13,8 @@ constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all l
 
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
-  // A script that runs in the background may give the same version to the same key. If it overtook this command, the
-  // removal of these chunks would take its own. So they count as a write of their key, and that script runs again.
-  if (runner_.long_commands().validates_any()) {
-    storage::WriteBatch staged;
-    for (const LongString& text : waiting.state.chunked) staged.put(text.rows_prefix(), {});
-    runner_.long_commands().note_effects(staged.bytes());
+  if (!CAIRN_PLANTED("chunks-share-a-version")) {
+    for (const LongString& text : waiting.state.chunked) runner_.long_commands().note_staged(text.rows_prefix());
   }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
@@ -80,7 +76,12 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   storage::WriteBatch& batch = runner_.open_batch();
   const DetachedCommand& command = *waiting.detached;
   runner_.evaluator().reserve_versions(command.last_version());
-  if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) write_list(batch);
+  if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) {
+    write_list(batch);
+    if (!CAIRN_PLANTED("bulk-rows-share-a-version")) {
+      for (const std::string& prefix : command.bulk_prefixes()) runner_.long_commands().note_staged(prefix);
+    }
+  }
   batch.append(command.piece());
   replica_.host.wrote(replica_.self, command.piece().bytes().size());
   runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));

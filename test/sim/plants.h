@@ -40,6 +40,8 @@ inline std::vector<std::string_view> plants() {
           "multi-split-in-two",
           "follower-read-without-index",
           "chunks-survive-clear",
+          "chunks-share-a-version",
+          "bulk-rows-share-a-version",
           "readmitted-at-once",
           "pop-without-receipt",
           "script-ignores-queues",
@@ -121,6 +123,8 @@ inline std::vector<std::string_view> plants() {
           "actor-reused",
           "flush-takes-other-database",
           "write-passes-read",
+          "read-passes-write",
+          "receipt-passes-doubt",
           "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {

@@ -48,14 +48,17 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (key_prefix.empty()) return;
   const std::string_view rest = row_key.substr(key_prefix.size());
+  const auto of_key = [&](uint64_t version) { return KeyVersion(version, key_prefix); };
   MetaRow meta;
   ElementValue element;
   switch (static_cast<sharding::RowKind>(rest[0])) {
     case sharding::RowKind::kMeta:
-      if (decode_meta_row(value, meta) && meta.encoding == Encoding::kChunkedString) prefixes_.erase(meta.version);
+      if (decode_meta_row(value, meta) && meta.encoding == Encoding::kChunkedString)
+        prefixes_.erase(of_key(meta.version));
       break;
     case sharding::RowKind::kElement:
-      if (decode_element(Encoding::kExplodedHash, value, element) && element.chunked) prefixes_.erase(element.version);
+      if (decode_element(Encoding::kExplodedHash, value, element) && element.chunked)
+        prefixes_.erase(of_key(element.version));
       break;
     case sharding::RowKind::kIndex:
     case sharding::RowKind::kMark:
@@ -64,7 +67,7 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
     case sharding::RowKind::kChunk:
       if (!rest.ends_with(kFirstNumber)) break;
       if (const auto key = sharding::decode_row_key(row_key)) {
-        prefixes_.emplace(key->version,
+        prefixes_.emplace(of_key(key->version),
                           LongString{std::string(key_prefix), key->owner, {}, key->version}.rows_prefix());
       }
       break;

@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "server/commands/rows/row_view.h"
 #include "storage/rows/write_batch.h"
@@ -39,13 +40,15 @@ class OpenChunks {
  public:
   void applied(std::string_view operations);
   void clear() { prefixes_.clear(); }
+  // A version with the prefix of its key. Commands in the background may give one number to different keys.
+  using KeyVersion = std::pair<uint64_t, std::string>;
   // For each such version, the prefix of its chunk rows.
-  const std::map<uint64_t, std::string>& prefixes() const { return prefixes_; }
+  const std::map<KeyVersion, std::string>& prefixes() const { return prefixes_; }
 
  private:
   void applied_put(std::string_view row_key, std::string_view value);
 
-  std::map<uint64_t, std::string> prefixes_;
+  std::map<KeyVersion, std::string> prefixes_;
 };
 
 }  // namespace cairn::server

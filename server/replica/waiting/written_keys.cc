@@ -24,9 +24,14 @@ void WrittenKeys::end_run(Run run) {
 }
 
 void WrittenKeys::note(std::string_view key_prefix) {
+  note_staged(key_prefix);
+  last_write_ = newest_;
+}
+
+void WrittenKeys::note_staged(std::string_view key_prefix) {
   CAIRN_ASSERT(has_runs());
   if (written_.size() >= keys_max_) make_room();
-  last_write_ = written_[hash_of_written(key_prefix)] = newest_;
+  written_[hash_of_written(key_prefix)] = newest_;
 }
 
 bool WrittenKeys::was_written(std::string_view key_prefix, Run run) const {

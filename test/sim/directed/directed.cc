@@ -5,95 +5,16 @@
 #include <algorithm>
 #include <array>
 
-#include "server/cluster/duties/node_health_monitor.h"
 #include "server/cluster/router/range_router.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/replica.h"
 #include "sharding/slot.h"
-#include "test/sim/crossing/connection.h"
+#include "test/sim/directed/long_scripts.h"
+#include "test/sim/directed/spread_cluster.h"
 
 namespace cairn::sim::directed {
 namespace {
-using crossing::Cluster;
-using crossing::Connection;
-using crossing::Reply;
-using crossing::Violation;
-using crossing::Words;
-
 constexpr uint32_t kOwnNumber = 20;  // A scenario that makes a keyspace gives it this number.
-
-// A scenario that has missed its situation has tested nothing, so it fails.
-void require_situation(bool reached, std::string_view situation) {
-  if (!reached) throw Violation(fmt::format("the scenario has missed its situation: {}", situation));
-}
-
-void require_message(Cluster& cluster, std::string_view name) {
-  for (const auto& machine : cluster.machines()) {
-    if (std::ranges::count(machine->node()->health().summary().messages, name, &server::HealthMessage::name) == 0)
-      throw Violation(fmt::format("the status of a node lacks {}", name));
-  }
-}
-
-// Group 0 and the two ranges of `default` have three different leaders, and a fourth node leads nothing.
-class SpreadCluster {
- public:
-  struct Range {
-    RangeId id;
-    SimMachine* leader = nullptr;
-    std::string key;  // It lies in the range, and not in its first slot.
-  };
-
-  explicit SpreadCluster(Cluster& started) : cluster(started) {
-    cluster.settle();
-    system_leader = take(cluster.leader_of(server::kSystemRange));
-    low = spread("b");
-    high = spread("a");
-    require_situation(low.id != high.id && cluster.leader_of(server::kSystemRange) == system_leader,
-                      "three ranges have three leaders");
-    bystander = take_free([](SimMachine& /*machine*/) { return true; });
-  }
-
-  Cluster& cluster;
-  Range low, high;
-  SimMachine* system_leader = nullptr;
-  SimMachine* bystander = nullptr;
-
- private:
-  SimMachine* take(SimMachine* machine) { return taken_.emplace_back(machine); }
-
-  SimMachine* take_free(const std::function<bool(SimMachine&)>& fits) {
-    const auto found = std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
-      return std::ranges::count(taken_, machine.get()) == 0 && fits(*machine);
-    });
-    require_situation(found != cluster.machines().end(), "a node is free");
-    return take(found->get());
-  }
-
-  Range spread(const std::string& key) {
-    const RangeId id = cluster.directory().range_map().find({KeyspaceId{}, sharding::key_slot(key)}, key);
-    SimMachine* leader = take_free([&](SimMachine& machine) { return cluster.replica(machine, id) != nullptr; });
-    if (cluster.leader_of(id) != leader) {
-      cluster.have_granted(
-          {.kind = server::Request::Kind::kTransfer, .range = id, .node = leader->node()->identity().node});
-    }
-    require_situation(cluster.poll_until([&] { return cluster.leader_of(id) == leader; }, Cluster::kPatience),
-                      "a range has the chosen leader");
-    return {id, leader, key};
-  }
-
-  std::vector<SimMachine*> taken_;
-};
-
-// The machine stands still until `done` holds. What is sent to it meanwhile waits in order.
-bool pause_until(Cluster& cluster, SimMachine& machine, const Cluster::Condition& done) {
-  return cluster.poll_until(
-      [&] {
-        machine.pause(20 * kMillisecond);
-        return done();
-      },
-      Cluster::kPatience);
-}
 
 // A follower takes a read, and learns the leader's index only when the key has gone to a new range. Its replica of the
 // old range no longer has the key then, so it must pass the read on.
@@ -280,21 +201,6 @@ void blocking_pop_demands_all_copies(SpreadCluster& nodes) {
 
 // ---- merges ----
 
-size_t count_ranges(Cluster& cluster) { return cluster.directory().range_map().spans({}).size(); }
-
-// Returns the request that merges the two ranges of `default`, or splits its only one between the keys `b` and `a`.
-server::Request next_reshape(Cluster& cluster) {
-  const RangeId first = cluster.directory().range_map().find({});
-  if (count_ranges(cluster) > 1) return {.kind = server::Request::Kind::kMerge, .range = first};
-  return {.kind = server::Request::Kind::kSplit, .range = first, .slot = sharding::kSlots / 2};
-}
-
-void reshape(Cluster& cluster) {
-  const size_t before = count_ranges(cluster);
-  cluster.have_granted(next_reshape(cluster));
-  require_situation(count_ranges(cluster) != before, "the ranges split or merge");
-}
-
 // The answer to an attempt is lost with its leader. The next leader takes that doubt away, so later changes of the
 // ranges give no error.
 void worker_outlives_failover_and_merge(SpreadCluster& nodes) {
@@ -393,158 +299,6 @@ void merge_is_interrupted_at_each_stage(SpreadCluster& nodes) {
   }
 }
 
-// ---- long scripts ----
-
-Words long_script(const std::string& body, const Words& keys) {
-  Words words{"EVAL", "for i = 1, 340000 do end " + body, std::to_string(keys.size())};
-  words.insert(words.end(), keys.begin(), keys.end());
-  return words;
-}
-
-void set_script_time(Cluster& cluster, Duration time) {
-  for (const auto& machine : cluster.machines()) machine->script_time = time;
-}
-
-// The script ends before its origin next renews its locks, so only the leaders know of the kill.
-void script_across_ranges_is_killed(SpreadCluster& nodes) {
-  Cluster& cluster = nodes.cluster;
-  set_script_time(cluster, 300 * kMillisecond);
-  Connection client(cluster, *nodes.bystander), admin(cluster, *nodes.system_leader);
-  const Words keys{nodes.low.key, nodes.high.key};
-  for (const char* command : {"INCR", "GET"}) {
-    client.send({long_script(fmt::format("redis.call('{0}', KEYS[1]) redis.call('{0}', KEYS[2])", command), keys)});
-    cluster.run_for(100 * kMillisecond);
-    require_situation(admin.ask({"SCRIPT", "KILL"}).text == "OK", "SCRIPT KILL finds the script");
-    const Reply got = client.receive();
-    if (!got.text.contains("killed") || admin.require({"EXISTS", keys.front(), keys.back()}).number != 0)
-      throw Violation("after the OK of SCRIPT KILL the script gets " + to_text(got));
-  }
-}
-
-// Three scripts share the two threads of one node, in a leader and in the origin of a transaction.
-void scripts_wait_for_a_thread(SpreadCluster& nodes) {
-  constexpr Duration kRunTime = 35 * kSecond;  // Two such runs take longer than a script may.
-  Cluster& cluster = nodes.cluster;
-  set_script_time(cluster, kRunTime);
-  std::vector<std::unique_ptr<Connection>> clients;
-  for (int i = 0; i < 4; ++i) {
-    Words keys{fmt::format("{{{}}}{}", nodes.low.key, i)};
-    if (i == 3) keys.push_back(nodes.high.key);
-    clients.emplace_back(std::make_unique<Connection>(cluster, *nodes.low.leader))
-        ->send({long_script("return redis.call('INCR', KEYS[1])", keys)});
-    cluster.run_for(10 * kMillisecond);
-  }
-  cluster.run_for(kRunTime + kSecond);
-  require_situation(clients[1]->has_reply() && !clients[2]->has_reply() && !clients[3]->has_reply(),
-                    "two scripts wait");
-  cluster.run_for(kRunTime);
-  for (const auto& client : clients) {
-    if (const Reply got = client->receive(); got.number != 1)
-      throw Violation("a script that has waited for its thread gets " + to_text(got));
-  }
-}
-
-// A script deletes the keys that it lists. A write spoils its first run, so the second one has the write hold. Reads
-// pass then, unless they meet an expired key. Whatever else happens, the script counts once.
-void commands_during_a_write_hold(SpreadCluster& nodes) {
-  enum Event : uint8_t { kNothing, kCut, kSplit, kFailover, kKill };
-  constexpr Duration kRunTime = 400 * kMillisecond, kPrompt = 20 * kMillisecond;
-  Cluster& cluster = nodes.cluster;
-  const Words purge = long_script(
-      "for _, key in ipairs(redis.call('KEYS', 'cache:*')) do redis.call('DEL', key) end return redis.call('INCR', "
-      "'n')",
-      {});
-  for (const Event event : {kNothing, kCut, kSplit, kFailover, kKill}) {
-    if (count_ranges(cluster) > 1) reshape(cluster);
-    set_script_time(cluster, kRunTime);
-    SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
-    SimMachine& door = **std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
-      return machine.get() != &leader && cluster.replica(*machine, cluster.directory().range_map().find({})) != nullptr;
-    });
-    Connection client(cluster, door), writer(cluster, door), reader(cluster, door), late_reader(cluster, door);
-    writer.require({"MSET", "cache:1", "1", "cache:2", "1", "n", "0", "other", "0"});
-    const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
-    const uint64_t holds_before = holds.get();
-    client.send({purge});
-    cluster.run_for(kPrompt);
-    writer.require({"SET", "brief", "1", "PX", std::to_string((kRunTime + 2 * kPrompt) / kMillisecond)});
-    require_situation(cluster.run_until([&] { return holds.get() > holds_before; }, kSecond),
-                      "the script holds writes");
-    cluster.run_for(5 * kPrompt);
-    writer.send({{"INCR", "other"}});
-    late_reader.send({{"GET", "brief"}});
-    reader.send({{"MGET", "cache:1", "n"}});
-    cluster.run_for(kPrompt);
-    if (!reader.has_reply() || writer.has_reply() || late_reader.has_reply() ||
-        reader.receive().items.at(0).text != "1")
-      throw Violation("during a write hold a read waits, or a write does not");
-    reader.send({{"BLPOP", "idle", "0.02"}});
-    cluster.run_for(5 * kPrompt);
-    if (!reader.has_reply() || !reader.receive().nil()) throw Violation("a write hold puts off the timeout of BLPOP");
-
-    if (event == kCut) {
-      door.run_on_loop([&cuts = door.node()->shard(0).cuts()] {
-        cuts.take([&cuts](const Result<server::Cut>& cut) { cut ? cuts.release(cut->id) : void(); });
-      });
-    }
-    if (event == kSplit) cluster.ask(next_reshape(cluster));
-    if (event == kFailover) leader.kill(false);
-    if (event == kKill) reader.require({"SCRIPT", "KILL"});
-    const Reply purged = client.receive(), counted = writer.receive(), expired = late_reader.receive();
-    const int64_t runs = event == kKill ? 0 : 1;
-    if (purged.number != runs || counted.number != 1 || !expired.nil() ||
-        reader.require({"EXISTS", "cache:1", "cache:2"}).number != 2 - 2 * runs ||
-        reader.require({"GET", "n"}).text != std::to_string(runs)) {
-      throw Violation(fmt::format("with event {} in a write hold the script gets {}, INCR {} and GET {}",
-                                  std::to_underlying(event), to_text(purged), to_text(counted), to_text(expired)));
-    }
-    cluster.settle();
-  }
-}
-
-// Status tells of a write hold that lasts. Workers close meanwhile, before and after their timeouts, and take no job.
-void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
-  constexpr Duration kRunTime = 8 * kSecond;
-  Cluster& cluster = nodes.cluster;
-  reshape(cluster);
-  set_script_time(cluster, kRunTime);
-  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
-  Connection client(cluster, leader), producer(cluster, leader);
-  client.send({long_script("redis.call('KEYS', 'cache:*') return redis.call('INCR', 'n')", {})});
-  cluster.run_for(kSecond);
-  Words queues{"EXISTS"};
-  for (size_t i = 0; i < 2 * cluster.machines().size(); ++i)
-    producer.require({"RPUSH", queues.emplace_back(fmt::format("queue{}", i)), "job"});
-  const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
-  require_situation(cluster.run_until([&] { return holds.get() > 0; }, kRunTime), "the script holds writes");
-
-  std::vector<std::unique_ptr<Connection>> workers;
-  for (const auto& machine : cluster.machines()) {
-    for (const char* timeout : {"0", "1"}) {
-      workers.push_back(std::make_unique<Connection>(cluster, *machine));
-      workers.back()->send({{"BLPOP", queues.at(workers.size()), timeout}});
-    }
-  }
-  cluster.run_for(5 * kSecond);
-  require_message(cluster, "range_stuck");
-  workers.clear();
-  require_situation(client.receive().number == 1, "the script ends");
-  cluster.run_for(kSecond);
-  if (const int64_t lost = std::ssize(queues) - 1 - producer.require(queues).number; lost != 0)
-    throw Violation(fmt::format("{} jobs have gone to workers that closed during a write hold", lost));
-}
-
-// The time of a script across ranges rises while it fetches keys. An expiry of zero deletes at once all the same.
-void script_across_ranges_expires_at_once(SpreadCluster& nodes) {
-  Connection client(nodes.cluster, *nodes.bystander);
-  const std::string script =
-      "for i = 1, 50 do local key = redis.call('TIME')[2] redis.call('HSET', key, 'a', 1, 'b', 1) "
-      "redis.call('HPEXPIRE', key, 0, 'FIELDS', 1, 'a') if redis.call('HLEN', key) ~= 1 then return 'a field' end "
-      "redis.call('PEXPIRE', key, 0) if redis.call('EXISTS', key) ~= 0 then return 'a key' end end";
-  if (const Reply left = client.require({"EVAL", script, "2", nodes.low.key, nodes.high.key}); !left.nil())
-    throw Violation(left.text + " outlives an expiry of zero");
-}
-
 // ---- full disks ----
 
 // Other programs take every free byte of all disks, and keep doing so. Reads go on, writes are refused by name, and
@@ -596,6 +350,9 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"all disks stay full", &all_disks_stay_full, true},
     {"a script across ranges expires at once", &script_across_ranges_expires_at_once},
     {"a blocking pop demands all copies", &blocking_pop_demands_all_copies},
+    {"a script overtakes staged chunks", &script_overtakes_staged_chunks},
+    {"a script overtakes staged bulk rows", &script_overtakes_staged_bulk_rows},
+    {"eviction during a write hold", &eviction_during_a_write_hold},
 });
 }  // namespace
 

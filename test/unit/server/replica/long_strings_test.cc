@@ -3,6 +3,8 @@
 #include <catch2/catch.hpp>
 #include <utility>
 
+#include "server/commands/rows/row_format.h"
+#include "server/replica/evaluation/long_strings.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
 #include "storage/tablet.h"
@@ -315,4 +317,23 @@ TEST_CASE("chunks of a field that a leader left behind are removed by the next o
   CHECK(c.chunk_rows(next) == 25);
   CHECK(c.ask(next, {"HGET", "h", "f"}) == "$-1\r\n");
   CHECK(c.ask(next, {"HGET", "h", "named"}) == bulk(text(400)));
+}
+
+TEST_CASE("open chunks stay known when another key names a string of the same version") {
+  const auto string_of = [](std::string_view key) {
+    LongString string{.key_prefix = {}, .bytes = text(40), .version = 7};
+    sharding::append_key_prefix(string.key_prefix, {}, 0, key);
+    return string;
+  };
+  LongString unfinished = string_of("unfinished"), named = string_of("named");
+  storage::WriteBatch batch;
+  unfinished.put_chunk(batch, 16);
+  while (!named.complete()) named.put_chunk(batch, 16);
+  std::string meta;
+  append_chunked_meta(meta, 0, named.version, named.bytes.size(), 16);
+  batch.put(named.key_prefix + static_cast<char>(sharding::RowKind::kMeta), meta);
+  OpenChunks open;
+  open.applied(batch.bytes());
+  REQUIRE(open.prefixes().size() == 1);
+  CHECK(open.prefixes().begin()->second == unfinished.rows_prefix());
 }

@@ -21,6 +21,14 @@ TEST_CASE("only the keys that were written during a run conflict with it") {
   CHECK(conflicts == 0);
 }
 
+TEST_CASE("staged rows conflict with a run that uses their key, and with no listing") {
+  WrittenKeys written;
+  const WrittenKeys::Run run = written.begin_run();
+  written.note_staged("large");
+  CHECK(written.was_written("large", run));
+  CHECK_FALSE(written.any_was_written(run));
+}
+
 TEST_CASE("a full table of written keys forgets no conflict") {
   WrittenKeys written(100);
   WrittenKeys::Run run = written.begin_run();
