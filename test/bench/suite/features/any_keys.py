@@ -31,6 +31,9 @@ SINGLES = (f"SET {{one}}key:{R} {VALUE}", f"GET {{one}}key:{R}", f"INCR {{one}}c
 # A missing key ends this script with an error, so no run can guess the next key.
 SUM = "local s = 0 for i = 1, ARGV[1] do s = s + cjson.decode(redis.call('GET', 'order:' .. i)).total end return s"
 COUNT = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])"
+# Each run takes its next keys from the counter that it finds, so rivals collide on keys that nobody has declared.
+CHASE = "local at = ARGV[1] for i = 1, 3 do at = redis.call('INCR', 'chased:' .. at % 8) end return at"
+CHASING_CLIENTS = 24
 HOT_CLIENTS, HOT_WARM_SECONDS, HOT_SECONDS = 200, 0.3, 1.0
 MSET_KEYS = 10_000
 
@@ -58,10 +61,9 @@ def undeclared_keys(client: Client, keys: int) -> Figures:
     return {"ms": milliseconds(lambda: expect(checked(client, "EVAL", SUM, 0, keys) == 5 * keys, "the script's sum is wrong"))}
 
 
-def hot_key_waits(cluster: Cluster) -> list[float]:
+def waits_of_rivals(cluster: Cluster, requests: list[bytes]) -> list[float]:
     """The clients are spread over the nodes. Each sends its next script when it has the reply to the last one."""
-    clients = [Client(port, 120) for port in itertools.islice(itertools.cycle(cluster.ports()), HOT_CLIENTS)]
-    requests = [encode("EVAL", COUNT, 2, "hot", f"own:{i}") for i in range(HOT_CLIENTS)]
+    clients = [Client(port, 120) for port in itertools.islice(itertools.cycle(cluster.ports()), len(requests))]
     sent: dict[int, float] = {}
     waits: list[float] = []
     with selectors.DefaultSelector() as selector:
@@ -86,8 +88,8 @@ def hot_key_waits(cluster: Cluster) -> list[float]:
     return waits
 
 
-def hot_key(cluster: Cluster, rounds: int) -> Cell:
-    waits = [hot_key_waits(cluster) for _ in range(rounds)]
+def rivals(cluster: Cluster, requests: list[bytes], rounds: int) -> Cell:
+    waits = [waits_of_rivals(cluster, requests) for _ in range(rounds)]
     return {"longest wait": [{"ms": max(one)} for one in waits], "mean": [{"ms": mean(one)} for one in waits]}
 
 
@@ -110,14 +112,17 @@ def large_mset(cluster: Cluster, prefix: str) -> Figures:
 
 
 def across_ranges(run: Run) -> None:
-    """a script with undeclared keys, the waits on a hot key, and how long a large MSET holds the event loop"""
+    """a script with undeclared keys, the waits on hot keys, and how long a large MSET holds the event loop"""
     gc.disable()  # A pause of the client would count as a wait.
     run.servers.ending.callback(gc.enable)
     cluster = run.servers.cluster(3, {"cluster.ranges": 16})
     pipe(cluster.ports()[0], (("SET", f"order:{i}", json.dumps({"total": 5})) for i in range(1, 3001)))
     with cluster.nodes[0].client_connection(120) as client:
         run.compare("script with undeclared keys", {f"{keys:,}": partial(undeclared_keys, client, keys) for keys in (3000, 1000)})
-    run.cell(f"hot key of {HOT_CLIENTS} clients", lambda: hot_key(cluster, run.options.rounds))
+    on_hot_key = [encode("EVAL", COUNT, 2, "hot", f"own:{i}") for i in range(HOT_CLIENTS)]
+    run.cell(f"hot key of {HOT_CLIENTS} clients", lambda: rivals(cluster, on_hot_key, run.options.rounds))
+    chasing = [encode("EVAL", CHASE, 0, i) for i in range(CHASING_CLIENTS)]
+    run.cell(f"undeclared hot keys of {CHASING_CLIENTS} clients", lambda: rivals(cluster, chasing, run.options.rounds))
     run.compare(f"MSET of {MSET_KEYS:,} keys holds the loop",
                 {"no tag": lambda: large_mset(cluster, "user:"), "a tag": lambda: large_mset(cluster, "{user}:")})
     expect(len(cluster.ranges()) == 16, "the ranges have changed")
