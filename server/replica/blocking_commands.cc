@@ -43,7 +43,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
 
   if (Waiter* earlier = waiters_.find(ticket.client)) {
     if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
-      ticket.waited = true;
+      ticket.waited = ticket.waited || waiters_.has_waited(*earlier);
       ticket.arrival_us = earlier->ticket.arrival_us;
       ticket.unserved_to = BlockingTicket::kNeverServed;
     }

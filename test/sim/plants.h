@@ -44,6 +44,7 @@ inline std::vector<std::string_view> plants() {
           "bulk-rows-share-a-version",
           "readmitted-at-once",
           "pop-without-receipt",
+          "timeout-without-a-look",
           "script-ignores-queues",
           "long-script-unchecked",
           "serve-after-split-proposed",

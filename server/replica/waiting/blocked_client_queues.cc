@@ -4,6 +4,7 @@
 #include <ranges>
 
 #include "base/assert.h"
+#include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/rows/row_class.h"
 #include "sharding/key_encoding.h"
@@ -45,11 +46,20 @@ bool BlockedClientQueues::has_rival(KeyPlace place, const Wait& wait) const {
   });
 }
 
+bool BlockedClientQueues::has_waited(const Waiter& waiter) const {
+  if (!waiter.stood_back || CAIRN_PLANTED("timeout-without-a-look")) return true;
+  return std::ranges::none_of(waiter.keys, [&](const auto& key) {
+    const Line& line = lines_.at(key.second.meta_key).by_name.at(waiter.line);
+    return waiters_.at(line.begin()->second).keys.at(key.first).woken;
+  });
+}
+
 void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
   const BlockingTicket& ticket = attempt.ticket;
   CAIRN_ASSERT(!waiters_.contains(ticket.client));
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
+  waiter.stood_back = look && !ticket.waited;
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
     const std::string name(attempt.wait.keys[index]);
     const Waiter::Key& key = waiter.keys[name] = {meta_key_of(call.place.keyspace, name), index};
@@ -119,8 +129,10 @@ std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
 
 void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
   std::string reply = verdict_text(Verdict::kAgain);
-  put_varint(reply, applied.value);
-  put_varint(reply, waiter.ticket.arrival_us);
+  if (has_waited(waiter)) {  // Its node takes a place in the queue as the proof of that.
+    put_varint(reply, applied.value);
+    put_varint(reply, waiter.ticket.arrival_us);
+  }
   dismissed_.emplace_back(remove(waiter).target(), std::move(reply));
 }
 

@@ -27,6 +27,7 @@ struct Waiter {
   std::string line;
   std::map<std::string, Key, std::less<>> keys;
   Instant lease_end = 0;
+  bool stood_back = false;  // The command has joined the queues behind a rival, without a look at its keys.
 };
 
 // Clients that compete for the same elements of a key wait in one queue (a line). A change of a key wakes the first
@@ -45,6 +46,8 @@ class BlockedClientQueues {
   bool admit(const BlockingTicket& ticket);
   // True: an earlier client is woken, and is about to take what this one asks for.
   bool has_rival(KeyPlace place, const Wait& wait) const;
+  // False: the waiter's keys may have had elements since its command came, so it must not time out without a look.
+  bool has_waited(const Waiter& waiter) const;
   // Adds a waiter. `look` says that its keys may have elements already. Requires: the client has no waiter.
   void add(const CommandCall& call, const Attempt& attempt, bool look, Instant now);
   OwnedCommand remove(Waiter& waiter);

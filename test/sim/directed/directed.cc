@@ -353,6 +353,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a script overtakes staged chunks", &script_overtakes_staged_chunks},
     {"a script overtakes staged bulk rows", &script_overtakes_staged_bulk_rows},
     {"eviction during a write hold", &eviction_during_a_write_hold},
+    {"a pop times out behind a script", &pop_times_out_behind_a_script},
 });
 }  // namespace
 

@@ -225,6 +225,25 @@ void eviction_during_a_write_hold(SpreadCluster& nodes) {
     throw Violation(fmt::format("after a write hold eviction leaves {} keys of {}", left, kKeys));
 }
 
+// A script holds an empty queue. A worker's renewal, a second pop and that pop's timeout wait for it in this order. The
+// second pop stands back for the worker, but its other key has had a job all the time.
+void pop_times_out_behind_a_script(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  set_script_time(cluster, 400 * kMillisecond);
+  const std::string &empty = nodes.low.key, filled = unnamed_key(nodes);
+  Connection worker(cluster, *nodes.low.leader), client(cluster, *nodes.low.leader), late(cluster, *nodes.low.leader);
+  client.require({"RPUSH", filled, "job"});
+  worker.send({{"BLPOP", empty, "0"}});
+  cluster.run_for(100 * kMillisecond);
+  client.send({long_script("return redis.call('DEL', KEYS[1])", {empty})});
+  cluster.run_for(250 * kMillisecond);
+  late.send({{"BLPOP", empty, filled, "0.01"}});
+  cluster.run_for(100 * kMillisecond);
+  require_situation(!client.has_reply() && !late.has_reply(), "the pop's time ends behind the script");
+  if (const Reply got = late.receive(); got.items.empty() || got.items.back().text != "job")
+    throw Violation("a pop whose second key has a job gets " + to_text(got));
+}
+
 void script_overtakes_staged_chunks(SpreadCluster& nodes) {
   constexpr size_t kBytes = 2U << 20U;
   const std::string key = unnamed_key(nodes), appended(kBytes, 'a');
