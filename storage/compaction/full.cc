@@ -7,9 +7,6 @@
 namespace cairn::storage {
 namespace {
 
-// A table of so many times the present limit is cut up, because the disk's account has to keep room for its merge.
-constexpr uint64_t kOversizedTable = 4;
-
 bool asked_for(const RunView& run, std::span<const uint64_t> asked) {
   return !run.busy && std::ranges::all_of(run.tables, [&](const SstableInfo& table) {
     return std::ranges::binary_search(asked, table.id);
@@ -43,7 +40,7 @@ std::optional<CompactionPlan> next_part(const LsmView& view, std::span<const uin
     const size_t count = end - begin;
     const bool misplaced = kind == StrategyKind::kLcs && runs[begin].level == 0;
     const bool oversized = std::ranges::any_of(runs[begin].tables, [&](const SstableInfo& table) {
-      return table.bytes / kOversizedTable > options.table_bytes_max(kind);
+      return table.bytes > uncut_table_bytes_max(options, kind);
     });
     if (count > 1 || misplaced || oversized || has_waste(runs[begin], view.now_ms)) {
       const std::string why = std::to_string(count) + (count == 1 ? " run" : " runs") + " on request";
@@ -60,6 +57,11 @@ std::optional<CompactionPlan> next_part(const LsmView& view, std::span<const uin
 }
 
 }  // namespace
+
+uint64_t uncut_table_bytes_max(const CompactionOptions& options, StrategyKind kind) {
+  constexpr uint64_t kTimesTheLimit = 3;
+  return kTimesTheLimit * std::min(options.table_bytes_max(kind), UINT64_MAX / (kTimesTheLimit + 1));
+}
 
 std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
                                         const CompactionOptions& options, const TimeWindows& windows) {

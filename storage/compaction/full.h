@@ -13,6 +13,9 @@ namespace cairn::storage {
 
 inline constexpr std::string_view kFullCompaction = "full";  // CompactionPlan::strategy
 
+// A compaction on request cuts up any table above this size, because the disk's account keeps room for its merge.
+uint64_t uncut_table_bytes_max(const CompactionOptions& options, StrategyKind kind);
+
 // The next part of it, over whole runs whose tables were all there when it was asked for.
 // Nothing: it is done. Under time windows, and among block rows, every window is a run of its own. `asked`: ids,
 // sorted. Requires: valid options.

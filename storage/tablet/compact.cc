@@ -151,9 +151,9 @@ TreeShape TabletImpl::shape() {
   return *shape_;
 }
 
-bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim) {
+bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim, uint64_t beside) {
   const uint64_t held = std::min(held_by_chain(*tablet.version(), plan), tablet.stats().amplification.live_bytes);
-  return try_claim(claim, held, DiskUse::kFreeing).has_value();
+  return try_claim(claim, held + beside, DiskUse::kFreeing).has_value();
 }
 
 void TabletImpl::start_compaction(CompactionPlan plan) {

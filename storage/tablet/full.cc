@@ -50,7 +50,8 @@ bool TabletImpl::start_full() {
     };
     auto plan = pick(*full.ids);
     // A merge of few runs needs less room. It comes first, and the request then begins anew with its output.
-    while (plan && plan->kind == CompactionPlan::Kind::kMerge && !chain_fits(*this, *plan, store_.env().claim)) {
+    while (plan && plan->kind == CompactionPlan::Kind::kMerge &&
+           !chain_fits(*this, *plan, store_.env().claim, std::min(plan->output_table_bytes_max, table_bytes()))) {
       const std::vector<uint64_t> fewer = tables_of_newer_half(*version_, *plan);
       auto smaller = fewer.empty() ? std::nullopt : pick(fewer);
       if (!smaller) break;

@@ -1,7 +1,10 @@
 #include "storage/tablet/store_space.h"
 
 #include <algorithm>
+#include <functional>
+#include <numeric>
 #include <utility>
+#include <vector>
 
 #include "base/assert.h"
 #include "storage/compaction/full.h"
@@ -14,12 +17,14 @@ constexpr Duration kReclaimPauseAfterFailure = 2 * kSecond;
 // A tablet is written anew for such a share of its bytes. It is the smaller, the greater the need is.
 constexpr uint64_t kGainShareIfLow = 8, kGainShareIfFull = 64, kGainShareIfOverdrawn = 512;
 constexpr uint64_t kManifestBytesOfTable = 256;
+constexpr size_t kRunsOfGroup = 4;  // A compaction on request merges in groups what it cannot merge at once.
 
-// A table stays on the disk until its last row has left it. So one of each run lies beside the one that is written.
-// Windows of time are not merged with each other, so only the largest of them counts.
+// A table stays on the disk until its last row has left it. So one of each run of a group lies beside the one that is
+// written. Windows of time are not merged with each other, so only the largest of them counts.
 uint64_t bytes_to_merge(const TabletImpl& tablet, const CompactionOptions& options) {
   const StrategyKind kind = std::get<0>(tablet.profile());
-  uint64_t inputs = 0, window = 0, all = 0;
+  uint64_t window = 0, all = 0;
+  std::vector<uint64_t> of_runs;
   for (const Run& run : tablet.version()->runs) {
     uint64_t largest = 0;
     for (const SstableInfo& info : run.infos) {
@@ -29,9 +34,12 @@ uint64_t bytes_to_merge(const TabletImpl& tablet, const CompactionOptions& optio
     if (kind == StrategyKind::kTwcs || is_block_run(run.number)) {
       window = std::max(window, largest);
     } else {
-      inputs += largest;
+      of_runs.push_back(largest);
     }
   }
+  std::ranges::sort(of_runs, std::greater());
+  of_runs.resize(std::min(of_runs.size(), kRunsOfGroup));
+  const uint64_t inputs = std::accumulate(of_runs.begin(), of_runs.end(), uint64_t{0});
   return std::min(all, std::max(inputs, window) + options.table_bytes_max(kind));
 }
 
@@ -110,7 +118,9 @@ uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
   if (!disk_is_full()) return 0;
   const CompactionOptions& options = store_.options().compaction;
   const uint64_t owed = bytes_to_merge(tablet, options);
-  const uint64_t avoidable = owed - std::min(owed, 4 * options.table_bytes_max(std::get<0>(tablet.profile())));
+  const StrategyKind kind = std::get<0>(tablet.profile());
+  const uint64_t avoidable =
+      owed - std::min(owed, uncut_table_bytes_max(options, kind) + options.table_bytes_max(kind));
   if (avoidable == 0 || tablet.version()->runs.size() > 2) return avoidable;
   const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
   return free && *free >= owed ? avoidable : 0;

@@ -240,7 +240,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
 };
 
 // Whether the disk has room for an incremental compaction up to its end. One that stops half way would leave the disk
-// without room for any other.
-bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim);
+// without room for any other. `beside` more bytes have to fit too.
+bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const ClaimDisk& claim, uint64_t beside = 0);
 
 }  // namespace cairn::storage

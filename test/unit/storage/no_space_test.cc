@@ -2,6 +2,7 @@
 // lost.
 #include <catch2/catch.hpp>
 
+#include "storage/tablet/store_space.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {
@@ -81,6 +82,8 @@ TEST_CASE("runs that are too many to be merged in the room that is left are merg
     f.machine.settle();
   }
   REQUIRE(tablet->stats().runs == kRuns);
+  // The debt is that of four runs and the table that is written.
+  CHECK(f.store->space()->needs().merge_bytes < tablet->stats().sstable_bytes * 5 / kRuns + (64U << 10));
   std::optional<Result<void>> result;
   tablet->compact([&](Result<void> ended) { result = std::move(ended); });
   do f.machine.settle();
@@ -88,6 +91,32 @@ TEST_CASE("runs that are too many to be merged in the room that is left are merg
   CHECK((result && result->has_value()));
   CHECK(tablet->stats().runs == 1);
   CHECK(f.everything(tablet).size() == kRuns * kRows);
+}
+
+TEST_CASE("on a full disk the tables whose debt counts as avoidable are cut up") {
+  constexpr uint64_t kLimit = 64U << 10, kRows = 600;
+  const uint64_t halves_of_limit = GENERATE(3U, 5U, 7U, 9U);
+  CAPTURE(halves_of_limit);
+  TabletFixture f;
+  f.options.compression = Compression::kNone;
+  f.options.compaction.ics.table_bytes_max = halves_of_limit * kLimit / 2;
+  f.claim = [](uint64_t, DiskUse) { return std::optional(TempBytes()); };
+  REQUIRE(f.open());
+  for (uint64_t index = 1; index <= kRows; ++index) put(f.tablet(), index, numbered_key(index), std::string(1000, 'v'));
+  bool compacted = false;
+  f.tablet()->compact([&](const Result<void>& result) { compacted = result.has_value(); });
+  do f.machine.settle();
+  while (!compacted && f.machine.loop.fire_timer());
+  f.options.compaction.ics.table_bytes_max = kLimit;
+  REQUIRE(f.open());
+  REQUIRE(f.tablet()->stats().runs == 1);
+  StoreSpace& space = *f.store->space();
+  CHECK((space.needs().merge_bytes > 4 * kLimit) == (halves_of_limit > 6));
+  space.follow({.full = true});
+  do f.machine.settle();
+  while (space.reclaims() && f.machine.loop.fire_timer());
+  CHECK(space.needs().merge_bytes <= 4 * kLimit);
+  CHECK(f.everything(f.tablet()).size() == kRows);
 }
 
 TEST_CASE("a manifest that could not be written anew goes on with the numbers of its own records") {
