@@ -103,7 +103,7 @@ class Node final : private ShardHost {
   uint64_t new_session_id() override { return next_session_++; }
   std::optional<TempBytes> claim_disk(uint64_t bytes, storage::DiskUse use) override { return disk_.claim(bytes, use); }
   bool make_room() override { return disk_.make_room(); }
-  bool would_fit(uint64_t bytes, uint64_t freed) const override { return disk_.would_fit(bytes, freed); }
+  uint64_t room_without(uint64_t freed) const override { return disk_.room_without(freed); }
   void hear_links() override;
   void connection_lost(NodeId peer, Channel channel) override { prober_.connection_lost(peer, channel); }
   Topology topology() const override;

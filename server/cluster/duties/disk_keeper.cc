@@ -166,13 +166,13 @@ bool DiskKeeper::make_room() {
   return reserve_.bytes() < before;
 }
 
-bool DiskKeeper::would_fit(uint64_t bytes, uint64_t freed) const {
+uint64_t DiskKeeper::room_without(uint64_t freed) const {
   storage::DiskAccount trial = account_;
   storage::DiskAccount::Facts facts = account_.facts();
   facts.free += freed;
   facts.used -= std::min(facts.used, freed);
   trial.update(facts);
-  return trial.grants(bytes, storage::DiskUse::kIncoming);
+  return trial.room();
 }
 
 // Deletions wait only for room that will come. A log that no longer shrinks promises none.

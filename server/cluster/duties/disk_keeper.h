@@ -26,8 +26,8 @@ class DiskKeeper : NodePart {
   std::optional<TempBytes> claim(uint64_t bytes, storage::DiskUse use);
   // A write has found no space in spite of its claim. True: the reserve has given some more.
   bool make_room();
-  // Whether a snapshot would fit if the node had `freed` bytes less.
-  bool would_fit(uint64_t bytes, uint64_t freed) const;
+  // The room that the node would have if its files took `freed` bytes less.
+  uint64_t room_without(uint64_t freed) const;
 
   const storage::DiskAccount& account() const { return account_; }
   uint64_t reserve_bytes() const { return reserve_.bytes(); }

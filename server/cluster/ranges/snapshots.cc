@@ -7,6 +7,7 @@
 
 #include "base/checksum.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/ranges/stale_copy.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
@@ -21,6 +22,7 @@ constexpr Duration kBurst = 10 * kMillisecond;     // that sending may be ahead 
 constexpr Duration kResumePause = 200 * kMillisecond;
 constexpr uint32_t kDoublingsMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
+const std::string kNoRoomThere = "the receiver has no room for it";
 
 // In Multi-Paxos a candidate may lack what only a replica that has left knows to be chosen.
 bool may_send(const Replica* replica) {
@@ -42,16 +44,30 @@ uint64_t Snapshots::new_id() {
 
 // A node with a full disk may have room in the place of its stale copy. It is asked once, and again when the range has
 // shrunk.
-bool Snapshots::may_begin(const Outgoing& out) const {
-  constexpr uint64_t kShrunkShare = 16;
-  if (!node_.peer(out.peer).reachable) return false;
-  const auto failure = failures_.find({out.range, out.peer});
+bool Snapshots::may_begin(RangeId range, NodeId peer) const {
+  if (!node_.peer(peer).reachable) return false;
+  const auto failure = failures_.find({range, peer});
   if (failure == failures_.end()) return true;
   const Failure& last = failure->second;
   if (loop_.now() < last.again_at) return false;
-  Replica* replica = ranges_.find(out.range);
-  return node_.has_room(out.peer, loop_.now()) ||
-         (replica != nullptr && replica->tablet().stats().sstable_bytes < last.bytes - last.bytes / kShrunkShare);
+  Replica* replica = ranges_.find(range);
+  return node_.has_room(peer, loop_.now()) ||
+         (replica != nullptr && frees_room(replica->tablet().stats().sstable_bytes, last.bytes));
+}
+
+bool Snapshots::was_refused_for_room(RangeId range, NodeId peer) const {
+  const auto failure = failures_.find({range, peer});
+  return failure != failures_.end() && failure->second.for_room;
+}
+
+std::optional<uint64_t> Snapshots::refused_bytes(RangeId range, NodeId peer) const {
+  const auto failure = failures_.find({range, peer});
+  return failure != failures_.end() && failure->second.times > 0 ? std::optional(failure->second.bytes) : std::nullopt;
+}
+
+void Snapshots::forget_refused_bytes(RangeId range, NodeId peer) {
+  if (const auto failure = failures_.find({range, peer}); failure != failures_.end())
+    failure->second.bytes = UINT64_MAX;
 }
 
 bool Snapshots::resumes() const { return node_.level() >= kOrdersLevel; }
@@ -61,6 +77,24 @@ bool Snapshots::resumes() const { return node_.level() >= kOrdersLevel; }
 bool Snapshots::sends(RangeId range, NodeId peer) const {
   return std::ranges::any_of(outgoing_,
                              [&](const auto& out) { return out.second.range == range && out.second.peer == peer; });
+}
+
+bool Snapshots::is_under_way(RangeId range, NodeId peer) const {
+  return std::ranges::any_of(outgoing_, [&](const auto& out) {
+    return out.second.range == range && out.second.peer == peer && out.second.started;
+  });
+}
+
+size_t Snapshots::running() const {
+  return std::ranges::count_if(outgoing_, [](const auto& out) { return out.second.started && !out.second.broken; });
+}
+
+// An offer never waits in the queue, because its receiver may have room for the log by the time of its turn.
+bool Snapshots::offer(Replica& replica, const consensus::NeedSnapshot& need) {
+  if (sends(replica.range(), need.peer)) return true;
+  if (running() >= kOutgoingMax || !may_begin(replica.range(), need.peer)) return false;
+  want(replica, need);
+  return true;
 }
 
 // The core hears of every end of a stream to its peer, whoever asked for it.
@@ -78,16 +112,16 @@ void Snapshots::want(Replica& replica, const consensus::NeedSnapshot& need) {
 }
 
 void Snapshots::start_queued() {
-  size_t running = 0;
-  for (const auto& [id, out] : outgoing_) running += out.started && !out.broken ? 1 : 0;
+  size_t started = running();
   for (auto& [id, out] : outgoing_) {
-    if (running >= kOutgoingMax) return;
-    if (out.started || !may_begin(out)) continue;
+    if (started >= kOutgoingMax) return;
+    if (out.started || !may_begin(out.range, out.peer)) continue;
     Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up
     out.started = true;
     replica->set_keeps_log(true);  // what comes after the checkpoint
-    ++running;
+    out.tablet_bytes = replica->tablet().stats().sstable_bytes;
+    ++started;
     replica->tablet().checkpoint(
         loop_.unless_stopped([this, id = id, members = replica->core().configuration_at(replica->applied())](
                                  Result<storage::Checkpoint> checkpoint) {
@@ -240,10 +274,15 @@ void Snapshots::end_outgoing(uint64_t id, const std::string& failure) {
     const Duration pause =
         known.times == 0 ? 0 : std::min(kRetryPauseMax, kSecond << std::min(known.times - 1, kDoublingsMax));
     ++known.times;
-    Replica* replica = ranges_.find(out.range);
-    known.bytes = replica != nullptr ? replica->tablet().stats().sstable_bytes : 0;
+    // A snapshot takes whole files along, so it can be too large although the tablet seems small enough.
+    uint64_t file_bytes = 0;
+    for (const storage::SnapshotFile& file : out.checkpoint.files) file_bytes += file.bytes;
+    known.for_room = out.room_there != 0;
+    known.bytes = !known.for_room                          ? out.tablet_bytes
+                  : frees_room(file_bytes, out.room_there) ? out.room_there
+                                                           : std::min(out.room_there, out.tablet_bytes);
     known.again_at = loop_.now() + pause;
-    loop_.note(LogLevel::kError, out.range,
+    loop_.note(known.for_room ? LogLevel::kWarn : LogLevel::kError, out.range,
                fmt::format("the snapshot for node {} has failed: {}", out.peer.value, failure));
   }
   drop_outgoing(id, failure.empty(), out.checkpoint.position.index);
@@ -266,9 +305,7 @@ void Snapshots::asked(NodeId from, const SnapshotRequestFrame& request) {
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return;
   const auto* member = replica->core().configuration().find(from);
   if (member == nullptr || member->replica != request.from) return;
-  // It may have made room, although its disk still counts as full.
-  if (const auto failure = failures_.find({request.range, from}); failure != failures_.end())
-    failure->second.bytes = UINT64_MAX;
+  forget_refused_bytes(request.range, from);  // It may have made room, although its disk still counts as full.
   want(*replica, {from, request.from});
 }
 
@@ -290,9 +327,10 @@ void Snapshots::on_frame(NodeId from, SharedBytes frame) {
       if (found == outgoing_.end() || found->second.peer != from) return;
       found->second.progress = loop_.now();
       if (reply->status == SnapshotReplyFrame::Status::kResumeAt) return resume(found->second, reply->bytes);
-      if (reply->status != SnapshotReplyFrame::Status::kContinue) {
-        return end_outgoing(reply->transfer,
-                            reply->status == SnapshotReplyFrame::Status::kInstalled ? std::string() : kRefused);
+      if (reply->status == SnapshotReplyFrame::Status::kInstalled) return end_outgoing(reply->transfer, "");
+      if (reply->status == SnapshotReplyFrame::Status::kFailed) {
+        found->second.room_there = found->second.confirmed == 0 ? reply->bytes : 0;
+        return end_outgoing(reply->transfer, found->second.room_there != 0 ? kNoRoomThere : kRefused);
       }
       found->second.confirmed = std::max(found->second.confirmed, reply->bytes);
       send_more(reply->transfer);
@@ -363,6 +401,7 @@ void Snapshots::tick(Instant now) {
   std::erase_if(failures_, [&](const auto& entry) { return now > entry.second.again_at + 10 * kRetryPauseMax; });
   let_logs_go(now);
   tell_progress(now);
+  full_followers_.tick(now);
 }
 
 // What was written while a snapshot was on its way goes to its receiver from the log.

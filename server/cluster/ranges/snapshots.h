@@ -6,12 +6,14 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/metrics.h"
 #include "base/temp_bytes.h"
 #include "consensus/replicated_log.h"
+#include "server/cluster/ranges/full_followers.h"
 #include "server/cluster/state/shard_part.h"
 #include "server/cluster/wire/snapshot_frames.h"
 #include "storage/io/file_hash.h"
@@ -61,9 +63,18 @@ class Snapshots : ShardPart {
 
   // Leader: `need` came out of the core.
   void want(Replica& replica, const consensus::NeedSnapshot& need);
+  // Leader: the log would do, but the follower has no room for it. False: the snapshot would have to wait.
+  bool offer(Replica& replica, const consensus::NeedSnapshot& need);
   // Damaged or blank replica: asks for a snapshot, unless one is on its way here.
   void ask(const Replica& replica, NodeId leader);
   bool sends(RangeId range, NodeId peer) const;  // or is about to
+  bool is_under_way(RangeId range, NodeId peer) const;
+  // These three are about recent failures. A peer without room gets the next snapshot when the range has become smaller
+  // than refused_bytes().
+  bool any_failed() const { return !failures_.empty(); }
+  bool was_refused_for_room(RangeId range, NodeId peer) const;
+  std::optional<uint64_t> refused_bytes(RangeId range, NodeId peer) const;
+  void forget_refused_bytes(RangeId range, NodeId peer);  // The peer's copy has changed. The pause between tries stays.
   void on_frame(NodeId from, SharedBytes frame);
   void peer_lost(NodeId peer);
   void tick(Instant now);  // gives up what makes no progress
@@ -82,6 +93,8 @@ class Snapshots : ShardPart {
     Term term;
     bool started = false;
     storage::Checkpoint checkpoint;
+    uint64_t tablet_bytes = 0;  // The size of the tablet when the checkpoint was asked for.
+    uint64_t room_there = 0;    // What a receiver has told with its refusal. See SnapshotReplyFrame::bytes.
     size_t file = 0;
     uint64_t offset = 0;
     std::shared_ptr<storage::FileHash> hash;  // of what was read of the file
@@ -95,7 +108,8 @@ class Snapshots : ShardPart {
   struct Failure {
     uint32_t times = 0;  // in a row
     Instant again_at = 0;
-    uint64_t bytes = 0;  // The size of the tablet at the last failure.
+    uint64_t bytes = 0;  // See refused_bytes().
+    bool for_room = false;
   };
   struct Incoming {
     uint64_t transfer = 0;
@@ -119,9 +133,10 @@ class Snapshots : ShardPart {
 
   // No other shard, and no other life of the node, gives this id.
   uint64_t new_id();
-  bool may_begin(const Outgoing& out) const;  // False: it waits for its receiver.
-  bool resumes() const;                       // every node can
+  bool may_begin(RangeId range, NodeId peer) const;  // False: it waits for its receiver.
+  bool resumes() const;                              // every node can
   void asked(NodeId from, const SnapshotRequestFrame& request);
+  size_t running() const;
   void start_queued();
   void send_more(uint64_t id);
   bool keeps_pace(uint64_t id, uint64_t bytes);
@@ -136,6 +151,7 @@ class Snapshots : ShardPart {
   Duration patience(const Outgoing& out) const;
   void let_logs_go(Instant now);
   void begin_incoming(NodeId from, SnapshotBeginFrame begin);
+  std::optional<TempBytes> claim_for(const Incoming& incoming);
   void refuse_for_room(Incoming& incoming);
   void write_more(uint64_t key);
   void write_failed(uint64_t key, const Error& error);
@@ -156,6 +172,7 @@ class Snapshots : ShardPart {
   Ranges& ranges_;
   RangeObserver& events_;
   ShardHost& host_;
+  FullFollowers full_followers_{*this, storage_, ranges_, *this};
   uint64_t ids_given_ = 0;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
   std::map<uint64_t, Incoming> incoming_;  // by snapshot id

@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/ranges/stale_copy.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/replica/replica.h"
@@ -22,6 +23,7 @@ namespace {
 constexpr Duration kDiskStandstill = 60 * kSecond;  // without progress of the own disk
 constexpr Duration kTellEvery = kSecond;            // that files are being checked
 constexpr uint64_t kSyncEvery = 1u << 20;           // bytes: the log waits behind whatever one sync hands to the disk
+constexpr uint64_t kLargeGainShare = 8;
 
 // Writes what has come. With the last of it: makes the files durable, checks them, and only then describes them in
 // META. In slices, in the background.
@@ -168,10 +170,7 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
     return reply(incoming, SnapshotReplyFrame::Status::kFailed);
   }
   for (const auto& file : incoming.begin.files) incoming.expected += file.bytes;
-  // The system range is small, and a node that lacks it is of no use.
-  const storage::DiskUse use =
-      incoming.begin.range == kSystemRange ? storage::DiskUse::kFreeing : storage::DiskUse::kIncoming;
-  auto claim = host_.claim_disk(incoming.expected, use);
+  auto claim = claim_for(incoming);
   if (!claim) return refuse_for_room(incoming);
   incoming.claim = std::move(*claim);
   incoming.files = std::make_shared<std::vector<std::unique_ptr<storage::File>>>();
@@ -191,7 +190,21 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   write_more(key);
 }
 
-// A copy that needs a snapshot lacks entries that were committed without it. So a majority has all that it has, and it
+// Two kinds of snapshot may draw on the reserve. The system range is small, and a node that lacks it is of no use. A
+// snapshot that frees room may take half of the reserve, since flushes and the log go on while it comes.
+std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
+  const RangeId range = incoming.begin.range;
+  if (range == kSystemRange) return host_.claim_disk(incoming.expected, storage::DiskUse::kFreeing);
+  auto claim = host_.claim_disk(incoming.expected, storage::DiskUse::kIncoming);
+  if (claim || !node_.full.account ||
+      !frees_room(incoming.expected, ranges_.find(range)->tablet().stats().sstable_bytes))
+    return claim;
+  claim = host_.claim_disk(2 * incoming.expected, storage::DiskUse::kFreeing);
+  if (claim) claim->set(incoming.expected);
+  return claim;
+}
+
+// A copy that gets a snapshot lacks entries that were committed without it. So a majority has all that it has, and it
 // may make way for the snapshot. Its log stays, with its votes. Like a damaged replica it then asks for the next
 // snapshot.
 void Snapshots::refuse_for_room(Incoming& incoming) {
@@ -199,18 +212,24 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
   Replica& replica = *ranges_.find(range);
   const auto& voters = replica.core().configuration().voters;
   const auto is_there = [&](const consensus::Member& voter) { return node_.peer(voter.node).reachable; };
-  const uint64_t own_bytes = replica.tablet().stats().sstable_bytes;
+  const uint64_t own_bytes = replica.tablet().stats().sstable_bytes, room = host_.room_without(own_bytes);
+  // A full node may owe more than any one range can free. Then several copies go before their snapshots fit.
+  const bool gains = !node_.full.account         ? incoming.expected <= room
+                     : incoming.expected <= room ? frees_room(incoming.expected, own_bytes)
+                                                 : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
   if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_there) > std::ssize(voters) &&
-      host_.would_fit(incoming.expected, own_bytes) &&
+      gains &&
       storage_.store().space()->give_up(range,
                                         "this stale copy was given up, so that a snapshot has room on the full disk")) {
     replica.step(consensus::Damaged{});
     text += ", so the stale copy makes way for the next one";
   }
   loop_.note(LogLevel::kWarn, range, text);
-  reply(incoming, SnapshotReplyFrame::Status::kFailed);
+  const uint64_t room_here = std::max<uint64_t>(node_.full.account ? own_bytes : room, 1);
+  sender_.send_bulk(incoming.from,
+                    SnapshotReplyFrame{incoming.transfer, SnapshotReplyFrame::Status::kFailed, room_here}.encode());
 }
 
 void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {

@@ -28,7 +28,7 @@ class ShardHost {
   // The shards share a disk. DiskKeeper says what these three do.
   virtual std::optional<TempBytes> claim_disk(uint64_t bytes, storage::DiskUse use) = 0;
   virtual bool make_room() = 0;
-  virtual bool would_fit(uint64_t bytes, uint64_t freed) const = 0;
+  virtual uint64_t room_without(uint64_t freed) const = 0;
 
   // Takes in the heartbeat reports about peers that were not urgent enough to wake the event loop.
   virtual void hear_links() = 0;

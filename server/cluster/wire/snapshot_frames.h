@@ -39,6 +39,8 @@ struct SnapshotReplyFrame {
   uint64_t transfer = 0;
   Status status = Status::kContinue;
   // With kContinue, the bytes written so far, which lets the sender go on. With kResumeAt, the bytes received so far.
+  // With a kFailed that no kContinue has preceded, the size below which a snapshot could find room, or 0 if the
+  // receiver does not say.
   uint64_t bytes = 0;
   std::string encode() const;
   static std::optional<SnapshotReplyFrame> decode(std::string_view frame);

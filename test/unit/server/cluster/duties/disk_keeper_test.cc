@@ -56,11 +56,11 @@ class SmallDisks {
   }
 
   // The client of the first node goes on in a new keyspace of this protocol.
-  void select_keyspace(consensus::Protocol protocol) {
+  void select_keyspace(consensus::Protocol protocol, uint32_t ranges = 4) {
     server::KeyspaceRecord record;
     record.name = "other";
     record.number = 1;
-    record.ranges = 4;
+    record.ranges = ranges;
     record.replication = {.protocol = protocol};
     node(0).admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
                             [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
@@ -84,6 +84,26 @@ class SmallDisks {
     }
   }
 
+  void write_keys(size_t count) {
+    for (size_t number = 0; number < count; ++number) {
+      REQUIRE(ask({"SET", key(number), value()}) == "+OK\r\n");
+      if (number % 20 == 0) h_.run_for(50 * kMillisecond);
+    }
+  }
+
+  // The disk shrinks and a client writes, until the node has stayed full for some seconds and leads nothing.
+  void make_full(size_t number) {
+    const auto leads = [](const auto& entry) { return entry.first != server::kSystemRange && entry.second->leads(); };
+    for (size_t full_rounds = 0, added = 0; full_rounds < 50; h_.run_for(100 * kMillisecond)) {
+      if (node(number).has_room()) {
+        disks_[number].set_capacity(disks_[number].used_bytes());
+        ask({"SET", "added:" + std::to_string(added++), value()});
+      }
+      full_rounds =
+          node(number).has_room() || std::ranges::any_of(node(number).replicas(), leads) ? 0 : full_rounds + 1;
+    }
+  }
+
   // The process dies, and another program takes every free byte before the start.
   void restart_without_space(size_t number) {
     h_.stop(options_[number].addresses.peer);
@@ -103,6 +123,20 @@ class SmallDisks {
   bool all_say(std::string_view name) {
     return std::ranges::all_of(h_.nodes, [&](const auto& entry) {
       return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
+    });
+  }
+  bool any_says(std::string_view name) {
+    return std::ranges::any_of(h_.nodes, [&](const auto& entry) {
+      return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
+    });
+  }
+  bool has_given_up(size_t number) {
+    return std::ranges::any_of(node(number).replicas(),
+                               [](const auto& entry) { return entry.second->core().damaged(); });
+  }
+  bool has_caught_up(size_t number) {
+    return !has_given_up(number) && std::ranges::all_of(node(number).replicas(), [&](const auto& entry) {
+      return entry.second->applied() >= node(0).replicas().at(entry.first)->applied();
     });
   }
   bool is_well() {
@@ -206,9 +240,6 @@ TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshot
   c.disk(2).set_capacity(SmallDisks::kVolume * 6 / 10);
   const size_t keys = c.fill();
   CHECK(keys * SmallDisks::value().size() > SmallDisks::kVolume * 6 / 10);
-  const auto has_given_up = [&] {
-    return std::ranges::any_of(c.node(2).replicas(), [](const auto& entry) { return entry.second->core().damaged(); });
-  };
   // The small node learns of the deletions only when all are done.
   c.harness().only_heartbeats_to = "n3:7379";
   c.harness().run_for(10 * kSecond);
@@ -216,7 +247,7 @@ TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshot
     if (key % 4 != 0) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
   }
   c.harness().only_heartbeats_to.clear();
-  REQUIRE(c.harness().run_until(has_given_up, 120 * kSecond));
+  REQUIRE(c.harness().run_until([&] { return c.has_given_up(2); }, 120 * kSecond));
   if (restarts) {
     const RangeId range = std::ranges::find_if(c.node(2).replicas(), [](const auto& entry) {
                             return entry.second->core().damaged();
@@ -230,6 +261,39 @@ TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshot
   c.harness().stop("n2:7379");
   REQUIRE(c.takes_writes_within(10 * kSecond));
   for (size_t key = 0; key < keys; key += 4) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}, 2) == ":2000\r\n");
+}
+
+TEST_CASE("a full follower that has missed the deletions gets its room back without further writes") {
+  constexpr size_t kKeys = 600;
+  const uint32_t ranges = GENERATE(1U, 4U, 32U);
+  const auto protocol =
+      GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
+  CAPTURE(ranges, protocol);
+  // The others have room, and their logs keep all that the follower lacks.
+  SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
+  for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
+  c.select_keyspace(protocol, ranges);
+  c.write_keys(kKeys);
+  c.make_full(2);
+  for (size_t key = 0; key < kKeys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  REQUIRE(c.harness().run_until([&] { return c.node(2).has_room() && !c.any_says("disk_full"); }, 60 * kSecond));
+  REQUIRE(c.harness().run_until([&] { return c.has_caught_up(2); }, 60 * kSecond));
+  c.harness().stop("n2:7379");
+  REQUIRE(c.takes_writes_within(10 * kSecond));
+  for (size_t key = 0; key < kKeys; ++key)
+    REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == (key % 2 == 0 ? ":0\r\n" : ":2000\r\n"));
+}
+
+TEST_CASE("a full follower keeps its copies while snapshots would free nothing") {
+  SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
+  for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
+  c.write_keys(600);
+  c.make_full(2);
+  for (size_t key = 600; key < 700; ++key)
+    REQUIRE(c.ask({"SET", SmallDisks::key(key), SmallDisks::value()}) == "+OK\r\n");
+  CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(2) || c.node(2).has_room(); }, 60 * kSecond));
+  c.disk(2).set_capacity(100 * SmallDisks::kVolume);
+  CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
 }
 
 }  // namespace cairn::test
