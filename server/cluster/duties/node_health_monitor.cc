@@ -5,6 +5,7 @@
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
+#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
@@ -58,9 +59,11 @@ uint64_t NodeHealthMonitor::leaderships() const {
 
 bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !shards_.logs_have_room(); }
 
+// A write that has found no space may fail again. The account needs no such doubt, for it waits for room to spare.
 void NodeHealthMonitor::look_for_room(Instant now) {
-  if (!shards_.has_room()) room_at_ = now + kRoomSettles;
-  state_.full.own = now < room_at_;
+  const auto finds_space = [](const auto& shard) { return shard->log().has_room() && shard->store().has_room(); };
+  if (!std::ranges::all_of(shards_, finds_space)) room_at_ = now + kRoomSettles;
+  state_.full.own = state_.full.account || now < room_at_;
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
 }
 

@@ -296,4 +296,16 @@ TEST_CASE("a full follower keeps its copies while snapshots would free nothing")
   CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
 }
 
+TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
+  SmallDisks c(3);
+  c.write_keys(300);
+  c.make_full(2);
+  c.harness().stop("n2:7379");
+  c.harness().run_for(5 * kSecond);
+  REQUIRE(c.ask({"SET", "probe", "1"}).starts_with("-MISCONF"));
+  c.disk(2).set_capacity(SmallDisks::kVolume);
+  c.harness().run_for(kSecond);
+  CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
+}
+
 }  // namespace cairn::test
