@@ -197,7 +197,7 @@ void DiskKeeper::tell_shards() {
   reclaims_ = false;
   for (const auto& shard : shards_) {
     reclaims_ = shard->store().space()->follow({account_.room(), full, account_.overdrawn()}) || reclaims_;
-    if (full) shard->log().give_back();
+    if (full || account_.room() < log_bytes_) shard->log().give_back();
   }
   note_fullness();
 }

@@ -28,4 +28,11 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   }
 }
 
+void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
+  for (const RangeId range : pinning) {
+    Replica* replica = ranges_.find(range);
+    if (replica != nullptr && replica->core().role() != consensus::Role::kLeader) replica->compact_log(true);
+  }
+}
+
 }  // namespace cairn::server

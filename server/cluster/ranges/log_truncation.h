@@ -23,6 +23,9 @@ class LogTruncation {
   // `pinning` names the ranges that hold the shared log above its budget. They are flushed first, and their logs keep
   // nothing for followers.
   void tick(const std::vector<RangeId>& pinning);
+  // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
+  // drop the flushed entries that they have kept for the case that they lead next.
+  void shorten_followed(const std::vector<RangeId>& pinning);
 
  private:
   Ranges& ranges_;

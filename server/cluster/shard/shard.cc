@@ -70,6 +70,7 @@ void Shard::tick(Instant now) {
   messaging_.tick(now);
   // Once the room for deletions is used up, the log keeps nothing for followers that lag.
   purge_.tick(log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
+  purge_.shorten_followed(log().pinning_groups(host_.room_without(0) / node_.shards));
   if (!log().has_room()) log().flush();  // looks for space again
   admission_.resume();
   driver_.expire_keys();
