@@ -148,13 +148,13 @@ def full_disk_and_a_node_down(workspace):
             disk.close()
 
 
-def fill_with_keys(client, most):
+def fill_with_keys(client, most, prefix="key"):
     """Writes values that do not compress until one is refused. Returns the keys that were acknowledged."""
     keys, value = [], random.Random(1).randbytes(VALUE * 200)
     for first in range(0, most, 100):
         numbers = range(first, first + 100)
-        replies = client.pipeline([("SET", "key:%d" % n, value[n * 7919 % (VALUE * 199):n * 7919 % (VALUE * 199) + VALUE]) for n in numbers])
-        keys += ["key:%d" % n for n, reply in zip(numbers, replies) if reply == b"OK"]
+        replies = client.pipeline([("SET", "%s:%d" % (prefix, n), value[n * 7919 % (VALUE * 199):n * 7919 % (VALUE * 199) + VALUE]) for n in numbers])
+        keys += ["%s:%d" % (prefix, n) for n, reply in zip(numbers, replies) if reply == b"OK"]
         expect(all(r == b"OK" or r.startswith("MISCONF") for r in replies), "replies: %s" % set(replies))
         if replies[-1] != b"OK":
             break
@@ -166,24 +166,29 @@ def in_batches(client, command, keys):
 
 
 def way_out(workspace, nodes, size, foreign, strict):
-    """Unless `strict`, a client goes on writing after the deletions. docs/operating/disk.md says why a full follower may need that."""
+    """No client writes between the first write that is taken again and the end, so a full follower has to find its own way out."""
     cluster, disks = start(workspace, nodes, size, {"storage.compression": "none"})
     first = cluster.nodes[0]
     try:
         with first.client_connection(60) as client:
             keys = fill_with_keys(client, size // VALUE // (2 if foreign else 1))
             share = max(int(info(node.client, "persistence")["disk_tables"]) for node in cluster.nodes) / size
-            if foreign:
-                def refuses():
+            held, rounds = len(keys) * VALUE / size, itertools.count()
+            if strict and not foreign:
+                expect(share >= (0.6 if size < 1 << 30 else 0.75), "the first write is refused with tables of %.2f of the disk" % share)
+
+            # The first refusal may pass, when compactions have lagged. What the disk holds in the end does not depend on that.
+            def is_full():
+                if foreign:
                     for disk in disks:
                         disk.fill()
-                    return isinstance(client("SET", "more:%f" % time.monotonic(), os.urandom(VALUE)), Error)
-                wait_for(refuses, "the disks to be full", 60, 0)
-            else:
-                # Compactions that lag on a busy machine lower the share. disk_keeper_test.cc demands 0.6 in simulated time.
-                expect(share >= (0.4 if not strict else 0.6 if size < 1 << 30 else 0.75),
-                       "the first write is refused with tables of %.2f of the disk" % share)
-            wait_for(lambda: {"disk_full", "disk_low"} & set(names(first)), "status to name the disk")
+                    refuses = isinstance(client("SET", "more:%d" % next(rounds), os.urandom(VALUE)), Error)
+                    return refuses and {"disk_full", "disk_low"} & set(names(first))
+                if len(keys) * VALUE >= 0.6 * size and {"disk_full", "disk_low"} & set(names(first)):
+                    return True
+                keys.extend(fill_with_keys(client, size // VALUE, "more%d" % next(rounds)))
+                return False
+            wait_for(is_full, "the disks to be full, and status to say so", 120, 0 if foreign else 0.1)
         for _ in range(10):
             first.kill()
             disks[0].fill()
@@ -196,15 +201,10 @@ def way_out(workspace, nodes, size, foreign, strict):
             began = time.monotonic()
             wait_for(lambda: all(r == b"OK" for r in write_all(client, b"1")), "writes to go on", 60, 0.1)
             resumed = time.monotonic() - began
-
-            def is_well():
-                if not strict and nodes > 1 and metrics(first.admin)["cairn_disk_has_room"] == 0:
-                    client.pipeline([("SET", "k0", os.urandom(VALUE))] * 20)
-                return all(said(node)["status"] == "ok" for node in cluster.nodes)
-            wait_for(is_well, "all to be well", 180, 0.2)
+            wait_for(lambda: all(said(node)["status"] == "ok" for node in cluster.nodes), "all to be well", 180, 0.2)
             expect(in_batches(client, "STRLEN", keys[1::2]) == [VALUE] * len(keys[1::2]), "keys are missing in the end")
-        print("  %stables took %.2f of the disk; writes resume %.1f s after the deletions, and all is well after %.1f s" %
-              ("another program fills the disk; " * foreign, share, resumed, time.monotonic() - began))
+        print("  %stables took %.2f of the disk, values %.2f; writes resume %.1f s after the deletions, and all is well after %.1f s" %
+              ("another program fills the disk; " * foreign, share, held, resumed, time.monotonic() - began))
     finally:
         cluster.kill()
         for disk in disks:
