@@ -121,6 +121,7 @@ class NodeHarness {
   std::set<std::pair<std::string, std::string>> cut;  // addresses: what the first one sends to the second one is lost
   Duration call_delay = 0;                            // Each call takes so long to arrive.
   Duration frame_delay = 0;                           // Each frame takes so long to arrive.
+  std::map<std::string, Duration> distances;          // Each frame from or to such an address takes so much longer.
   std::string only_heartbeats_to;                     // an address: all other frames to it are lost
   bool background_hangs = false;                      // flushes, fetches and whatever else runs there make no progress
 
@@ -172,8 +173,11 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
     if (channel == server::Channel::kLink) events = there->second.node->links();
     if (events != nullptr) events->on_frame(from, channel, SharedBytes{std::move(frame)});
   };
-  if (nodes_.frame_delay == 0) return nodes_.machine.loop.post(std::move(arrive));
-  nodes_.machine.loop.run_after(nodes_.frame_delay, std::move(arrive));
+  Duration delay = nodes_.frame_delay;
+  for (const auto& [distant, distance] : nodes_.distances)
+    delay += distant == address_ || distant == address->second ? distance : 0;
+  if (delay == 0) return nodes_.machine.loop.post(std::move(arrive));
+  nodes_.machine.loop.run_after(delay, std::move(arrive));
 }
 
 inline void HarnessTransport::call(const std::string& address, std::string request, CallDone done) {

@@ -32,6 +32,7 @@ void Shard::end_turn() {
   host_.hear_links();
   node_.memory->admit_waiting();
   range_router_.withdraw_closed();
+  transactions_.end_turn();
   FollowerReads& follower_reads = range_router_.follower_reads();
   for (messaging_.send_homewards(); driver_.any_touched() || follower_reads.gathering(); messaging_.send_homewards()) {
     follower_reads.ask();

@@ -50,6 +50,11 @@ void IntentResolver::forget(const TransactionStepSender& sender, const std::stri
       .first->second.ids.push_back(id);
 }
 
+void IntentResolver::end_turn() {
+  const uint64_t lock_waits = counters_.replica.lock_waits.get();
+  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.ill_nodes().empty()) tick();
+}
+
 void IntentResolver::tick() {
   std::vector<std::pair<KeyspaceId, TransactionParticipant::Overdue>> overdue;
   for (Replica* replica : ranges_.attended()) {

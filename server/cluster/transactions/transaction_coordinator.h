@@ -46,6 +46,7 @@ class TransactionCoordinator : ShardPart {
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
+  void end_turn() { intent_resolver_.end_turn(); }
   void tick();
   void stop();
 

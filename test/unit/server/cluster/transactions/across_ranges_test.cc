@@ -375,6 +375,32 @@ TEST_CASE_METHOD(SeveralRanges, "a leader goes on serving while a lock on its wh
   CHECK(h.run_until([&] { return locked; }, 20 * kMillisecond));
 }
 
+TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock or intent of a slow node") {
+  test::HarnessNode &healthy = *nodes[0], &slow = *nodes[2];
+  h.distances[slow.options.addresses.peer] = 150 * kMillisecond;
+  h.run_for(10 * kSecond);
+  const auto lock_waits = [&] {
+    uint64_t sum = 0;
+    for (test::HarnessNode* node : nodes) sum += node->node->shard(0).counters().replica.lock_waits.get();
+    return sum;
+  };
+  Session &reader = client(healthy), &writer = client(slow);
+  const std::string key = GENERATE("a", "b");  // One of them gets an intent, and the other one the decision.
+  for (int moment = 0; moment < 12; ++moment) {
+    CAPTURE(key, moment);
+    const std::string value = std::to_string(moment);
+    send(writer, {{"MSET", "a", value, "b", value}});
+    h.run_for(static_cast<Duration>(moment) * 107 * kMillisecond);
+    const Instant asked = h.machine.clock.now();
+    REQUIRE_THAT(ask(reader, {"GET", key}), Catch::StartsWith("$"));
+    CHECK(h.machine.clock.now() - asked <= kMillisecond);
+    REQUIRE(replies(writer, 1)[0] == "+OK\r\n");
+    h.run_for(kSecond);
+    CHECK(ask(reader, {"MGET", "a", "b"}) == "*2\r\n" + bulk(value) + bulk(value));
+  }
+  CHECK(lock_waits() >= 3);
+}
+
 TEST_CASE_METHOD(SeveralRanges, "a lock step that was sent twice does not wait for its own lock") {
   const TransactionStepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
   const std::string request = RowRequest{LockMode::kExclusive}.encode();
