@@ -9,6 +9,25 @@ namespace cairn::server {
 namespace {
 constexpr SizeEstimate kWeightEstimate{.rows_looked_at = 64};
 
+constexpr uint64_t kRowBytesMin = 16;         // A row weighs at least so much beside its key and its value.
+constexpr uint64_t kInlineElementsMax = 128;  // A collection with more elements has rows for each of them.
+
+// A command of such a group names an element with `words` words, and a large collection stores it in `rows` rows.
+struct ElementShape {
+  std::string_view group;
+  uint64_t words, rows;
+};
+constexpr ElementShape kElementShapes[] = {
+    {"list", 1, 1}, {"set", 1, 1}, {"hash", 2, 1}, {"sorted-set", 2, 2}, {"geo", 3, 2}};
+
+// Returns how many rows a key has at least if it holds all that so many words of the command name.
+uint64_t rows_for_words(const CommandSpec& spec, uint64_t words) {
+  if (words <= kInlineElementsMax) return 1;
+  const auto* const shape = std::ranges::find(kElementShapes, spec.group, &ElementShape::group);
+  if (shape == std::end(kElementShapes) || words / shape->words <= kInlineElementsMax) return 1;
+  return words / shape->words * shape->rows;
+}
+
 EvalStatus evict_keys(EvalContext& ctx, Argv argv) {
   Decoder in(argv[1]);
   const EvictionRequest request{in.varint(), in.u8() != 0};
@@ -52,17 +71,22 @@ bool takes_room(const CommandSpec& spec, Argv argv) {
   return sub == nullptr || (sub->flags & kDenyOom) != 0;
 }
 
-// All that follows the only key of a command belongs to its value.
+// All that follows the only key of a command belongs to its value, and each row of that value repeats the key.
 bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv argv) {
   if (is_internal(spec.name) || spec.first_key == 0 || (spec.flags & kRunsScripts) != 0 || !takes_room(spec, argv))
     return false;
-  uint64_t all = 0, largest = 0;
-  for (const std::string_view word : argv.subspan(std::min(static_cast<size_t>(spec.first_key) + 1, argv.size()))) {
+  const auto key_at = static_cast<size_t>(spec.first_key);
+  if (key_at >= argv.size()) return false;
+  const Argv words = argv.subspan(key_at + 1);
+  const uint64_t key_bytes = argv[key_at].size();
+  uint64_t all = 0, largest = key_bytes;
+  for (const std::string_view word : words) {
     all += word.size();
     largest = std::max<uint64_t>(largest, word.size());
   }
   const bool one_key = spec.last_key == spec.first_key && spec.movable_keys.kind == MovableKeys::Kind::kNone;
-  return is_above_limit(rows, one_key ? all : largest);
+  if (!one_key) return is_above_limit(rows, largest + kRowBytesMin);
+  return is_above_limit(rows, all + rows_for_words(spec, words.size()) * (key_bytes + kRowBytesMin));
 }
 
 std::string EvictionRequest::encode() const {

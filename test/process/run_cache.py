@@ -74,6 +74,9 @@ def settings(workspace):
             expect(got == wanted, "%s: %r, Redis %r" % (words, got, wanted))
             for name in ("maxmemory", "maxmemory-policy"):
                 expect(second("CONFIG", "GET", name) == redis("CONFIG", "GET", name), "%s after %s" % (name, words))
+    for keys in ("allkeys", "volatile"):
+        refusal = first("CONFIG", "SET", "maxmemory", "9mb", "maxmemory-policy", keys + "-LRM")
+        expect("Cairn lacks the policy %s-lrm; the nearest one is %s-lru" % (keys, keys) in refusal, refusal)
     memory = info(cluster.nodes[2].client, "memory")
     expect([memory[name] for name in ("maxmemory", "maxmemory_human", "maxmemory_policy")] == ["2097152", "2.00M", "allkeys-lfu"], memory)
     expect("cannot be part" in first.pipeline([("MULTI",), ("CONFIG", "SET", "maxmemory", 1), ("EXEC",)])[2][0], "CONFIG SET behind MULTI")
@@ -92,6 +95,8 @@ def settings(workspace):
     expect("1.00M,volatile-ttl" in cairnd_at(node, *"keyspace create pages --ranges 1 --max-bytes 1MiB --eviction volatile-ttl".split()), "the table")
     expect("evicts keys above 1000 bytes" in cairnd_at(node, *"keyspace set pages --max-bytes 1k".split(), code=2), "the question")
     expect("max_bytes" in cairnd_at(node, *"keyspace set pages --max-bytes much".split(), code=2), "a size that is none")
+    expect("allkeys-lru" in cairnd_at(node, *"keyspace set pages --eviction allkeys-lrm".split(), code=2), "a policy that Cairn lacks")
+    expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "eviction": "volatile-lrm"})[0] == 400, "a policy that Cairn lacks")
     cairnd_at(node, *"keyspace set pages --max-bytes default".split())
     pages = get(cluster, "/v1/keyspaces/pages")
     expect((pages["max_bytes"], pages["eviction"], pages["used_bytes"]) == (None, "volatile-ttl", None), pages)
@@ -284,11 +289,22 @@ def value_above_the_limit(workspace):
     ok(client, "SET", "half", "x" * 60_000)
     large = "x" * 200_000
     for words in (("SET", "a", large), ("SET", "a", large * 10), ("MSET", "a", 1, "b", large), ("RPUSH", "a", *[VALUE] * 2000),
+                  ("SET", "a", "x" * (102_400 - 16)), ("SET", large, 1), ("RPUSH", "a", *["x"] * 10_000), ("SADD", "a", *range(10_000)),
+                  ("HSET", "a", *range(12_000)), ("ZADD", "a", *range(6000)), ("GEOADD", "a", *(w for i in range(3000) for w in (1, 1, i))),
                   ("APPEND", "half", "x" * 60_000), ("SETRANGE", "a", 200_000, "x"), ("SETBIT", "a", 8 << 20, 1),
                   ("BITFIELD", "a", "SET", "u8", 8 << 20, 1), ("EVAL", "return redis.call('set', KEYS[1], ('x'):rep(2e5))", 1, "a")):
         expect("OOM the value is larger" in str(client(*words)), "%s brings a value above the limit" % words[0])
     expect("OOM the value is larger" in str(client.pipeline([("MULTI",), ("SET", "a", large), ("EXEC",)])[2]), "a transaction")
     expect(client("DBSIZE") == 101, "keys were evicted")
+    for words in (("SET", "a", "x" * 50_000), ("RPUSH", "a", *["x"] * 1000), ("SADD", "a", *range(1000)), ("HSET", "a", *range(2000)),
+                  ("ZADD", "a", *range(2000)), ("GEOADD", "a", *(w for i in range(1000) for w in (1, 1, i)))):
+        ok(client, "FLUSHALL")
+        limit(client, "1gb", "allkeys-lru")
+        ok(client, *words)
+        wait_for(lambda: size_of(client) > 10_000, "the weight of %s" % words[0])
+        limit(client, size_of(client), "allkeys-lru")
+        ok(client, "DEL", "a")
+        expect(not isinstance(client(*words), Error), "%s is refused, although its value just fits" % words[0])
 
 
 def hot_neighbours(workspace, nodes, settings, tag, cold_database):

@@ -55,6 +55,9 @@ std::string take_limit(const ConnectionCall& call, const std::string& name, std:
                        SizeLimitChange& change) {
   if (name == kLimitParameter) {
     if (!parse_memory(value, change.max_bytes.emplace())) return "argument must be a memory value";
+  } else if (const std::string policy = ascii_lower(value); policy == "allkeys-lrm" || policy == "volatile-lrm") {
+    return "Cairn lacks the policy " + policy + "; the nearest one is " + policy.substr(0, policy.size() - 1) +
+           "u, which also counts reads as uses";
   } else if (change.policy = parse_eviction_policy(value); !change.policy) {
     return "argument(s) must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, "
            "allkeys-lru, allkeys-lfu, allkeys-random, noeviction";
