@@ -118,6 +118,20 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
   CHECK(got == wanted);
 }
 
+TEST_CASE("the writes of a connection that is gone do not leave a site that has lost its quorum") {
+  ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
+                    [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
+  const size_t door = c.nodes[0]->shard(0).convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  server::Session& session = *c.nodes[door].running->session;
+  c.cut_off(c.nodes[1 - door]);
+  session.on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) + request({"SET", "k", "2"}));
+  c.h.run_for(10 * kMillisecond);
+  const bool gone = GENERATE(false, true);
+  if (gone) c.nodes[door]->shard(0).router().remove_session(session.id());
+  c.h.run_for(10 * kSecond);
+  CHECK(c.ask(c.nodes[2], {"GET", "k"}) == (gone ? "$-1\r\n" : "$1\r\n2\r\n"));
+}
+
 TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, serves other keys meanwhile, and has patience") {
   const bool writes = GENERATE(false, true);
   h.background_hangs = true;

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "base/random.h"
+#include "consensus/protocol.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/command.h"
@@ -18,6 +19,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   Instant clock = kSecond;
   bool here = false;  // this node leads
   bool elected = false;
+  bool behind = false;  // An earlier command of the connection still runs on this node.
   NodeId leader;
   std::optional<KnownLog> log;
   std::vector<InDoubtQuery> inquiries;
@@ -54,6 +56,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
   void call(const std::string&, std::string, CallDone) override {}
   bool counts_as_led(RangeId) const override { return elected; }
+  bool is_behind(const OwnedCommand&) const override { return behind; }
   bool leads(RangeId) override { return here; }
   bool execute_here(RangeId, const CommandCall& call, std::string& reply) override {
     ran.emplace_back(call.argv[1]);
@@ -329,6 +332,80 @@ TEST_CASE("what a leader never answers is answered by this node, unless others h
   answer(forwarding, host.frames[0], kOkFrame);  // too late
   CHECK(host.delivered.size() == 2);
   CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a PUBLISH that may have reached its subscribers never ends with a refusal") {
+  const std::string name = GENERATE("PUBLISH", "SPUBLISH", "GET");
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  const std::string_view argv[] = {name, "channel", "text"};
+  const CommandCall call{
+      find_command(name), Argv(argv).first(name == "GET" ? 2 : 3), {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}};
+  forwarding.add(7, kRange, call);
+  REQUIRE(host.frames.size() == 1);
+  host.leader = {};
+  std::string refusal = "1 -CLUSTERDOWN";
+  bool may_have_run = true;
+
+  SECTION("its leader never answers") {}
+  SECTION("its leader is lost, and no other one is found") { forwarding.peer_lost({2}); }
+  SECTION("its leader is lost, and the next one refuses it") {
+    forwarding.peer_lost({2});
+    host.leader = {2};
+    forwarding.pump_all();
+    REQUIRE(host.frames.size() == 2);
+    host.leader = {};
+    answer(forwarding, host.frames[1], kRefused);
+  }
+  SECTION("one leader after another is lost") {
+    for (int lost = 0; lost < 100 && host.delivered.empty(); ++lost) {
+      host.leader = {2};
+      forwarding.peer_lost({2});
+      forwarding.pump_all();
+    }
+    REQUIRE(host.delivered.size() == 1);
+  }
+  SECTION("its leader is lost, and its client closes") {
+    forwarding.peer_lost({2});
+    forwarding.client_closed(7);
+    refusal = "1 -ERR";
+  }
+  SECTION("its leader is lost, and this node stops") {
+    forwarding.peer_lost({2});
+    forwarding.fail_all("-CLUSTERDOWN the node stops\r\n");
+  }
+  SECTION("it is refused like any command if it has never left") {
+    forwarding.peer_unsent({2}, false);
+    may_have_run = false;
+  }
+  SECTION("it is refused like any command if its only leader has refused it") {
+    answer(forwarding, host.frames[0], kRefused);
+    may_have_run = false;
+  }
+  host.clock += 2 * kWaitForLeader;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{may_have_run && name != "GET" ? "1 -INDETERMINATE" : refusal});
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a convergent command behind one that still runs here does not count as lacking a leader") {
+  Host host;
+  host.behind = true;
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  const KeyspaceId keyspace{static_cast<uint32_t>(consensus::Protocol::kSites) * kProtocolUnit + 1};
+  const std::string_view argv[] = {"INCR", "n"};
+  forwarding.add(7, kRange, {find_command("INCR"), argv, {keyspace, 0}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}});
+  if (GENERATE(false, true)) forwarding.client_closed(7);
+  for (int second = 0; second < 20; ++second) {
+    host.clock += kSecond;
+    forwarding.pump_all();
+  }
+  CHECK(host.delivered.empty());
+  host.behind = false;
+  host.leader = {2};
+  forwarding.pump_all();
+  CHECK(host.frames.size() == 1);
 }
 
 TEST_CASE("what waits for a leader is not run once its client has closed the connection") {

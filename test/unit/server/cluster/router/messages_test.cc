@@ -108,6 +108,19 @@ TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and a
   CHECK(take(listener).empty());
 }
 
+TEST_CASE_METHOD(Listening, "the publisher of a message that has arrived never hears that nothing has happened") {
+  Session &listener = subscriber(far), &publisher = client(near);
+  cut(home, near);
+  publisher.on_input("PUBLISH c once\r\n");
+  h.run_for(10 * kMillisecond);
+  REQUIRE(take(listener) == message("once"));
+  isolate(near);
+  if (GENERATE(false, true)) publisher.on_client_end(/*gave_up=*/false);
+  std::string reply;
+  REQUIRE(h.run_until([&] { return !(reply = take(publisher)).empty(); }));
+  CHECK_THAT(reply, Catch::StartsWith("-INDETERMINATE"));
+}
+
 TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or never") {
   Session &listener = subscriber(home), &writer = client(home);
   isolate(home);
