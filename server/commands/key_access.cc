@@ -45,6 +45,11 @@ bool KeyAccess::unmarked() {
 
 std::string& value_scratch() { return cleared(scratch().value); }
 
+void release_large_scratch() {
+  auto& [meta_key, element_key, own_value, value] = scratch();
+  for (std::string* memory : {&meta_key, &element_key, &own_value, &value}) (void)cleared(*memory);
+}
+
 std::string& editable_copy(const KeyAccess& key, size_t bytes_min) {
   std::string& value = value_scratch();
   value.reserve(std::max(bytes_min, key.meta().payload.size()));

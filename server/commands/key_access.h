@@ -137,6 +137,9 @@ KeyState read_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length,
 // For a value that an evaluator is putting together: cleared, memory kept. Valid until the next call on this
 // thread.
 std::string& value_scratch();
+// Frees this thread's scratch memory where a large value has made it grow. Call it after an evaluation, because the
+// memory budget no longer counts that value then.
+void release_large_scratch();
 // The string of a loaded key in value_scratch(), to be edited; zero bytes fill it up to `bytes_min`.
 std::string& editable_copy(const KeyAccess& key, size_t bytes_min);
 

@@ -4,7 +4,7 @@ import concurrent.futures
 import os
 import pathlib
 
-from cluster import Cluster, Runner, expect
+from cluster import Cluster, Runner, expect, info, metrics, wait_for
 from resp import Error, encode
 from run_memory_budget import MIB, peak_mib
 
@@ -127,6 +127,24 @@ def one_command_alone(workspace):
         expect(client("MGET", *["text"] * 4).startswith(REFUSAL), "a reply of twice the budget")
 
 
+def nothing_stays_behind(workspace):
+    """A value that a command has put together is freed with that command, on every thread that evaluates."""
+    settings = {"memory.budget": "384MiB", "storage.memtable_budget_bytes": "8MiB"}  # Freed memtables are kept for reuse.
+    node = Cluster(workspace.path, 1, settings).start().nodes[0]
+    last = 32 * MIB - 1
+
+    def uncounted_mib():
+        parts = {name: value for name, value in metrics(node.admin).items() if name.startswith("cairn_memory_bytes")}
+        counted = sum(value for name, value in parts.items() if "other" not in name and "allocator_free" not in name)
+        return (int(info(node.client, "memory")["allocator_allocated"]) - counted) / MIB
+    most = uncounted_mib() + 44  # The longest string takes 40 MiB from the allocator, and storage keeps 15 to 27 for reuse.
+    script = "for i = 1, ARGV[1] do end return redis.call('SETRANGE', KEYS[1], %d, 'x')" % last
+    for words in (("SETBIT", "a", 8 * last, 1), ("BITFIELD", "a", "SET", "u8", 8 * last, 1), ("SETRANGE", "a", last, "x"),
+                  ("EVAL", script, 1, "a", 1), ("EVAL", script, 1, "a", 10**7)):
+        send_all(node, [words, ("DEL", "a")])
+        wait_for(lambda: uncounted_mib() < most, "the memory of %s is free" % (words,), 20)
+
+
 # For each group of commands, the commands that make its large key.
 LARGE = {
     "string": lambda key: [("SET", key, os.urandom(8 * MIB))],
@@ -201,6 +219,7 @@ def main():
     for load in LOADS:
         runner.check("memory_" + load.__name__, lambda workspace, load=load: keeps_budget(workspace, [load], items))
     runner.check("memory_one_command_alone", one_command_alone)
+    runner.check("memory_nothing_stays_behind", nothing_stays_behind)
     if runner.rounds(False, True):
         runner.check("memory_forwarded_readers", lambda workspace: keeps_budget(workspace, [readers], items, 3))
         runner.check("memory_all_loads", lambda workspace: keeps_budget(workspace, list(LOADS), items))

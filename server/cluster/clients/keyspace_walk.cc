@@ -160,7 +160,6 @@ void KeyspaceWalk::finish_in_tag() {
 
 void KeyspaceWalk::finish() {
   std::string bytes;
-  bytes.reserve(keys_.size() + 64);
   RespWriter reply(bytes, proto_);
   if (form_ == CommandForm::kRandomKey) {
     std::string_view keys = keys_;
@@ -175,9 +174,9 @@ void KeyspaceWalk::finish() {
     reply.bulk(form_ == CommandForm::kScan ? std::to_string(cursor_) : cluster_scan_cursor(cursor_));
   }
   reply.array(found_);
-  reply.raw(keys_);
-  std::string().swap(keys_);
-  done_(bytes);
+  // The session copies the reply, and the budget counts it only twice. So the head joins the keys where they are.
+  keys_.insert(0, bytes);
+  done_(std::exchange(keys_, {}));
 }
 
 }  // namespace cairn::server

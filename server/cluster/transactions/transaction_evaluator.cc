@@ -6,6 +6,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
+#include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/once.h"
@@ -199,6 +200,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     RespWriter reply(replies_[i], call.proto);
     const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    release_large_scratch();
     const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
     if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->finish_across_ranges(reply, 0);
     if (index_updater_) index_updater_->forget();

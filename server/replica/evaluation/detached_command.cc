@@ -6,6 +6,7 @@
 
 #include "server/commands/collection/collection.h"
 #include "server/commands/databases.h"
+#include "server/commands/key_access.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/long_strings.h"
@@ -107,6 +108,7 @@ void DetachedCommand::evaluate() {
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
   if (status == EvalStatus::kDone && !leader_wanted_) status = index_updater_.finish_in_range(*call.spec, reply, 0);
   own_ = nullptr;
+  release_large_scratch();
   if (work_memory != nullptr && !memory_.set_reply(reply_.size())) {
     reply_ = memory_.must_wait() ? std::string() : error_reply(memory_.refuse());
     reply_.shrink_to_fit();

@@ -8,6 +8,7 @@
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
+#include "server/commands/key_access.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "sharding/token_keys.h"
 
@@ -111,6 +112,8 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
     if (!memory_.must_wait()) reply.error(memory_.refuse());
   }
   result.has_turn = memory_.turn().bytes() != 0;
+  if (result.has_turn || memory_.lacks()) [[unlikely]]
+    release_large_scratch();
   drop_kept();
   work_memory = nullptr;
   state_ = nullptr;
@@ -145,6 +148,8 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // A new collection keeps its version while its chunks are written. After a fetch it gets the same one again, so that
   // it asks for the same rows.
   if (!chunks || committed_.misses()) version_counter_ = counter;
+  // Only the outcome kNeedsChunks has a use for the long strings, and an idle range would keep them for ever.
+  if (status == EvalStatus::kRefused || committed_.misses() || work.exceeded()) wanted_chunks_.clear();
   if (status == EvalStatus::kRefused) return result;
   reply.give_back(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
