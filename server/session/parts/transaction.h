@@ -1,6 +1,7 @@
 // What a connection has collected between MULTI and EXEC, and the keys that it watches.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -48,6 +49,12 @@ class Transaction {
     constexpr size_t kGrantedBytes = 16U << 10;  // Each of thousands of connections may hold so much.
     if (bytes_ + more_bytes <= kGrantedBytes) return true;
     if (!memory_) memory_ = std::make_shared<MemoryReservation>();
+    // Open transactions end only when their clients go on, and a large command that runs alone does not wait for that.
+    // So once the others hold an eighth, they leave the room that such a command needs beyond its own eighth.
+    const uint64_t eighth = budget.total() / 8;
+    const uint64_t spared = MemoryBudget::kLoneTurnBytes - std::min(MemoryBudget::kLoneTurnBytes, eighth);
+    const bool is_one_of_many = budget.used(MemoryConsumer::kTransactions) > memory_->bytes() + eighth;
+    if (is_one_of_many && budget.left() < spared + more_bytes) return false;
     return budget.try_reserve(*memory_, MemoryConsumer::kTransactions, bytes_ + more_bytes, kGrantedBytes);
   }
 

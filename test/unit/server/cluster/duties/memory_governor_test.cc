@@ -102,6 +102,20 @@ TEST_CASE_METHOD(SmallBudget, "the commands behind MULTI take from the memory bu
   CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kTransactions) == 0);
 }
 
+TEST_CASE("many open transactions leave room for a command that runs alone, and a single one may take what is left") {
+  constexpr uint64_t kMiB = 1U << 20;
+  const uint64_t total = GENERATE(192U, 1600U) * kMiB;
+  const auto budget = std::make_shared<MemoryBudget>(total);
+  budget->set_measured(MemoryConsumer::kOther, 50 * kMiB);
+  const uint64_t left = budget->left();
+  CHECK(Transaction().reserve(*budget, left));
+  std::vector<Transaction> open(1);
+  while (open.back().reserve(*budget, kMiB)) open.emplace_back();
+  CHECK(budget->used(MemoryConsumer::kTransactions) == (total == 192 * kMiB ? 54 * kMiB : left));
+  CHECK(budget->committed() + MemoryBudget::kLoneTurnBytes <= total + total / 16);
+  CHECK(open.back().reserve(*budget, 1000));
+}
+
 TEST_CASE_METHOD(SmallBudget, "a cursor gives way when it is abandoned, and ends with its index") {
   REQUIRE(ask(session, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "at", "NUMERIC"}) == "+OK\r\n");
   h.run_for(3 * kSecond);
