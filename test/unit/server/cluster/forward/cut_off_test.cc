@@ -89,6 +89,29 @@ TEST_CASE("answers are passed on to a node that is not heard again yet") {
   CHECK(c.ask(client, {"SET", key, "after"}) == "+OK\r\n");
 }
 
+TEST_CASE("clients that have closed their side are served while a leadership passes between healthy nodes") {
+  NodeCluster c;
+  HarnessNode &from = *c.nodes[0], &to = *c.nodes[1];
+  const std::string key = led_keys(c, from, 1)[0];
+  const RangeId range = from.node->directory().range_map().find({{}, sharding::key_slot(key)});
+  c.h.frame_delay = 3 * kMillisecond;
+  from.node->shard(0).hand_over(*from.node->replicas().at(range), to.node->identity().node);
+  std::vector<Session*> clients;
+  bool has_passed = false;
+  for (int moment = 0; moment < 100 && !has_passed; ++moment) {
+    for (HarnessNode* node : c.nodes) {
+      Session* client = clients.emplace_back(&c.client(*node));
+      client->on_input(request({"INCR", key}));
+      client->on_client_end(/*gave_up=*/false);
+    }
+    c.h.run_for(kMillisecond);
+    has_passed = to.node->replicas().at(range)->leads();
+  }
+  REQUIRE(has_passed);
+  c.h.run_for(kSecond);
+  for (Session* client : clients) CHECK_THAT(NodeCluster::take(*client), Catch::StartsWith(":"));
+}
+
 TEST_CASE("what a node leads goes to both others when it is stopped in order, and does not come back to it") {
   NodeCluster c;
   HarnessNode& one = *c.nodes[0];
