@@ -260,7 +260,7 @@ class Daemon {
       return cluster_port(config_).open(directory, self, listen, log_line);
     };
     node_.memory().process_bytes = [this] {
-      const uint64_t needed = memory_.keep_within_budget();
+      const uint64_t needed = memory_.keep_within_budget(node_.memory_budget().has_waiting_turns());
       node_.memory_budget().set_resident(memory_.last_resident_bytes());
       return needed;
     };

@@ -9,12 +9,15 @@ namespace cairn::server {
 namespace {
 // Huge pages round what each thread and each size of allocation takes up to 2 MiB. A smaller budget cannot afford that.
 constexpr uint64_t kBudgetForHugePages = 512U << 20;
+// A few freed copies of a long string can lie around between two ticks. A smaller budget cannot afford that.
+constexpr uint64_t kBudgetForFreedValues = 512U << 20;
 constexpr uint64_t kUnusedWorthAPurge = 2U << 20;
 }  // namespace
 
 MemoryTrimmer::MemoryTrimmer(BackgroundExecutor& pool, uint64_t budget_bytes)
     : pool_(pool), budget_bytes_(budget_bytes) {
   allow_huge_pages(false);
+  if (budget_bytes < kBudgetForFreedValues) give_large_allocations_back_at_once();
 }
 
 void MemoryTrimmer::follow_huge_pages() {
@@ -41,13 +44,13 @@ void MemoryTrimmer::trim(Instant now) {
   });
 }
 
-uint64_t MemoryTrimmer::keep_within_budget() {
+uint64_t MemoryTrimmer::keep_within_budget(bool commands_wait) {
   const uint64_t resident = resident_bytes_ = resident_bytes();
   if (resident > budget_bytes_ / 2) unused_bytes_ = allocator_facts().unused;
   const bool over = resident > budget_bytes_ - budget_bytes_ / 32;
   near_budget_ = over || (near_budget_ && resident > budget_bytes_ / 4 * 3);
   follow_huge_pages();
-  if (over && unused_bytes_ >= kUnusedWorthAPurge && !purging_->exchange(true)) {
+  if ((over || commands_wait) && unused_bytes_ >= kUnusedWorthAPurge && !purging_->exchange(true)) {
     pool_.submit(JobPriority::kHigh, [purging = purging_] {
       give_memory_back();
       *purging = false;

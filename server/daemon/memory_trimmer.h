@@ -18,7 +18,8 @@ class MemoryTrimmer {
 
   void trim(Instant now);  // Call it twice a second.
   // Returns the resident memory without what the allocator could give back. Call it at every tick of the node.
-  uint64_t keep_within_budget();
+  // `commands_wait` says that commands wait for memory.
+  uint64_t keep_within_budget(bool commands_wait);
   uint64_t last_resident_bytes() const { return resident_bytes_; }  // As keep_within_budget() has measured it.
 
  private:

@@ -98,6 +98,15 @@ void allow_huge_pages(bool allowed) {
   if (mallctl != nullptr) (void)prctl(PR_SET_THP_DISABLE, allowed ? 0 : 1, 0, 0, 0);
 }
 
+// jemalloc does so in each arena whose unused pages decay at all, however slowly. server/main.cc turns decay off.
+void give_large_allocations_back_at_once() {
+  if (mallctl == nullptr) return;
+  ssize_t decay_ms = ssize_t{24} * 3600 * 1000;
+  (void)mallctl("arenas.dirty_decay_ms", nullptr, nullptr, &decay_ms, sizeof decay_ms);  // This is for later arenas.
+  for (unsigned arena = figure<unsigned>("arenas.narenas").value_or(0); arena-- > 0;)
+    (void)mallctl(fmt::format("arena.{}.dirty_decay_ms", arena).c_str(), nullptr, nullptr, &decay_ms, sizeof decay_ms);
+}
+
 void give_memory_back() {
   if (mallctl != nullptr) (void)mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
 }
