@@ -5,6 +5,7 @@
 
 #include "base/version.h"
 #include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/backups/retention.h"
 #include "server/cluster/cache/size_limits.h"
 #include "server/cluster/node.h"
 #include "server/cluster/node_admin.h"
@@ -50,7 +51,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
       // The serial is used up, so that no flush takes a later job for its backup.
       const BackupOrder order{.store = catalog.queued->store};
       catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, "it was cancelled"});
-      if (catalog.ended.size() > BackupCatalog::kEndedKept) catalog.ended.erase(catalog.ended.begin());
+      forget_old_jobs(catalog, now_ms);
       catalog.queued.reset();
       return catalog.encode();
     }

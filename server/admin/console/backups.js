@@ -33,13 +33,15 @@ function backupRow(backup) {
       action("Restore…", "Restore " + id, () => offerRestore(backup), "admin"),
       action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} for good?`), "admin"),
     ],
+    whyKept = backup.before ? "Before " + backup.before : "For a restore",
     names = backup.keyspaces.map((name) => name + (backup.convergent.includes(name) ? " (not of one moment)" : ""));
   return holding(
     "tr",
     "",
     make("td", "wide", id),
     make("td", "", moment(backup.at_ms)),
-    make("td", "wide", backup.before ? `Before ${backup.before}, until ${moment(backup.kept_until_ms)}` : "–"),
+    make("td", "wide", backup.kept_until_ms ? `${whyKept}, until ${moment(backup.kept_until_ms)}` : "–"),
+    make("td", "num", backup.keys?.toLocaleString() ?? "–"),
     make("td", "num", sizeText(backup.bytes)),
     make("td", "wide", backup.damage || names.join(", ")),
     holding("td", "", holding("div", "acts", ...actions)),

@@ -8,6 +8,7 @@
 
 namespace cairn::server {
 
-nlohmann::json backups_json(std::span<const backup::Summary> backups);
+// Only a cluster knows the `sources` of its restores.
+nlohmann::json backups_json(std::span<const backup::Summary> backups, const RestoreSources& sources = {});
 
 }  // namespace cairn::server

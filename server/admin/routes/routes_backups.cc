@@ -123,17 +123,21 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
 void list_stored(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string store = text_or_none(*call, "store");
   if (auto unknown = unknown_store(s, store)) return done(std::move(*unknown));
-  s.backups->list(store, [done](const Result<std::vector<backup::Summary>>& all) {
-    done(all ? json_reply(backups_json(*all)) : backup_problem(all.error()));
+  const RestoreSources sources =
+      restore_sources(BackupCatalog::of(s.node->directory()), backup::find_store(s.config->backup, store)->name);
+  s.backups->list(store, [done, sources](const Result<std::vector<backup::Summary>>& all) {
+    done(all ? json_reply(backups_json(*all, sources)) : backup_problem(all.error()));
   });
 }
 
-std::optional<Problem> mistake_in(const BackupOrder& order) {
+std::optional<Problem> mistake_in(const BackupOrder& order, const RouteCall& call) {
   const bool needs_id = order.kind == BackupOrder::Kind::kDelete || !order.backup.empty();
   if (needs_id && !backup::is_backup_id(order.backup))
     return Problem{.status = 400, .detail = "that is no id of a backup", .hint = "See /v1/backups.", .field = "id"};
   for (const auto& [field, name] : {std::pair("keyspace", order.keyspace), std::pair("as", order.as)}) {
-    if (const Result<void> good = check_keyspace_name(name); !name.empty() && !good)
+    // An empty name otherwise counts as none. A script with an unset variable would then replace more than it meant.
+    const bool is_given = order.replace ? call.text(field) != nullptr : !name.empty();
+    if (const Result<void> good = check_keyspace_name(name); is_given && !good)
       return Problem{.status = 400, .detail = good.error().message, .field = field};
   }
   if (order.as.empty() || !order.keyspace.empty()) return std::nullopt;
@@ -150,7 +154,7 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
                           text_or_none(call, "deep") == "true",
                           text_or_none(call, "users") == "true",
                           text_or_none(call, "replace") == "true"};
-  if (const auto mistake = mistake_in(order)) return done(mistake->reply());
+  if (const auto mistake = mistake_in(order, call)) return done(mistake->reply());
   if (auto unknown = unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
     if (const auto refused = refuse_without_token(s, call)) return done(refused->reply());
@@ -166,12 +170,12 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
 
 }  // namespace
 
-json backups_json(std::span<const backup::Summary> backups) {
+json backups_json(std::span<const backup::Summary> backups, const RestoreSources& sources) {
   json list = json::array();
   const auto newest = std::ranges::find(backups, "", &backup::Summary::manifest_damage);
   const RetainedBackup judge = newest != backups.end() ? newest->retained() : RetainedBackup();
   for (const backup::Summary& one : backups) {
-    const std::optional<BackupHold> hold = hold_on(one.retained(), judge);
+    const std::optional<BackupHold> hold = hold_on(one.retained(), judge, sources);
     list.push_back({{"id", one.id},
                     {"at_ms", one.wall_ms},
                     {"bytes", one.bytes},
@@ -181,7 +185,7 @@ json backups_json(std::span<const backup::Summary> backups) {
                     {"keys", one.keys ? json(*one.keys) : json(nullptr)},
                     {"unreadable_keys", one.lacking.unreadable_names},
                     {"census", one.keys && !one.notes.skipped_census},
-                    {"before", hold ? json(hold->before) : json(nullptr)},
+                    {"before", hold && !hold->before.empty() ? json(hold->before) : json(nullptr)},
                     {"kept_until_ms", hold ? json(hold->until_ms) : json(nullptr)},
                     {"damage", one.damage()}});
   }

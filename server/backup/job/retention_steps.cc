@@ -68,9 +68,9 @@ Result<void> remove_backup(const Store& store, const std::string& id) {
 }
 
 Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest) {
-  CAIRN_TRY(const BackupCatalog::Store known,
-            backup_task.on_loop<BackupCatalog::Store>(
-                [name = store.name()](const NodeParts& node, auto done) { done(node.catalog().stores[name]); }));
+  CAIRN_TRY(BackupCatalog catalog,
+            backup_task.on_loop<BackupCatalog>([](const NodeParts& node, auto done) { done(node.catalog()); }));
+  const BackupCatalog::Store& known = catalog.stores[store.name()];
   CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
   CAIRN_TRY_VOID(write_catalog(store, all));
   std::vector<RetainedBackup> readable;
@@ -82,7 +82,8 @@ Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& stor
     return Error{ErrorCode::kIoError, "the store does not list the new backup"};
   // The backup that a paused restore is going to read must stay.
   const bool deletes = !backup_task.job.replacement.paused;
-  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule());
+  const std::vector<std::string> expired =
+      expired_backups(readable, deletes ? known.schedule : BackupSchedule(), restore_sources(catalog, store.name()));
   for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup(store, id));
   if (backup_task.level >= kUndoLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
     CAIRN_TRY_VOID(remove_parts(store));

@@ -22,9 +22,10 @@ std::string moment_cell(const json& ms) {
 }
 
 std::string hold_cell(const json& backup) {
-  if (backup.value("before", json()).is_null()) return "-";
-  return terminal_text(fmt::format("before {}, until {}", backup.at("before").get<std::string>(),
-                                   moment_cell(backup.at("kept_until_ms"))));
+  if (backup.value("kept_until_ms", json()).is_null()) return "-";
+  const json& before = backup.at("before");
+  const std::string why = before.is_null() ? "for a restore" : "before " + before.get<std::string>();
+  return terminal_text(fmt::format("{}, until {}", why, moment_cell(backup.at("kept_until_ms"))));
 }
 
 JsonView backups_view() {

@@ -6,6 +6,7 @@
 
 #include "base/fields.h"
 #include "server/call/peers.h"
+#include "server/cluster/backups/retention.h"
 #include "server/cluster/state/directory.h"
 
 namespace cairn::server {
@@ -116,7 +117,7 @@ void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
   if (replacement.paused) text = "nothing was replaced, because the backup of the present keys has failed: " + text;
   if (!replacement.saved_as.empty()) text += fmt::format(". Backup {} has what was there before", replacement.saved_as);
   ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->progress().first});
-  if (ended.size() > kEndedKept) ended.erase(ended.begin());
+  forget_old_jobs(*this, now_ms);
   job.reset();
   if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
     (void)begin({.store = next->store, .before = next->before}, now_ms);

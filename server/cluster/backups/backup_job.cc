@@ -55,7 +55,6 @@ void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
 void BackupJob::pause_for_backup(const std::string& store, uint64_t now_ms) {
   CAIRN_ASSERT(must_save_first() && !restored.fenced.empty());
   replacement.earlier_attempts = attempt;
-  // The retention keeps a backup whose id ends the `before` of a held one.
   replacement.paused = std::exchange(
       order, {.store = store, .backup = new_backup_id(now_ms, serial), .before = "a restore of " + order.backup});
   begin_again({});

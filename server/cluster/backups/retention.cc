@@ -3,9 +3,25 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace cairn::server {
+namespace {
+
+// Returns the last restore of each of the backups that restores have asked for last, the newest first.
+std::vector<const BackupCatalog::Ended*> holding_restores(const BackupCatalog& catalog) {
+  std::vector<const BackupCatalog::Ended*> restores;
+  std::set<std::pair<std::string, std::string>> sources;
+  for (const BackupCatalog::Ended& job : std::views::reverse(catalog.ended)) {
+    if (job.order.kind != BackupOrder::Kind::kRestore || job.order.backup.empty()) continue;
+    if (restores.size() < kRestoreSourcesHeldMax && sources.emplace(job.order.store, job.order.backup).second)
+      restores.push_back(&job);
+  }
+  return restores;
+}
+
+}  // namespace
 
 uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches) {
   uint64_t lost = 0;
@@ -21,31 +37,53 @@ std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost
   std::erase_if(losses, [&](const HeldLoss& loss) { return loss.until_ms <= now_ms; });
   // A backup before a flush has a hold of its own.
   const bool is_held = !previous.notes.before.empty() && now_ms < previous.wall_ms + kHoldMs;
-  if (lost_keys != 0 && !is_held) losses.insert(losses.begin(), {previous.id, lost_keys, now_ms + kHoldMs});
   std::ranges::stable_sort(losses, std::greater(), &HeldLoss::keys);
+  if (lost_keys != 0 && !is_held) losses.insert(losses.begin(), {previous.id, lost_keys, now_ms + kHoldMs});
   losses.resize(std::min(losses.size(), kLossesHeldMax));
   return losses;
 }
 
-std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest) {
-  const auto loss = std::ranges::find(newest.notes.losses, backup.id, &HeldLoss::backup);
-  if (loss != newest.notes.losses.end())
-    return BackupHold{fmt::format("the loss of {} key{}", loss->keys, loss->keys == 1 ? "" : "s"), loss->until_ms};
-  if (backup.notes.before.empty()) return std::nullopt;
-  return BackupHold{backup.notes.before, backup.wall_ms + kHoldMs};
+RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& store) {
+  RestoreSources sources;
+  for (const BackupCatalog::Ended* restore : holding_restores(catalog)) {
+    if (restore->order.store == store) sources[restore->order.backup] = restore->ended_ms + kHoldMs;
+  }
+  return sources;
 }
 
-std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule) {
+void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
+  std::set<uint64_t> kept;
+  for (const BackupCatalog::Ended* restore : holding_restores(catalog)) {
+    if (now_ms < restore->ended_ms + kHoldMs) kept.insert(restore->serial);
+  }
+  for (const BackupCatalog::Ended& job :
+       catalog.ended | std::views::reverse | std::views::take(BackupCatalog::kEndedKept))
+    kept.insert(job.serial);
+  std::erase_if(catalog.ended, [&](const BackupCatalog::Ended& job) { return !kept.contains(job.serial); });
+}
+
+std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest,
+                                  const RestoreSources& sources) {
+  BackupHold hold;
+  const auto loss = std::ranges::find(newest.notes.losses, backup.id, &HeldLoss::backup);
+  if (loss != newest.notes.losses.end()) {
+    hold = {fmt::format("the loss of {} key{}", loss->keys, loss->keys == 1 ? "" : "s"), loss->until_ms};
+  } else if (!backup.notes.before.empty()) {
+    hold = {backup.notes.before, backup.wall_ms + kHoldMs};
+  }
+  if (sources.contains(backup.id)) hold.until_ms = std::max(hold.until_ms, sources.at(backup.id));
+  return hold.until_ms != 0 ? std::optional(hold) : std::nullopt;
+}
+
+std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule,
+                                         const RestoreSources& sources) {
   std::vector<std::string> expired;
   bool has_whole_one = false;
-  std::set<std::string> named;  // A restore that replaces may have failed, and needs its backup again.
   for (size_t newer_ones = 0; newer_ones < backups.size(); ++newer_ones) {
     const RetainedBackup &backup = backups[newer_ones], &newest = backups.front();
     const bool is_newest_whole_one = backup.is_whole && !std::exchange(has_whole_one, true);
-    const std::optional<BackupHold> hold = hold_on(backup, newest);
-    const bool is_held = hold && newest.wall_ms < hold->until_ms;
-    if (is_held) named.insert(backup.notes.before.substr(backup.notes.before.rfind(' ') + 1));
-    if (newer_ones == 0 || is_newest_whole_one || is_held || named.contains(backup.id)) continue;
+    const std::optional<BackupHold> hold = hold_on(backup, newest, sources);
+    if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
     if (!schedule.keeps(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
       expired.push_back(backup.id);
   }

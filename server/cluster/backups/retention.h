@@ -13,7 +13,7 @@
 namespace cairn::server {
 
 inline constexpr uint64_t kHoldMs = uint64_t{7} * 86'400'000;
-inline constexpr size_t kLossesHeldMax = 5;
+inline constexpr size_t kLossesHeldMax = 5, kRestoreSourcesHeldMax = 5;
 
 using KeysByDatabase = std::map<uint64_t, uint64_t>;
 
@@ -45,20 +45,30 @@ struct RetainedBackup {
 // Returns how many keys have gone from the databases that have lost more than half of theirs. `caches` do not count.
 uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches);
 
-// Returns the losses of a backup at `now_ms` that follows `previous` and has found `lost_keys` missing. The largest
-// losses stay, so that a small database that often runs empty cannot push out a disaster.
+// Returns the losses of a backup at `now_ms` that follows `previous` and has found `lost_keys` missing. The newest
+// loss always stays, because nobody has had the time to notice it. Of the others the largest stay, so that a small
+// database that often runs empty cannot push out a disaster.
 std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms);
+
+// The ids of the backups of one store that restores have asked for lately, each with the end of its hold. A restore may
+// have failed after it had emptied a keyspace, or may have been a first look. Then its backup is needed again.
+using RestoreSources = std::map<std::string, uint64_t>;
+RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& store);
+// Shortens `catalog.ended` to the last kEndedKept jobs, and the older restores whose holds last beyond `now_ms`.
+void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms);
 
 // Why a backup stays whatever the schedule says, and how long.
 struct BackupHold {
-  std::string before;
+  std::string before;  // What has followed the backup. Empty: it stays only because a restore has asked for it.
   uint64_t until_ms = 0;
 };
-std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest);
+std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest,
+                                  const RestoreSources& sources);
 
 // Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do the newest whole
 // one and those with a hold.
-std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule);
+std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule,
+                                         const RestoreSources& sources);
 
 template <class Io>
 void fields(Io& io, HeldLoss& loss) {

@@ -13,6 +13,7 @@ constexpr uint64_t kBackupDayMs = 86'400'000;
 struct RetainingStore {
   BackupSchedule schedule{.keep_last = 2};
   std::vector<RetainedBackup> backups;  // The newest comes first.
+  BackupCatalog catalog;
   KeysByDatabase last_keys;
   uint64_t now_ms = kBackupDayMs, serial = 0;
 
@@ -21,9 +22,18 @@ struct RetainingStore {
     if (!backups.empty()) notes.losses = losses_after(backups.front(), large_loss(last_keys, keys, {9}), now_ms);
     last_keys = keys;
     backups.insert(backups.begin(), {std::to_string(++serial), now_ms, !notes.skipped_census, notes});
-    for (const std::string& id : expired_backups(backups, schedule))
+    for (const std::string& id : expired_backups(backups, schedule, restore_sources(catalog, "main")))
       backups.erase(std::ranges::find(backups, id, &RetainedBackup::id));
+    run_job({.store = "main"}, std::string("complete"));
     return backups.front().id;
+  }
+  void run_job(const BackupOrder& order, Result<std::string> outcome) {
+    REQUIRE(catalog.begin(order, now_ms).has_value());
+    catalog.end(std::move(outcome), now_ms);
+    catalog = BackupCatalog::decode(catalog.encode());
+  }
+  void fail_to_restore(const std::string& store, const std::string& id) {
+    run_job({.kind = BackupOrder::Kind::kRestore, .store = store, .backup = id}, Error{ErrorCode::kInUse, "cancelled"});
   }
   bool has(const std::string& id) const { return std::ranges::count(backups, id, &RetainedBackup::id) != 0; }
 };
@@ -42,7 +52,7 @@ TEST_CASE_METHOD(RetainingStore, "the last backup before a loss stays for seven 
   now_ms += 30 * kBackupDayMs;
   for (const uint64_t keys : {0U, 1U, 2000U, 2000U}) back_up({{0, keys}});
   CHECK((has(last) && !has(older) && backups.size() == 3));
-  CHECK(hold_on(backups.back(), backups.front())->before == "the loss of 1000 keys");
+  CHECK(hold_on(backups.back(), backups.front(), {})->before == "the loss of 1000 keys");
   now_ms += 6 * kBackupDayMs;
   back_up({{0, 2000}});
   CHECK(has(last));
@@ -59,6 +69,42 @@ TEST_CASE_METHOD(RetainingStore, "small losses and those of a cache do not push 
   }
   CHECK(has(last));
   CHECK(backups.size() <= schedule.keep_last + kLossesHeldMax);
+}
+
+TEST_CASE_METHOD(RetainingStore, "the newest loss is held, however large the earlier ones were") {
+  for (size_t round = 0; round < kLossesHeldMax; ++round) {
+    back_up({{0, 1000}});
+    back_up({});
+  }
+  const std::string last = back_up({{0, 999}});
+  for (int round = 0; round < 5; ++round) back_up({});
+  CHECK(has(last));
+  CHECK(backups.size() == schedule.keep_last + kLossesHeldMax);
+}
+
+TEST_CASE_METHOD(RetainingStore, "the backup that a restore has asked for stays for seven days, through many jobs") {
+  const std::string namesake = back_up({{0, 10}}), wanted = back_up({{0, 10}});
+  fail_to_restore("far", namesake);
+  fail_to_restore("main", wanted);
+  const uint64_t until_ms = now_ms + kHoldMs;
+  for (size_t round = 0; round < 3 * BackupCatalog::kEndedKept; ++round) back_up({{0, 10}});
+  CHECK((has(wanted) && !has(namesake)));
+  const auto hold = hold_on(backups.back(), backups.front(), restore_sources(catalog, "main"));
+  CHECK((hold && hold->before.empty() && hold->until_ms == until_ms));
+  now_ms = until_ms;
+  back_up({{0, 10}});
+  CHECK((!has(wanted) && catalog.ended.size() == BackupCatalog::kEndedKept));
+}
+
+TEST_CASE_METHOD(RetainingStore, "restores hold five backups at most, and a repeated one counts once") {
+  for (size_t round = 0; round < 4 * kRestoreSourcesHeldMax; ++round) fail_to_restore("main", back_up({{0, 10}}));
+  const std::string repeated = backups.front().id;
+  for (size_t round = 0; round < 2 * BackupCatalog::kEndedKept; ++round) {
+    back_up({{0, 10}});
+    fail_to_restore("main", repeated);
+  }
+  CHECK(backups.size() == schedule.keep_last + kRestoreSourcesHeldMax);
+  CHECK(catalog.ended.size() < BackupCatalog::kEndedKept + kRestoreSourcesHeldMax);
 }
 
 TEST_CASE_METHOD(RetainingStore, "every backup before a flush stays for seven days") {
