@@ -49,13 +49,12 @@ Result<std::string> read_keys(const Store& store, const Manifest& manifest, cons
   BackupReader reader(
       manifest, scratch, [&](const std::string& name) { return store.get_chunk(name); }, store.go_on());
   CAIRN_TRY(const Directory directory, reader.directory());
-  NoSink nowhere;
   Census census;
   const uint64_t total = manifest.bytes();
   uint64_t done = 0;
   for (const CutPart& part : manifest.cut.parts) {
     if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace) {
-      CAIRN_TRY(const Census read, reader.read(part, manifest.cut.wall_ms, directory, nowhere));
+      CAIRN_TRY(const Census read, reader.rehearse(part, manifest.cut.wall_ms, directory));
       census.add(read);
     }
     progress(done += manifest.bytes_of(part.range.id), total);
@@ -140,6 +139,11 @@ Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Di
   CAIRN_TRY(Census census, transfer::read_rows(part.range, copies, reading, checked));
   CAIRN_TRY_VOID(check_census(part, census));
   return census;
+}
+
+Result<Census> BackupReader::rehearse(const CutPart& part, uint64_t now_ms, const Directory& directory) {
+  NoSink nowhere;
+  return read(part, now_ms, directory, nowhere);
 }
 
 // What was read may differ from the manifest for good reasons: keys have become due, or copies were merged. Then each

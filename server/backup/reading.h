@@ -24,6 +24,8 @@ class BackupReader {
   // makes all the checks of a restore: count and digest must match the manifest, and each part of a value must fit into
   // a command.
   Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
+  // Reads one range in the same way, and drops its keys.
+  Result<Census> rehearse(const CutPart& part, uint64_t now_ms, const Directory& directory);
 
  private:
   struct Files;

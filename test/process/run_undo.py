@@ -15,6 +15,7 @@ from resp import Error, encode
 from run_admin import ask, check_against
 from run_backups import SECRET, Place, Writer, credentials, expect_equal, strings
 from run_import import every_type
+from run_operator import RECIPES
 
 RUNNER = None
 NOTHING_REMOVED = "ERR nothing was removed"
@@ -70,6 +71,9 @@ def flushall_is_undone(workspace):
     site.run(at + " --replace", 2, "replaced from backup " + saved["id"])
     for wrong in "2026-12-30T14:05", "2026-02-30T14:05Z", "yesterday", "2026-12-30T14:05+1":
         site.run("backup restore --at " + wrong, 2, "with its zone")
+    for query in "keyspace=", "keyspace=carts&as=":
+        answer = ask(site.asked.admin, "POST", "/v1/backups/latest/restore?replace=true&" + query)
+        expect(answer.status == 400, "an empty name: %s" % answer.body)
     site.run("backup restore --at 2001-01-01T00:00Z", 1, "no backup up to that time")
     site.run("backup schedule --keep-last 1 --before-flush")
     site.run(at + " --replace --yes", says="has what was there before")
@@ -157,7 +161,8 @@ def a_deleted_keyspace_returns(workspace):
     site.send([("SET", "order:2", 1)])
     site.run("backup restore --keyspace orders", 1, "holds keys with the prefix")
     site.send([("DEL", "order:2")])
-    site.run("backup restore --keyspace orders")
+    site.send([("SELECT", 1), ("SET", "stray", 1)])  # This makes another keyspace with the number of the deleted one.
+    site.run("backup restore --keyspace orders", says="orders has the number 2, and had 1")
     expect(site.call("GET", "order:1") == b"1", "the keyspace and its rule")
     site.run("keyspace create other --ranges 1")
     store.hold()
@@ -200,6 +205,116 @@ def a_backup_does_without_a_full_node(workspace):
     wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
     site.run("backup create")
     expect(site.get("backups")[0]["keys"] == 4200, "the keys of the backup")
+
+
+def a_full_node_and_a_restore(workspace):
+    """A node without room refuses a restore that has changed nothing yet. It does not end one that has emptied a keyspace."""
+    store = HeldStore(workspace, 3)
+    site, small = store.site, store.site.nodes[2]
+    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.send([*strings(4200, 16_000), ("SET", "order:1", 1), ("SAVE",), ("DEL", "order:1")])
+    site.wait_caught_up(lag=0)
+    line = "backup restore %s --keyspace orders --replace --yes" % site.ids()[0]
+    store.hold()
+    restore = in_background(site.run, line, says="is restored")
+    store.wait()
+    restart_with_small_disk(small)
+    wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
+    store.goes_on.set()
+    restore.result()
+    expect(site.call("GETDEL", "order:1") == b"1", "the key after a restore during which a node has become full")
+    said = site.run(line, 1, "too little room")
+    expect("you may stop it" in said and "Nothing was written" in said, said)
+    small.terminate()
+    site.run(line, says="is restored")
+    expect(site.call("GET", "order:1") == b"1", "the key after a restore without the full node")
+
+
+def a_damaged_backup_replaces_nothing(workspace):
+    """The backup of the present keys would share the damaged chunk, so it would be no way back."""
+    store = Path(workspace.sub("store"))
+    site = Place(workspace, "site", "main=%s" % store)
+    site.send([*strings(1000), ("SAVE",), ("DEL", "key:1")])
+    line, before = "backup restore %s --replace --yes" % site.ids()[0], site.contents(0)
+    chunk = max((store / "chunks").iterdir(), key=lambda path: path.stat().st_size)
+    chunk.write_bytes(chunk.read_bytes()[::-1])
+    said = site.run(line, 1, "is damaged")
+    expect_equal(before, site.contents(0), said)
+    site.run("backup create")
+    site.run(line, says="is restored")
+    expect(site.call("DBSIZE") == 1000, "the keys of the mended backup")
+
+
+def choices_stay(workspace):
+    """The backup has a size limit, which would evict present keys before they are saved."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.run("keyspace set default --max-bytes 1MiB --eviction allkeys-lru --yes")
+    site.send([("SET", "a", 1), ("SAVE",)])
+    site.run("keyspace set default --max-bytes 0 --eviction noeviction --yes")
+    site.send(strings(1000, 4000))
+    said = site.run("backup restore --replace --yes")
+    expect(site.get("backups")[0]["keys"] == 1001, "keys were evicted before their backup: %s" % site.get("backups")[0])
+    expect(site.call("CONFIG", "GET", "maxmemory")[1] == b"0" and "default keeps its choices" in said, "the limit has come back: " + said)
+
+
+def a_failed_restore_keeps_its_backup(workspace):
+    """The backup lies in another store than that of what is replaced, and the restore is cancelled after the emptying."""
+    bucket = s3_mock.Bucket(SECRET)
+    site = Place(workspace, "site", "own=%s main=%s" % (workspace.sub("own"), bucket.url),
+                 settings={"backup.credentials_file": credentials(workspace, SECRET)})
+    site.send(strings(100))
+    before = site.contents(0)
+    site.run("backup schedule --store main --keep-last 2")
+    site.run("backup create --store main")
+    wanted = site.get("backups?store=main")[0]["id"]
+    site.send(strings(100, seed=2))
+    site.run("backup create --store main")
+    line = "backup restore %s --store main --replace --yes" % wanted
+    bucket.fault = lambda *_: 403 if site.call("DBSIZE") == 0 else None
+    job = json.loads(site.run(line + " --no-wait --json").split("restoring")[0])["job"]
+    wait_for(lambda: site.call("DBSIZE") == 0, "the emptying")
+    site.run("job cancel " + job)
+    bucket.fault = lambda *_: None
+    for _ in range(22):  # The cluster remembers 20 jobs of other kinds.
+        expect(ask(site.asked.admin, "POST", "/v1/backups?store=main").status == 202, "a backup")
+        wait_until_idle(site)
+    expect(wanted in site.run("backup list --store main"), "the schedule has deleted the backup")
+    site.run("backup list --store main", says="for a restore, until")
+    site.run(line, says="is restored")
+    expect_equal(before, site.contents(0), "the second try")
+
+
+def a_deleted_backup_ends_its_restore(workspace):
+    """The cluster that owns a store deletes the backup that another one reads. That is no outage to wait for."""
+    bucket = s3_mock.Bucket(SECRET)
+    settings = {"backup.credentials_file": credentials(workspace, SECRET)}
+    owner = Place(workspace, "owner", "main=" + bucket.url, settings=settings)
+    site = Place(workspace, "site", "own=%s main=%s" % (workspace.sub("own"), bucket.url), settings=settings)
+    owner.send([*strings(100), ("SAVE",), ("SAVE",)])
+    doomed = owner.ids()[-1]
+    site.send([("SET", "mine", 1)])
+
+    def delete_once_emptied(*_):
+        if site.call("DBSIZE") == 0:
+            bucket.objects.pop("backups/" + doomed, None)
+    bucket.fault = delete_once_emptied
+    said = site.run("backup restore %s --store main --replace --yes --timeout 30" % doomed, 1, "was deleted from the store main")
+    expect("has what was there before" in said, said)
+    site.run("backup restore --replace --yes")
+    expect(site.call("KEYS", "*") == [b"mine"], "the keys that were replaced")
+
+
+def the_page_on_repairing_is_right(workspace):
+    """Two flushes come within a second, as from a client that sends one to each node. All keyspaces return."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.run("backup schedule --before-flush")
+    site.send([*strings(100), ("SET", "order:1", 1), ("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("SET", "since", 1)])
+    wanted = next(backup["id"] for backup in site.get("backups") if backup["before"] and backup["keys"])
+    for line in RECIPES["repairing: I have deleted data"]:
+        line = line.removeprefix("cairnd ").replace("20261230-140531-7", wanted)
+        site.run(line + " --yes" * ("--replace" in line or "delete" in line))
+    expect(site.call("DBSIZE") == 100 and site.call("GET", "order:1") == b"1" and "earlier" not in str(site.get("keyspaces")), "the keys after the recipe")
 
 
 def a_schedule_keeps_the_last_good_backup(workspace):
@@ -351,8 +466,9 @@ def main():
     global RUNNER
     RUNNER = Runner(__doc__)
     checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
-              replaced_keys_count_as_room, a_backup_does_without_a_full_node,
-              a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
+              replaced_keys_count_as_room, a_backup_does_without_a_full_node, a_full_node_and_a_restore,
+              a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
+              the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
     for check in checks + [a_flush_without_a_majority] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)
     RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)

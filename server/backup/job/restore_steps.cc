@@ -6,6 +6,7 @@
 #include "server/backup/cipher.h"
 #include "server/backup/job/restore_client.h"
 #include "server/backup/job/restore_proof.h"
+#include "server/backup/job/restore_room.h"
 #include "server/backup/job/store_outages.h"
 #include "server/backup/reading.h"
 #include "server/backup/restore_sink.h"
@@ -22,13 +23,11 @@
 #include "server/commands/scripting/function_libraries.h"
 #include "server/resp/messages.h"
 #include "server/session/users/users.h"
-#include "storage/io/real_file_system.h"
 
 namespace cairn::server::backup {
 namespace {
 
 constexpr uint64_t kGrantLookMs = 100, kGrantTries = 300;
-constexpr uint64_t kRoomLookMs = 250, kRoomTries = 2400;
 
 template <class... Args>
 Error objection(fmt::format_string<Args...> format, Args&&... args) {
@@ -39,6 +38,15 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
 // current.
 bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
+
+// Returns the reason why an object of the backup `id` was not found. A store that lists other backups is not away, so
+// it is of no use to wait for it.
+Error why_not_found(const Store& store, const std::string& id, Error not_found) {
+  const Result<Listing> backups = store.objects().list("backups");
+  if (!backups || backups->empty() || backups->contains(id)) return not_found;
+  return objection("backup {} was deleted from the store {} meanwhile, perhaps by the schedule of another cluster", id,
+                   store.name());
+}
 
 class Restoration {
  public:
@@ -55,7 +63,7 @@ class Restoration {
     CAIRN_TRY_VOID(look());
     switch (backup_task_.job.stage) {
       case BackupJob::Stage::kOpen: return check();
-      case BackupJob::Stage::kMeasure: return check_room();
+      case BackupJob::Stage::kMeasure: return measure();
       case BackupJob::Stage::kAdmit: return make_keyspaces();
       case BackupJob::Stage::kEmpty: return empty_keyspaces();
       case BackupJob::Stage::kCopy: return write_keys();
@@ -74,7 +82,8 @@ class Restoration {
   Result<std::string> get_chunk(const std::string& name) {
     return outlast_outage(backup_task_, [&]() -> Result<std::string> {
       Result<std::string> chunk = store_.get_chunk(name);
-      if (chunk || chunk.error().code != ErrorCode::kNotFound || !store_.get("backups/" + manifest_.id)) return chunk;
+      if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
+      if (!store_.get("backups/" + manifest_.id)) return why_not_found(store_, manifest_.id, chunk.error());
       // The store answers for other objects, but it may have come back only just now.
       chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
@@ -271,31 +280,21 @@ class Restoration {
     return parts;
   }
 
-  bool is_mine(const CutPart& part) const {
-    return std::ranges::count(backup_task_.job.shares.at(backup_task_.share).ranges, part.range.id) != 0;
-  }
-
-  // The tables of this node that the restore deletes before it writes.
-  Result<uint64_t> bytes_to_replace() const {
-    std::vector<RangeId> ranges;
-    for (const auto& [saved, name] : names_) {
-      const auto live = live_.keyspace_named(name);
-      if (!order_.replace || !live) continue;
-      for (const auto& span : live_.range_map().spans(*live)) ranges.push_back(span.range);
-    }
-    return backup_task_.on_loop<uint64_t>([ranges](const NodeParts& node, auto done) {
-      uint64_t bytes = 0;
-      for (const RangeId range : ranges) {
-        if (const auto replica = node.admin.replica(range)) bytes += replica->tablet.amplification.total_bytes;
-      }
-      done(bytes);
+  // Returns the ranges that this node has still to write, and makes their size the total of its progress.
+  std::vector<CutPart> begin_own_parts() {
+    const std::vector<RangeId>& own = backup_task_.job.shares.at(backup_task_.share).ranges;
+    std::vector<CutPart> parts = chosen_parts();
+    std::erase_if(parts, [&](const CutPart& part) {
+      return std::ranges::count(own, part.range.id) == 0 || backup_task_.job.has_restored(part.range.id);
     });
+    backup_task_.bytes = 0;
+    for (const CutPart& part : parts) backup_task_.bytes += manifest_.bytes_of(part.range.id);
+    return parts;
   }
 
-  // Its share of all copies, and the files of one range.
-  Result<CatalogEdit> check_room() {
+  RestoreLoad load() const {
     const uint64_t nodes = live_.nodes().size();
-    uint64_t needed = 0, largest = 0;
+    RestoreLoad load;
     for (const CutPart& part : chosen_parts()) {
       if (backup_task_.job.has_restored(part.range.id)) continue;
       const KeyspaceId id = part.range.keyspace_id;
@@ -303,27 +302,29 @@ class Restoration {
       const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;
       const uint64_t copies = std::min<uint64_t>(nodes, own != 0 ? own : live_.replication_factor());
       const uint64_t bytes = manifest_.bytes_of(part.range.id);
-      needed += bytes / (part.convergent() ? part.holders.size() : 1) * copies / nodes;
-      largest = std::max(largest, bytes);
-      if (is_mine(part)) backup_task_.bytes += bytes;
+      load.row_bytes += bytes / (part.convergent() ? part.holders.size() : 1) * copies / nodes;
+      load.download_bytes = std::max(load.download_bytes, bytes);
     }
-    const auto ask_room = [](const NodeParts& node, auto done) { done(node.admin.disk_facts().room_bytes); };
-    // The files of emptied keyspaces leave the disk only after a while.
-    const bool has_emptied = !backup_task_.job.replacement.saved_as.empty();
-    CAIRN_TRY(const uint64_t replaced, has_emptied ? Result<uint64_t>(0) : bytes_to_replace());
-    for (uint64_t tries = 0;; ++tries) {
-      CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task_.data_dir));
-      CAIRN_TRY(const uint64_t room_for_rows, backup_task_.on_loop<uint64_t>(ask_room));
-      // The downloaded files do not count for the disk's budget.
-      // A full node would miss the flush, so it frees nothing.
-      const uint64_t room = std::min(free, room_for_rows + largest) + (room_for_rows != 0 ? replaced : 0);
-      if (needed + largest <= room) return end_of_share(backup_task_);
-      if (!has_emptied || tries == kRoomTries) {
-        return Error{ErrorCode::kNoSpace,
-                     fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
-      }
-      CAIRN_TRY_VOID(rest(kRoomLookMs, store_.go_on()));
+    for (const auto& [saved, name] : names_) {
+      const auto live = live_.keyspace_named(name);
+      if (!backup_task_.job.must_save_first() || !live) continue;
+      for (const auto& span : live_.range_map().spans(*live)) load.replaced.push_back(span.range);
     }
+    return load;
+  }
+
+  // A restore that replaces reads all its keys once before it removes any. The backup of the present keys is no way
+  // back from a damaged chunk, because it shares the chunks of all tables that have not changed.
+  Result<CatalogEdit> measure() {
+    const std::vector<CutPart> parts = begin_own_parts();
+    CAIRN_TRY_VOID(check_room_for_restore(backup_task_, load()));
+    if (!backup_task_.job.must_save_first()) return end_of_share(backup_task_);
+    for (const CutPart& part : parts) {
+      if (const Result<Census> read = reader_.rehearse(part, now_ms(), saved_); !read)
+        return with_context(read.error(), "backup " + manifest_.id);
+      backup_task_.moved += manifest_.bytes_of(part.range.id);
+    }
+    return end_of_share(backup_task_);
   }
 
   // Asks until the directory shows it, for an answer may get lost.
@@ -348,13 +349,21 @@ class Restoration {
     return [request](const NodeParts& node, auto done) { node.admin.request(request, false, std::move(done)); };
   }
 
-  Result<void> choose_for_default() {
+  // Returns the choices of the saved `default`, as far as that of the cluster could have them.
+  KeyspaceRecord saved_choices_of_default() const {
     KeyspaceRecord record = saved_.keyspace();
     if (live_.whole()) {
       record.rebalancing.reset();
       record.ranges_min = 0;
     }
-    if (live_.keyspace() != KeyspaceRecord()) return {};  // Its owner has chosen.
+    return record;
+  }
+
+  // A keyspace that is replaced keeps its choices. An old size limit or retention would delete keys that are not saved
+  // yet, and may be the very mistake that is undone.
+  Result<void> choose_for_default() {
+    if (order_.replace || live_.keyspace() != KeyspaceRecord()) return {};
+    const KeyspaceRecord record = saved_choices_of_default();
     return bring_about(
         "the keyspace default", [&] { return live_.keyspace() == record; },
         [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
@@ -426,12 +435,7 @@ class Restoration {
   }
 
   Result<CatalogEdit> write_keys() {
-    std::vector<CutPart> parts = chosen_parts();
-    std::erase_if(parts,
-                  [&](const CutPart& part) { return !is_mine(part) || backup_task_.job.has_restored(part.range.id); });
-    backup_task_.bytes = 0;
-    for (const CutPart& part : parts) backup_task_.bytes += manifest_.bytes_of(part.range.id);
-    for (const CutPart& part : parts) {
+    for (const CutPart& part : begin_own_parts()) {
       CAIRN_TRY(Census written, write_range(part));
       backup_task_.news.add_range(part.range.id, std::move(written));
       backup_task_.moved += manifest_.bytes_of(part.range.id);
@@ -588,6 +592,14 @@ class Restoration {
     });
   }
 
+  // Clients that select the old number would not find the keys, so the result says it.
+  std::string remark_on_number(KeyspaceId saved) const {
+    const auto live = live_.keyspace_named(name_of(saved));
+    const uint32_t number = saved_.keyspace(saved).number;
+    if (!order_.as.empty() || !live || live_.keyspace(*live).number == number) return {};
+    return fmt::format("; {} has the number {}, and had {}", name_of(saved), live_.keyspace(*live).number, number);
+  }
+
   // What fails here costs nothing else. The indexes come last, because they take longest.
   Result<CatalogEdit> finish(std::vector<std::string> flaws = {}) {
     std::vector<std::string> names;
@@ -601,11 +613,14 @@ class Restoration {
     if (is_whole_backup()) {
       note(load_libraries());
       note(set_event_classes());
+      if (live_.keyspace() != saved_choices_of_default())
+        remarks += "; default keeps its choices, and the backup has others";
     }
     if (order_.users && (saved_row(ClusterWideValues::Name::kUsers).empty() || note(make_users())))
       remarks += "; and the users";
     for (const auto& [id, name] : names_) {
       names.push_back(name);
+      remarks += remark_on_number(id);
       for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
         if (index.failure.empty()) {
           note(make_index_or_predecessor(id, index, remarks));
@@ -634,8 +649,12 @@ class Restoration {
 
 Result<CatalogEdit> restore_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, outlast_outage(backup_task, [&] { return backup_task.open_store(false); }));
-  CAIRN_TRY(const Manifest manifest,
-            outlast_outage(backup_task, [&] { return Manifest::find(store, backup_task.job.order.backup); }));
+  const auto find_manifest = [&, &id = backup_task.job.order.backup]() -> Result<Manifest> {
+    Result<Manifest> found = Manifest::find(store, id);
+    if (found || found.error().code != ErrorCode::kNotFound || !backup_task.job.restored.admitted) return found;
+    return why_not_found(store, id, found.error());
+  };
+  CAIRN_TRY(const Manifest manifest, outlast_outage(backup_task, find_manifest));
   return Restoration(backup_task, store, manifest).step();
 }
 

@@ -1,0 +1,49 @@
+#include "server/backup/job/restore_room.h"
+
+#include <fmt/format.h>
+
+#include "server/call/internal_commands.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server::backup {
+namespace {
+
+// Returns the bytes that this node has for the load, with those of the tables that the restore replaces.
+Result<uint64_t> room_for_load(const BackupTask& backup_task, const RestoreLoad& load) {
+  CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task.data_dir));
+  return backup_task.on_loop<uint64_t>([free, load](const NodeParts& node, auto done) {
+    const uint64_t room_for_rows = node.admin.disk_facts().room_bytes;
+    // The downloaded files do not count for the disk's budget.
+    uint64_t room = std::min(free, room_for_rows + load.download_bytes);
+    for (const RangeId range : load.replaced) {
+      // A full node would miss the flush, so it frees nothing.
+      const auto replica = node.admin.replica(range);
+      if (replica && room_for_rows != 0) room += replica->tablet.amplification.total_bytes;
+    }
+    done(room);
+  });
+}
+
+}  // namespace
+
+Result<void> check_room_for_restore(BackupTask& backup_task, const RestoreLoad& load) {
+  // The files of emptied keyspaces leave the disk only after a while.
+  constexpr uint64_t kLookMs = 250, kLooksMax = 60;
+  const uint64_t needed = load.row_bytes + load.download_bytes;
+  for (uint64_t looks = 1;; ++looks) {
+    CAIRN_TRY(const uint64_t room, room_for_load(backup_task, load));
+    if (needed <= room) return {};
+    const std::string shortage = fmt::format("too little room: it needs {} bytes, and has {}", needed, room);
+    if (!backup_task.job.restored.admitted) {
+      return Error{ErrorCode::kNoSpace, shortage +
+                                            ". Free its disk or raise its disk.budget. If the other nodes are a "
+                                            "majority, you may stop it until the restore has ended"};
+    }
+    if (looks == kLooksMax) return Error{ErrorCode::kUnavailable, shortage};
+    CAIRN_TRY_VOID(rest(kLookMs, [&] { return backup_task.go_on(); }));
+  }
+}
+
+}  // namespace cairn::server::backup
