@@ -466,10 +466,10 @@ def main():
     global RUNNER
     RUNNER = Runner(__doc__)
     checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
-              replaced_keys_count_as_room, a_backup_does_without_a_full_node, a_full_node_and_a_restore,
+              replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
               the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
-    for check in checks + [a_flush_without_a_majority] * RUNNER.arguments.full:
+    for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)
     RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)
     RUNNER.finish()
