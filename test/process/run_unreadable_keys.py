@@ -61,17 +61,20 @@ def backups(workspace):
     site = old_site(workspace)
     old, = site.ids()
     names_both(site.run("backup verify --deep", 1))
-    names_both(site.run("backup restore --keyspace default --as old", 1, "is restored"))
     site.run("backup schedule --keep-last 1")
     names_both(site.run("backup create", 1, "all other keys"))
     expect(site.ids()[1:] == [old], "a backup that lacks keys has replaced the one before it")
     for line, code in ("backup verify", 1), ("backup verify --deep", 1), ("backup list", 0), ("status", None):
         names_both(site.run(line, code))
+    names_both(site.run("backup restore %s --keyspace default --as old" % old, 1, "is restored"))
     names_both(site.run("backup restore --keyspace default --as new", 1, "is restored"))
     for name in "old", "new":
         expect(len(site.contents(site.number(name))) == SOUND_KEYS, "the restore of the %s backup lacks other keys" % name)
+    restored = site.ids()
+    names_both(site.run("backup create", 1, "all other keys"))
     site.send([("DEL", *DAMAGED)])
-    site.run("backup create", says="2 older")
+    site.run("backup create", says="1 older")
+    expect(site.ids()[1:] == restored, "the backups that restores have asked for are not held")
     expect("lacks" not in site.run("status", None), "the warning stays")
 
 
