@@ -7,7 +7,7 @@
 #include "server/admin/metrics_text.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 
 namespace cairn::server {
 namespace {
@@ -19,9 +19,9 @@ void add_times(HistogramView& sum, const HistogramView& more) {
   sum.sum_ns += more.sum_ns;
 }
 
-void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const ShardFacts& shard) {
-  if (const DurationHistogram* times = shard.keyspace_times.find(keyspace)) add_times(figures.latency, times->view());
-  const KeyspaceMetrics* counts = shard.own.keyspaces.find(keyspace);
+void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const DataPlaneFacts& facts) {
+  if (const DurationHistogram* times = facts.keyspace_times.find(keyspace)) add_times(figures.latency, times->view());
+  const KeyspaceMetrics* counts = facts.own.keyspaces.find(keyspace);
   if (counts == nullptr) return;
   figures.messages += counts->messages;
   figures.syncs += counts->syncs;
@@ -41,7 +41,7 @@ void add_replica(KeyspaceFigures& figures, const consensus::Status& status) {
 }  // namespace
 
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
-  const std::vector<ShardFacts> shards = node.shards();
+  const DataPlaneFacts facts = node.data_plane_facts();
   const auto age_of = [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); };
   std::map<std::pair<bool, uint32_t>, KeyspaceFigures> by_age;
   for (const auto& [id, record] : node.directory().keyspaces()) {
@@ -50,7 +50,7 @@ std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
     figures.consensus = to_string(consensus::protocol_of(id));
     figures.max_bytes = record.limit.max_bytes;
     figures.used_bytes = node.keyspace(id).used_bytes.value_or(0);
-    for (const ShardFacts& shard : shards) add_counts(figures, id, shard);
+    add_counts(figures, id, facts);
   }
   for (const RangeId range : node.local_ranges()) {
     const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node.directory().find_range(range);

@@ -2,7 +2,7 @@
 
 #include "base/version.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 #include "server/net/client_server.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/parts/command_stats.h"
@@ -53,7 +53,7 @@ LoadFacts MemberStatusHistory::own_load() const {
                  .connections = s_.clients != nullptr ? s_.clients->connections() : 0,
                  .reads = duration_buckets(s_.stats->times, false),
                  .writes = duration_buckets(s_.stats->times, true)};
-  for (const ShardFacts& shard : s_.node->shards()) load.log_syncs += shard.log.syncs.get();
+  load.log_syncs = s_.node->data_plane_facts().log.syncs.get();
   if (s_.loop == nullptr) return load;
   const LoopProfile::View loop = s_.loop->profile().view();
   for (size_t phase = 0; phase < LoopProfile::kPhases; ++phase) {

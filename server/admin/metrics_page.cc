@@ -16,7 +16,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "server/runtime/event_loop.h"
@@ -131,8 +131,8 @@ void add_clients(MetricsText& page, const AdminSources& s) {
   }
 }
 
-void add_sessions(MetricsText& page, const ShardFacts& shard) {
-  const ClientLimitMetrics& closed = shard.closed_clients;
+void add_sessions(MetricsText& page, const DataPlaneFacts& facts) {
+  const ClientLimitMetrics& closed = facts.closed_clients;
   for (const auto& [reason, count] :
        {std::pair("query_buffer", &closed.query_buffer), std::pair("output_buffer", &closed.output_buffer),
         std::pair("idle", &closed.idle), std::pair("login", &closed.login), std::pair("killed", &closed.killed)}) {
@@ -140,12 +140,12 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
                  fmt::format("reason=\"{}\"", reason));
   }
   page.gauge("cairn_resp_postponed_connections", "Client connections that wait for the end of a CLIENT PAUSE.",
-             number(shard.paused_clients));
-  page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(shard.slow_commands));
-  page.counter("cairn_resp_commands_total", "Commands that reached a range.", shard.own.commands);
+             number(facts.paused_clients));
+  page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(facts.slow_commands));
+  page.counter("cairn_resp_commands_total", "Commands that reached a range.", facts.own.commands);
   page.counter("cairn_resp_commands_local_total", "Commands that a replica on this node ran without forwarding.",
-               shard.own.commands_local);
-  const auto& forwarding = shard.forwarding;
+               facts.own.commands_local);
+  const auto& forwarding = facts.forwarding;
   page.counter("cairn_resp_forwarded_total", "Commands sent to another node.", forwarding.forwarded);
   page.counter("cairn_resp_forward_refused_total", "Forwarded commands that came back: not the leader.",
                forwarding.refused);
@@ -154,19 +154,19 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
                forwarding.doubted);
   page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome nobody could tell.",
                forwarding.lost);
-  const IndeterminateMetrics& unknown = shard.own.indeterminate;
+  const IndeterminateMetrics& unknown = facts.own.indeterminate;
   for (const auto& [cause, count] :
        {std::pair("no_majority", &unknown.no_majority), std::pair("durability", &unknown.durability),
         std::pair("cannot_tell", &unknown.cannot_tell)}) {
     page.counter("cairn_resp_indeterminate_total", "Replies INDETERMINATE to the clients of this node.", *count,
                  label("cause", cause));
   }
-  page.counter("cairn_index_queries_total", "Queries of the clients of this node.", shard.own.indexes.queries);
+  page.counter("cairn_index_queries_total", "Queries of the clients of this node.", facts.own.indexes.queries);
   page.counter("cairn_index_steps_total", "Steps that build an index or empty an outbox, in ranges led here.",
-               shard.own.indexes.steps);
+               facts.own.indexes.steps);
   page.counter("cairn_index_published_total", "Documents whose terms a backfill or an outbox has published.",
-               shard.own.indexes.published);
-  const auto& follower_reads = shard.follower_reads;
+               facts.own.indexes.published);
+  const auto& follower_reads = facts.follower_reads;
   page.counter("cairn_follower_reads_total", "Reads that a replica here answered while it followed.",
                follower_reads.served);
   page.counter("cairn_follower_reads_rounds_total", "Times that a leader was asked for followers' reads here.",
@@ -175,10 +175,10 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
                follower_reads.passed_on);
 }
 
-void add_convergent(MetricsText& page, const ShardFacts& shard) {
-  const ConvergentMetrics& m = shard.convergent;
+void add_convergent(MetricsText& page, const DataPlaneFacts& facts) {
+  const ConvergentMetrics& m = facts.convergent;
   page.counter("cairn_peer_frames_total", "Frames sent to other nodes for replication and for commands.",
-               shard.own.frames);
+               facts.own.frames);
   page.counter("cairn_convergent_commands_total",
                "Commands on keys of convergent ranges that this node has coordinated.", m.reads, "kind=\"read\"");
   page.counter("cairn_convergent_commands_total", "", m.writes, "kind=\"write\"");
@@ -193,7 +193,7 @@ void add_convergent(MetricsText& page, const ShardFacts& shard) {
     page.counter("cairn_convergent_hints_total", "Hints for replicas that have missed a write.", *count,
                  fmt::format("event=\"{}\"", event));
   }
-  page.gauge("cairn_convergent_hint_bytes", "Hints that wait here.", number(shard.hint_bytes));
+  page.gauge("cairn_convergent_hint_bytes", "Hints that wait here.", number(facts.hint_bytes));
   page.counter("cairn_convergent_rows_repaired_total", "Rows that anti-entropy has changed here.", m.rows_repaired);
   page.counter("cairn_convergent_rows_purged_total", "Rows of deleted or expired keys removed here.", m.rows_purged);
 }
@@ -221,18 +221,18 @@ void add_commands(MetricsText& page, const CommandStats& stats) {
   }
 }
 
-void add_log(MetricsText& page, const ShardFacts& shard) {
-  const auto& log = shard.log;
+void add_log(MetricsText& page, const DataPlaneFacts& facts) {
+  const auto& log = facts.log;
   page.counter("cairn_log_syncs_total", "Durable writes of the log.", log.syncs);
   page.counter("cairn_log_written_bytes_total", "Bytes written to the log.", log.bytes_written);
   page.counter("cairn_log_segments_created_total", "Log segments made.", log.segments_created);
   page.counter("cairn_log_segments_recycled_total", "Log segments used again.", log.segments_recycled);
   page.histogram("cairn_log_sync_duration_seconds", "Time of one durable write of the log.", log.sync_duration.view());
-  page.counter("cairn_log_writes_acked_total", "Acknowledged commands with effects.", shard.own.replica.writes_acked);
+  page.counter("cairn_log_writes_acked_total", "Acknowledged commands with effects.", facts.own.replica.writes_acked);
 }
 
-void add_consensus(MetricsText& page, const ShardFacts& shard) {
-  const auto& replica = shard.own.replica;
+void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
+  const auto& replica = facts.own.replica;
   page.counter("cairn_consensus_proposals_total", "Entries proposed.", replica.entries_proposed);
   page.counter("cairn_consensus_applied_total", "Entries applied.", replica.entries_applied);
   page.counter("cairn_consensus_leader_changes_total", "Times a replica here became leader.", replica.leader_changes);
@@ -247,7 +247,7 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_evaluations_total", "Commands evaluated.", replica.evaluations);
   const auto lookups = [&](const char* name, const char* help, auto member) {
     page.counter(name, help, replica.lookups.*member, "by=\"leader\"");
-    page.counter(name, "", shard.follower_reads.lookups.*member, "by=\"follower\"");
+    page.counter(name, "", facts.follower_reads.lookups.*member, "by=\"follower\"");
   };
   lookups("cairn_keyspace_hits_total", "Keys that reading commands have found.", &KeyLookupMetrics::hits);
   lookups("cairn_keyspace_misses_total", "Keys that reading commands have not found.", &KeyLookupMetrics::misses);
@@ -257,15 +257,15 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_writes_held_total", "Writes that had to wait because flushes lagged.", replica.writes_held);
   page.counter("cairn_writes_behind_total",
                "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
-  page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", shard.own.messages);
+  page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", facts.own.messages);
   page.counter("cairn_messages_dropped_total", "Times that messages could not reach the home of their channel.",
-               shard.own.messages_dropped);
+               facts.own.messages_dropped);
   page.counter("cairn_notice_gaps_total", "Times that messages or invalidations from another node may have been lost.",
-               shard.own.notice_gaps);
-  page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", shard.own.handovers);
-  const auto& snapshots = shard.snapshots;
+               facts.own.notice_gaps);
+  page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", facts.own.handovers);
+  const auto& snapshots = facts.snapshots;
   page.counter("cairn_replica_repairs_total", "Damaged replicas that a snapshot from their leader has mended.",
-               shard.own.repairs);
+               facts.own.repairs);
   page.counter("cairn_consensus_snapshots_total", "Snapshots by direction and result.", snapshots.sent,
                "direction=\"out\",result=\"ok\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.failed, "direction=\"out\",result=\"failed\"");
@@ -278,8 +278,8 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
 }
 
-void add_transactions(MetricsText& page, const ShardFacts& shard) {
-  const TransactionMetrics& m = shard.own.transactions;
+void add_transactions(MetricsText& page, const DataPlaneFacts& facts) {
+  const TransactionMetrics& m = facts.own.transactions;
   for (const auto& [outcome, count] :
        {std::pair("committed", &m.committed), std::pair("read", &m.read), std::pair("failed", &m.failed)}) {
     page.counter("cairn_transactions_total",
@@ -297,11 +297,11 @@ void add_transactions(MetricsText& page, const ShardFacts& shard) {
                "Intents whose outcome a leader here had to ask for, because no coordinator told it.", m.settled);
   page.counter("cairn_transaction_lock_waits_total",
                "Commands and transactions that waited here for a transaction across ranges.",
-               shard.own.replica.lock_waits);
+               facts.own.replica.lock_waits);
   page.counter("cairn_transaction_script_runs_total", "Runs of long scripts in the ranges led here.",
-               shard.own.replica.script_runs);
+               facts.own.replica.script_runs);
   page.counter("cairn_transaction_write_holds_total",
-               "Such runs for which all other writes of their range had to wait.", shard.own.replica.write_holds);
+               "Such runs for which all other writes of their range had to wait.", facts.own.replica.write_holds);
 }
 
 void add_intents(MetricsText& page, const TransactionFacts& facts) {
@@ -313,18 +313,14 @@ void add_intents(MetricsText& page, const TransactionFacts& facts) {
              number(facts.oldest_intent_ms) / 1000);
 }
 
-void add_shards(MetricsText& page, const NodeAdmin& node) {
-  const std::vector<ShardFacts> shards = node.shards();
-  for (const ShardFacts& shard : shards) {
-    if (shards.size() > 1) page.set_common_label(fmt::format("shard=\"{}\"", shard.number));
-    add_sessions(page, shard);
-    add_convergent(page, shard);
-    add_log(page, shard);
-    add_consensus(page, shard);
-    add_transactions(page, shard);
-    add_store_metrics(page, shard, node.keyspace().strategy);
-  }
-  page.set_common_label("");
+void add_data_plane(MetricsText& page, const NodeAdmin& node) {
+  const DataPlaneFacts facts = node.data_plane_facts();
+  add_sessions(page, facts);
+  add_convergent(page, facts);
+  add_log(page, facts);
+  add_consensus(page, facts);
+  add_transactions(page, facts);
+  add_store_metrics(page, facts, node.keyspace().strategy);
 }
 
 // What the replicas here say, in one pass.
@@ -557,7 +553,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_backups(page, *s.node);
   add_clients(page, s);
   add_commands(page, *s.stats);
-  add_shards(page, *s.node);
+  add_data_plane(page, *s.node);
   add_intents(page, s.node->transactions());
   add_ranges(page, *s.node);
   add_keyspace_metrics(page, *s.node);

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 
 namespace cairn::server {
 namespace {
@@ -24,8 +24,8 @@ void add_amplification(MetricsText& page, const storage::Amplification& a) {
   page.gauge("cairn_lsm_space_amplification", "Bytes of SSTables per live byte.", a.space());
 }
 
-void write_counts(MetricsText& page, const ShardFacts& shard) {
-  const auto& store = shard.store;
+void write_counts(MetricsText& page, const DataPlaneFacts& facts) {
+  const auto& store = facts.store;
   page.counter("cairn_lsm_flushes_total", "Memtables flushed.", store.flushes);
   page.counter("cairn_lsm_compactions_total", "Compactions done.", store.compactions);
   page.histogram("cairn_lsm_flush_seconds", "Time of writing out one memtable.", store.flush_time.view());
@@ -37,18 +37,18 @@ void write_counts(MetricsText& page, const ShardFacts& shard) {
                store.bytes_dropped);
   page.counter("cairn_lsm_expired_read_bytes_total", "Keys and values of expired rows that compactions had to read.",
                store.bytes_expired_read);
-  add_amplification(page, shard.amplification);
+  add_amplification(page, facts.amplification);
   page.counter("cairn_lsm_disk_fetches_total", "Row fetches that went to the background.", store.disk_fetches);
   page.counter("cairn_lsm_corrupt_blocks_total", "Blocks whose checksum was wrong.", store.corrupt_blocks);
   page.counter("cairn_lsm_scrubs_total", "Complete passes over SSTables.", store.scrubs);
   page.counter("cairn_lsm_scrubbed_bytes_total", "Bytes of SSTables that scrubs have read.", store.scrubbed_bytes);
   page.counter("cairn_lsm_scrub_errors_total", "SSTables that scrubs found damaged or could not judge.",
                store.scrub_errors);
-  page.gauge("cairn_lsm_deletions_waiting", "Obsolete files that wait to be deleted.", number(shard.deletions.waiting));
-  page.counter("cairn_lsm_deleted_files_total", "Obsolete files deleted.", number(shard.deletions.files));
-  page.counter("cairn_lsm_deleted_bytes_total", "Bytes of obsolete files deleted.", number(shard.deletions.bytes));
+  page.gauge("cairn_lsm_deletions_waiting", "Obsolete files that wait to be deleted.", number(facts.deletions.waiting));
+  page.counter("cairn_lsm_deleted_files_total", "Obsolete files deleted.", number(facts.deletions.files));
+  page.counter("cairn_lsm_deleted_bytes_total", "Bytes of obsolete files deleted.", number(facts.deletions.bytes));
   page.counter("cairn_lsm_deletion_errors_total", "Files that could not be unlinked; the next start tries again.",
-               number(shard.deletions.failures));
+               number(facts.deletions.failures));
 }
 
 void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
@@ -87,8 +87,8 @@ void add_cache(MetricsText& page, const storage::StoreGauges& gauges) {
   }
 }
 
-void add_compactions(MetricsText& page, const ShardFacts& shard, storage::StrategyKind present) {
-  const auto& store = shard.store;
+void add_compactions(MetricsText& page, const DataPlaneFacts& facts, storage::StrategyKind present) {
+  const auto& store = facts.store;
   page.counter("cairn_lsm_compaction_seconds_total", "Time in which compactions were under way.",
                number(store.compaction_ns.get()) * 1e-9);
   page.counter("cairn_lsm_io_waits_total", "Times that a compaction waited for its turn at the device.",
@@ -111,9 +111,9 @@ void add_compactions(MetricsText& page, const ShardFacts& shard, storage::Strate
   }
 }
 
-void add_stalls(MetricsText& page, const ShardFacts& shard) {
-  const auto& store = shard.store;
-  const ShardMetrics& metrics = shard.own;
+void add_stalls(MetricsText& page, const DataPlaneFacts& facts) {
+  const auto& store = facts.store;
+  const DataPlaneMetrics& metrics = facts.own;
   for (const auto& [cause, count] :
        {std::pair("memory", &metrics.memory_stalls),
         std::pair("no_space", &store.stalls[static_cast<size_t>(storage::FlushStall::kNoSpace)]),
@@ -132,8 +132,8 @@ void add_stalls(MetricsText& page, const ShardFacts& shard) {
   }
 }
 
-void add_reads(MetricsText& page, const ShardFacts& shard) {
-  const auto& store = shard.store;
+void add_reads(MetricsText& page, const DataPlaneFacts& facts) {
+  const auto& store = facts.store;
   const auto& lookups = [&](const char* kind, const Counter& hits, const Counter& misses) {
     const std::string labels = fmt::format("kind=\"{}\"", kind);
     page.counter("cairn_lsm_cache_hits_total", "Hits in the row cache, the block cache and the kernel's page cache.",
@@ -189,13 +189,13 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
   page.gauge("cairn_writes_flow", "0 while writes wait because flushes lag.", node.has_memory() ? 1 : 0);
 }
 
-void add_store_metrics(MetricsText& page, const ShardFacts& shard, storage::StrategyKind strategy) {
-  write_counts(page, shard);
-  add_tree(page, shard.gauges);
-  add_cache(page, shard.gauges);
-  add_compactions(page, shard, strategy);
-  add_stalls(page, shard);
-  add_reads(page, shard);
+void add_store_metrics(MetricsText& page, const DataPlaneFacts& facts, storage::StrategyKind strategy) {
+  write_counts(page, facts);
+  add_tree(page, facts.gauges);
+  add_cache(page, facts.gauges);
+  add_compactions(page, facts, strategy);
+  add_stalls(page, facts);
+  add_reads(page, facts);
 }
 
 }  // namespace cairn::server

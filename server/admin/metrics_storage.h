@@ -8,7 +8,7 @@ namespace cairn::server {
 
 // Adds the storage metrics of the whole node.
 void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footprint& used);
-// Adds the storage metrics of one shard. `strategy` is the compaction strategy of the default keyspace.
-void add_store_metrics(MetricsText& page, const ShardFacts& shard, storage::StrategyKind strategy);
+// Adds the storage metrics of this node. `strategy` is the compaction strategy of the default keyspace.
+void add_store_metrics(MetricsText& page, const DataPlaneFacts& facts, storage::StrategyKind strategy);
 
 }  // namespace cairn::server

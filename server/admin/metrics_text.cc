@@ -5,10 +5,9 @@
 namespace cairn::server {
 
 // Whole numbers as such, others by the shortest text that reads back as the same number.
-void MetricsText::sample(std::string& text, std::string_view name, std::string_view labels, double value) const {
+void MetricsText::sample(std::string& text, std::string_view name, std::string_view labels, double value) {
   text += name;
-  const char* comma = labels.empty() || common_label_.empty() ? "" : ",";
-  if (!labels.empty() || !common_label_.empty()) text += fmt::format("{{{}{}{}}}", common_label_, comma, labels);
+  if (!labels.empty()) text += fmt::format("{{{}}}", labels);
   const auto whole = static_cast<int64_t>(value);
   text += value == static_cast<double>(whole) ? fmt::format(" {}\n", whole) : fmt::format(" {}\n", value);
 }

@@ -31,16 +31,13 @@ class MetricsText {
   void gauge(std::string_view name, std::string_view help, double value, std::string_view labels = "");
   void histogram(std::string_view name, std::string_view help, const HistogramView& h, std::string_view labels = "");
   void histogram(std::string_view name, std::string_view help, const CountHistogram& h);
-  // Every later sample gets this label too. An empty text ends that.
-  void set_common_label(std::string label) { common_label_ = std::move(label); }
   std::string take() const;
 
  private:
-  void sample(std::string& text, std::string_view name, std::string_view labels, double value) const;
+  static void sample(std::string& text, std::string_view name, std::string_view labels, double value);
   std::string& family(std::string_view name, std::string_view help, std::string_view type);
 
   const bool open_;
-  std::string common_label_;
   std::vector<std::string> families_;     // The text of each family, in the order of their first samples.
   std::map<std::string, size_t> places_;  // Maps the name of a family to its index in `families_`.
 };

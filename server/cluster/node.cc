@@ -23,12 +23,11 @@ std::string reachability_line(const PeerReport& report) {
 }  // namespace
 
 Node::Node(const NodeEnvironment& env, NodeOptions options)
-    : env_(env.shards.front()),
+    : env_(env.data_plane),
       link_env_{env_.clock, env.link_loop, env_.loop, env.links},
-      state_(std::move(options), env.shards.size()),
-      shards_(env.shards, *this, state_) {
-  for (const auto& shard : shards_)
-    shard->router().hub().sentinel_view = [this](bool tls) { return sentinel_.view(tls); };
+      state_(std::move(options)),
+      data_plane_(env.data_plane, *this, state_) {
+  data_plane_.router().hub().sentinel_view = [this](bool tls) { return sentinel_.view(tls); };
 }
 
 void Node::tick() {
@@ -43,7 +42,7 @@ void Node::tick() {
     clock_news_at_ = now + kClockNewsPause;
   }
   disk_.tick(now);
-  for (const auto& shard : shards_) shard->tick(now);
+  data_plane_.tick(now);
   link_waker_.tick(now);
   outcomes_.tick(now);
   prober_.tick(now);
@@ -53,17 +52,17 @@ void Node::tick() {
   recovery_.tick(now);
   planner_.tick();
   leaderships_.hand_back();
-  for (const auto& shard : shards_) shard->repairs().tick();
+  data_plane_.repairs().tick();
   health_.tick(now);
   scrubs_.tick();
   memory_.tick();
   sentinel_.tick();
-  loop_.run_after(shards_.logs_rest() ? kRestingTick : kTick, [this] { tick(); });
+  loop_.run_after(data_plane_.storage().log_rests() ? kRestingTick : kTick, [this] { tick(); });
 }
 
 void Node::reconfigure(const config::NodeSettings& settings) {
   static_cast<config::NodeSettings&>(state_.options) = settings;
-  for (const auto& shard : shards_) shard->options_changed();
+  data_plane_.options_changed();
 }
 
 // ---- other nodes ----
@@ -84,7 +83,7 @@ void Node::on_liveness(const PeerReport& report) {
   state_.leaving.alive(report.node, now.incarnation);
   const bool met = now.reachable && (!before.reachable || before.incarnation != now.incarnation);
   if (met) health_.greet(report.node);
-  for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
+  data_plane_.liveness_changed(report.node, met);
   if (met) reports_.met();
   if (before.reachable == now.reachable) return;
   // A slow node comes and goes, and the log has said so once.
@@ -94,7 +93,7 @@ void Node::on_liveness(const PeerReport& report) {
     reachable_since_ms_[report.node] = env_.clock->wall_ms();
     return;
   }
-  for (const auto& shard : shards_) shard->peer_lost(report.node);
+  data_plane_.peer_lost(report.node);
   joining_.update_peers();
 }
 
@@ -113,10 +112,8 @@ bool Node::on_frame(const PeerIdentity& from, FrameKind kind, std::string_view f
 void Node::on_cluster_client(std::string_view frame) {
   const auto client = ClusterClientFrame::decode(frame);
   if (!client) return;
-  for (const auto& shard : shards_) {
-    ClusterClientDetector& clients = shard->router().hub().cluster_clients;
-    (void)clients.asked(client->host, client->library, loop_.now(), client->map != 0 ? client->map : clients.map());
-  }
+  ClusterClientDetector& clients = data_plane_.router().hub().cluster_clients;
+  (void)clients.asked(client->host, client->library, loop_.now(), client->map != 0 ? client->map : clients.map());
 }
 
 void Node::on_leaving(const PeerIdentity& from, std::string_view frame) {
@@ -124,7 +121,7 @@ void Node::on_leaving(const PeerIdentity& from, std::string_view frame) {
   if (!leaving) return;
   state_.leaving.told(from, leaving->stage);
   if (leaving->stage == LeavingFrame::Stage::kClosing) {
-    shards_.send(from.node, LeavingFrame{LeavingFrame::Stage::kNoted}.encode());
+    data_plane_.sender().send(from.node, LeavingFrame{LeavingFrame::Stage::kNoted}.encode());
   }
 }
 

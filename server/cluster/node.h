@@ -1,5 +1,5 @@
 // One node of a cluster, without sockets and threads. It keeps what exists once: identity, directory, links and the
-// duties of group 0. Its shards have the data and the clients. The daemon and the simulator run this same object.
+// duties of group 0. Its data plane has the data and the clients. The daemon and the simulator run this same object.
 #pragma once
 
 #include <cstdint>
@@ -30,12 +30,12 @@
 #include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/membership/quorum_loss_recovery.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 
 namespace cairn::server {
 
-// Thread safety: on the loop of the shard that holds group 0. The node and its shards call each other directly.
-class Node final : private ShardHost {
+// Thread safety: on the range loop. The node and its data plane call each other directly.
+class Node final : private DataPlaneHost {
  public:
   Node(const NodeEnvironment& env, NodeOptions options);
   ~Node() override {
@@ -55,10 +55,8 @@ class Node final : private ShardHost {
   void leave(Duration limit, Task done);
   void stop();  // last call: no more replies, the link relinquishes
 
-  // They are numbered as in NodeEnvironment::shards.
-  Shard& shard(size_t number) const { return shards_[number]; }
-  const Shards& shards() const { return shards_; }
-  const std::map<RangeId, Replica*>& replicas() const { return shards_.replicas(); }  // of all shards
+  DataPlane& data_plane() const { return part_.data_plane(); }
+  const auto& replicas() const { return data_plane_.replicas(); }
 
   // The link's side; null until the node has an identity.
   LinkDriver* links() { return links_.get(); }
@@ -83,7 +81,9 @@ class Node final : private ShardHost {
   const ClusterJoin& joining() const { return joining_; }
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
-  bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
+  bool has_room() const {
+    return data_plane_.admission().has_room();
+  }  // False: writes are refused because the disk is full
   const DiskKeeper& disk() const { return disk_; }
   // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and has a way to a leader.
   // A node whose cluster waits for its initial nodes is not ready: it could serve nothing. Nor is one that is slow or
@@ -96,7 +96,7 @@ class Node final : private ShardHost {
   void reconfigure(const config::NodeSettings& settings);
 
  private:
-  // ShardHost
+  // DataPlaneHost
   void request(std::string_view encoded, const ReplyTarget& target) override { planner_.request(encoded, target); }
   void system_applied(std::string_view operations) override;
   void system_replaced() override;
@@ -124,11 +124,11 @@ class Node final : private ShardHost {
   void directory_changed();
 
   static constexpr double kPicoseconds = 1000;  // of a nanosecond
-  const ShardEnvironment env_;                  // of the shard that holds group 0
+  const DataPlaneEnvironment env_;
   const LinkDriver::Environment link_env_;
   NodeState state_;
   Loop loop_{env_, state_.time};
-  const NodePart part_{loop_, env_, state_, shards_};
+  const NodePart part_{loop_, env_, state_, data_plane_};
   BootstrapCheck founding_{part_, joining_};
   ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
   LinkWaker link_waker_{part_, links_};
@@ -148,7 +148,7 @@ class Node final : private ShardHost {
   bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;
   DiskKeeper disk_{part_};
-  Shards shards_;
+  DataPlane data_plane_;
   std::unique_ptr<LinkDriver> links_;
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded
   std::map<NodeId, uint64_t> reachable_since_ms_;       // since 1970

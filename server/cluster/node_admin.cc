@@ -7,7 +7,7 @@
 #include "server/cluster/node.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/strategy.h"
@@ -56,11 +56,11 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
           .chosen = directory().keyspace(id),
           .ranges_min = merges ? directory().ranges_min(id) : 0,
-          .used_bytes = shards_.system().size_limits().size_of(id)};
+          .used_bytes = data_plane_.size_limits().size_of(id)};
 }
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {
-  const Replica* system = shards_.system_replica();
+  const Replica* system = data_plane_.system_replica();
   return {.consensus = to_string(consensus::Protocol::kRaft),
           .sharding = Sharding::kWhole,
           .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
@@ -78,17 +78,17 @@ KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) con
 
 std::vector<RangeId> NodeAdmin::local_ranges() const {
   std::vector<RangeId> ranges;
-  for (const auto& [range, replica] : shards_.replicas()) ranges.push_back(range);
+  for (const auto& [range, replica] : data_plane_.replicas()) ranges.push_back(range);
   return ranges;
 }
 
 std::optional<RangeStatus> NodeAdmin::replica(RangeId range) const {
-  const Replica* found = shards_.find_replica(range);
+  const Replica* found = data_plane_.ranges().find(range);
   return found != nullptr ? std::optional(found->status()) : std::nullopt;
 }
 
 TabletFacts NodeAdmin::tablet(RangeId range) const {
-  storage::Tablet& tablet = shards_.replicas().at(range)->tablet();
+  storage::Tablet& tablet = data_plane_.replicas().at(range)->tablet();
   TabletFacts facts{tablet.stats(), tablet.shape(), tablet.tables(), {}};
   const auto strategy =
       storage::make_strategy(facts.stats.strategy, state_.options.store.compaction, facts.stats.windows);
@@ -97,60 +97,47 @@ TabletFacts NodeAdmin::tablet(RangeId range) const {
 }
 
 std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
-  return shards_.of(range).convergent().copies(range);
+  return data_plane_.convergent().copies(range);
 }
 
-std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return shards_.of(range).convergent().digest(range); }
+std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return data_plane_.convergent().digest(range); }
 
-std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const {
-  return shards_.of(range).reports().own(range);
-}
+std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const { return data_plane_.reports().own(range); }
 
 void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
-  shards_.of(range).reports().gather(range, std::move(done));
+  data_plane_.reports().gather(range, std::move(done));
 }
 
-std::vector<ShardFacts> NodeAdmin::shards() const {
-  std::vector<ShardFacts> all;
-  for (const auto& shard : shards_) {
-    const SessionHub& hub = shard->router().hub();
-    storage::TabletStore& store = shard->store();
-    const storage::PacedDeleter& deleter = store.deleter();
-    all.push_back({.number = shard->storage().number(),
-                   .own = shard->counters(),
-                   .forwarding = shard->range_router().forwarding().metrics(),
-                   .follower_reads = shard->range_router().follower_reads().metrics(),
-                   .convergent = shard->convergent().metrics(),
-                   .hint_bytes = shard->convergent().hint_bytes(),
-                   .snapshots = shard->snapshots().metrics(),
-                   .closed_clients = hub.limits,
-                   .keyspace_times = hub.keyspace_times,
-                   .paused_clients = hub.postponed(),
-                   .slow_commands = hub.slow_log.entries().size(),
-                   .log = shard->log().metrics(),
-                   .store = store.metrics(),
-                   .gauges = store.gauges(),
-                   .amplification = store.amplification(),
-                   .deletions = {deleter.waiting(), deleter.removed().get(), deleter.removed_bytes().get(),
-                                 deleter.failures().get()}});
-  }
-  return all;
+DataPlaneFacts NodeAdmin::data_plane_facts() const {
+  const SessionHub& hub = data_plane_.router().hub();
+  storage::TabletStore& store = data_plane_.store();
+  const storage::PacedDeleter& deleter = store.deleter();
+  return {.own = data_plane_.counters(),
+          .forwarding = data_plane_.range_router().forwarding().metrics(),
+          .follower_reads = data_plane_.range_router().follower_reads().metrics(),
+          .convergent = data_plane_.convergent().metrics(),
+          .hint_bytes = data_plane_.convergent().hint_bytes(),
+          .snapshots = data_plane_.snapshots().metrics(),
+          .closed_clients = hub.limits,
+          .keyspace_times = hub.keyspace_times,
+          .paused_clients = hub.postponed(),
+          .slow_commands = hub.slow_log.entries().size(),
+          .log = data_plane_.log().metrics(),
+          .store = store.metrics(),
+          .gauges = store.gauges(),
+          .amplification = store.amplification(),
+          .deletions = {deleter.waiting(), deleter.removed().get(), deleter.removed_bytes().get(),
+                        deleter.failures().get()}};
 }
 
-std::vector<SnapshotTransfer> NodeAdmin::transfers() const {
-  std::vector<SnapshotTransfer> all;
-  for (const auto& shard : shards_) std::ranges::copy(shard->snapshots().transfers(), std::back_inserter(all));
-  return all;
-}
+std::vector<SnapshotTransfer> NodeAdmin::transfers() const { return data_plane_.snapshots().transfers(); }
 
 storage::ScrubStatus NodeAdmin::scrub_status() const { return scrubs_.status(); }
 Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
 uint64_t NodeAdmin::disk_bytes() const { return disk_footprint(node_).disk(); }
-bool NodeAdmin::has_room() const { return shards_.has_room(); }
+bool NodeAdmin::has_room() const { return data_plane_.admission().has_room(); }
 
-bool NodeAdmin::has_memory() const {
-  return std::ranges::all_of(shards_, [](const auto& shard) { return shard->store().has_memory(); });
-}
+bool NodeAdmin::has_memory() const { return data_plane_.store().has_memory(); }
 
 // ---- requests ----
 
@@ -159,9 +146,9 @@ void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(fac
 void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
-  shards_.of(range).range_router().ask_leader(
-      kRangeStatusCommand, range,
-      [done = std::move(done)](std::string_view reply) { done(decode_bulk<RangeStatus>(reply)); });
+  data_plane_.range_router().ask_leader(kRangeStatusCommand, range, [done = std::move(done)](std::string_view reply) {
+    done(decode_bulk<RangeStatus>(reply));
+  });
 }
 
 void NodeAdmin::probe(std::function<void(std::string)> done) {
@@ -174,7 +161,7 @@ void NodeAdmin::probe(std::function<void(std::string)> done) {
   const std::string value = std::to_string(identity().node.value);
   for (const auto& [range, descriptor] : directory().ranges()) {
     all->begin();
-    shards_.of(range).range_router().ask_leader(kProbeCommand, range, arrived, value);
+    data_plane_.range_router().ask_leader(kProbeCommand, range, arrived, value);
   }
   all->end(true);
 }
@@ -182,29 +169,27 @@ void NodeAdmin::probe(std::function<void(std::string)> done) {
 void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done) {
   const std::string key = keyspace_row_key(), value = record.encode();
   const std::string_view argv[] = {kPutRowCommand.name, key, value};
-  shards_.system().range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
-                                      [this, record, done = std::move(done)](std::string_view reply) mutable {
-                                        if (reply != "+OK\r\n")
-                                          return done(std::string(reply.substr(0, reply.find('\r'))));
-                                        if (loop_.stopped()) return done("-INDETERMINATE the node is shutting down");
-                                        // The next question to this node shall see it.
-                                        loop_.poll_until(
-                                            now() + kSeenHere,
-                                            [this, record] { return directory().keyspace() == record; },
-                                            [done = std::move(done)] { done(""); });
-                                      });
+  data_plane_.range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
+                                 [this, record, done = std::move(done)](std::string_view reply) mutable {
+                                   if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
+                                   if (loop_.stopped()) return done("-INDETERMINATE the node is shutting down");
+                                   // The next question to this node shall see it.
+                                   loop_.poll_until(
+                                       now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
+                                       [done = std::move(done)] { done(""); });
+                                 });
 }
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
   if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
-  shards_.system().shared_rows().request(
-      request, [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
+  data_plane_.shared_rows().request(request,
+                                    [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
 }
 
 Result<DirectoryChange> NodeAdmin::preview(const Request& request) const { return grant(request, planner_.facts()); }
 
 void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
-  server::find_key_with_prefix(shards_.system().router(), keyspace, prefix, std::move(done));
+  server::find_key_with_prefix(data_plane_.router(), keyspace, prefix, std::move(done));
 }
 
 void NodeAdmin::await_rules(std::function<void()> done) {
@@ -216,14 +201,14 @@ void NodeAdmin::await_rules(std::function<void()> done) {
   };
   if (settled()) return done();
   loop_.poll_until(now() + kRulesAwaited, settled, [this, done = std::move(done)] {
-    shards_.system().shared_rows().spread([done](std::string_view) { done(); });
+    data_plane_.shared_rows().spread([done](std::string_view) { done(); });
   });
 }
 
 void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
                      std::function<void(Result<Elements>)> done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  shards_.system().router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
+  data_plane_.router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(error_in(reply));
     Elements elements(take_head(reply).children);
     for (auto& element : elements) {
@@ -233,28 +218,28 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
   });
 }
 
-TimeSeriesCommandRunner& NodeAdmin::series() { return shards_.system().router().series(); }
-AdminCommandRunner& NodeAdmin::admin_commands() { return shards_.system().admin_commands(); }
+TimeSeriesCommandRunner& NodeAdmin::series() { return data_plane_.router().series(); }
+AdminCommandRunner& NodeAdmin::admin_commands() { return data_plane_.admin_commands(); }
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
 uint32_t NodeAdmin::level() const { return state_.level(); }
-const KeyspaceChoices& NodeAdmin::keyspace_choices() const { return shards_.system().router().hub().keyspaces; }
+const KeyspaceChoices& NodeAdmin::keyspace_choices() const { return data_plane_.router().hub().keyspaces; }
 
-Users& NodeAdmin::users() const { return shards_.system().router().hub().users; }
+Users& NodeAdmin::users() const { return data_plane_.router().hub().users; }
 
 void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {
-  shards_.system().reports().gather_denials(std::move(done));
+  data_plane_.reports().gather_denials(std::move(done));
 }
 
 Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return recovery_.losses(lost); }
 
 Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return recovery_.give_up(lost); }
 
-void NodeAdmin::flush(RangeId range) { shards_.replicas().at(range)->tablet().flush(); }
+void NodeAdmin::flush(RangeId range) { data_plane_.replicas().at(range)->tablet().flush(); }
 
 void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {
-  shards_.replicas().at(range)->tablet().compact(std::move(done));
+  data_plane_.replicas().at(range)->tablet().compact(std::move(done));
 }
 
 bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.start(ranges); }

@@ -43,7 +43,7 @@ struct ReplicaReport;
 struct Losses;
 struct RangeStatus;
 struct Request;
-struct ShardFacts;
+struct DataPlaneFacts;
 struct SnapshotTransfer;
 struct TabletFacts;
 
@@ -118,7 +118,7 @@ class NodeAdmin : NodePart {
   // The state of each replica of a convergent range, as this node sees it.
   std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
   std::optional<uint64_t> digest(RangeId range) const;  // The Merkle root of the local replica of a convergent range.
-  std::vector<ShardFacts> shards() const;
+  DataPlaneFacts data_plane_facts() const;
   std::optional<ReplicaReport> own_report(RangeId range) const;  // See ReplicaReports::own().
   void gather_reports(RangeId range, std::function<void(RangeReport)> done);
   std::vector<SnapshotTransfer> transfers() const;

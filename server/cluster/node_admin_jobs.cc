@@ -98,9 +98,9 @@ std::vector<Job> NodeAdmin::jobs() const {
 }
 
 void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
-  if (job.is_snapshot()) return done(cancel_snapshot(shards_.of(job.range).snapshots(), job, directory(), dry_run));
+  if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
   if (job.kind == Job::Kind::kBackup)
-    return cancel_backup(shards_.system().shared_rows(), job, dry_run, wall_ms(), std::move(done));
+    return cancel_backup(data_plane_.shared_rows(), job, dry_run, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation(job);
   if (!asked) return done(reply_of(asked.error()));
   // A leader of an older build takes the request for a move of a busy range.
@@ -123,11 +123,11 @@ Advice NodeAdmin::advice() const {
       facts.nodes.back().version = told != nullptr ? told->version : kVersion;
       facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
       facts.nodes.back().stale_users =
-          told != nullptr ? told->users.stale && state_.reaches(id) : shards_.of(kSystemRange).user_row().facts().stale;
+          told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_row().facts().stale;
     }
     if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
   }
-  if (const Replica* system = shards_.system_replica(); located && system != nullptr) {
+  if (const Replica* system = data_plane_.system_replica(); located && system != nullptr) {
     facts.ranges.push_back({kSystemRange, {}});
     for (const auto& voter : system->core().configuration().voters) facts.ranges.back().voters.push_back(voter.node);
     for (const auto& [id, row] : directory().ranges()) {
@@ -140,7 +140,7 @@ Advice NodeAdmin::advice() const {
   add_keyspace_facts(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
-  const SizeLimits& limits = shards_.system().size_limits();
+  const SizeLimits& limits = data_plane_.size_limits();
   for (const auto& [id, record] : directory().keyspaces()) {
     if (!limits.state_of(id).full) continue;
     facts.full_keyspaces.push_back({is_default(id) ? "default" : record.name, limits.size_of(id).value_or(0),

@@ -9,9 +9,9 @@ namespace cairn::server {
 namespace {
 
 // Only where this node leads, so that the cluster counts each record once.
-void each_led_record(const Shards& shards,
+void each_led_record(const DataPlane& data_plane,
                      const std::function<void(const std::string&, const Intents::Record&)>& visit) {
-  for (const auto& [range, replica] : shards.replicas()) {
+  for (const auto& [range, replica] : data_plane.replicas()) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     const Intents* intents = replica->applier().intents();
     if (intents == nullptr) continue;
@@ -19,14 +19,12 @@ void each_led_record(const Shards& shards,
   }
 }
 
-std::vector<TransactionFacts::HotLock> hottest_locks_of(const Shards& shards, const Directory& directory) {
+std::vector<TransactionFacts::HotLock> hottest_locks_of(const DataPlane& data_plane, const Directory& directory) {
   std::vector<TransactionFacts::HotLock> locks;
-  for (const auto& shard : shards) {
-    for (LockContentionStats::Key& key : shard->counters().replica.hot_locks.hottest_first()) {
-      const bool usual = is_default(key.keyspace);
-      if (key.waits == 0 || (!usual && !directory.keyspaces().contains(key.keyspace))) continue;
-      locks.push_back({usual ? "default" : directory.keyspace(key.keyspace).name, std::move(key.name), key.waits});
-    }
+  for (LockContentionStats::Key& key : data_plane.counters().replica.hot_locks.hottest_first()) {
+    const bool usual = is_default(key.keyspace);
+    if (key.waits == 0 || (!usual && !directory.keyspaces().contains(key.keyspace))) continue;
+    locks.push_back({usual ? "default" : directory.keyspace(key.keyspace).name, std::move(key.name), key.waits});
   }
   std::ranges::stable_sort(locks, std::greater(), &TransactionFacts::HotLock::waits);
   locks.resize(std::min(locks.size(), TransactionFacts::kHotLocksMax));
@@ -37,19 +35,17 @@ std::vector<TransactionFacts::HotLock> hottest_locks_of(const Shards& shards, co
 
 TransactionFacts NodeAdmin::transactions() const {
   TransactionFacts facts{.durations = std::vector<uint64_t>(HistogramView::kBuckets),
-                         .hot_locks = hottest_locks_of(shards_, directory())};
-  for (const auto& shard : shards_) {
-    const TransactionMetrics& own = shard->counters().transactions;
-    facts.committed += own.committed.get();
-    facts.read += own.read.get();
-    facts.failed += own.failed.get();
-    facts.commits += own.groups.get();
-    facts.retries += own.retries.get();
-    facts.settled += own.settled.get();
-    facts.lock_waits += shard->counters().replica.lock_waits.get();
-    std::ranges::transform(facts.durations, own.duration.view().counts, facts.durations.begin(), std::plus());
-  }
-  each_led_record(shards_, [&](const std::string& id, const Intents::Record& record) {
+                         .hot_locks = hottest_locks_of(data_plane_, directory())};
+  const TransactionMetrics& own = data_plane_.counters().transactions;
+  facts.committed = own.committed.get();
+  facts.read = own.read.get();
+  facts.failed = own.failed.get();
+  facts.commits = own.groups.get();
+  facts.retries = own.retries.get();
+  facts.settled = own.settled.get();
+  facts.lock_waits = data_plane_.counters().replica.lock_waits.get();
+  std::ranges::copy(own.duration.view().counts, facts.durations.begin());
+  each_led_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
     ++(record.decides ? facts.decisions : facts.intents);
     const auto seen = intents_seen_.find(id);
     if (record.decides || seen == intents_seen_.end()) return;
@@ -60,7 +56,7 @@ TransactionFacts NodeAdmin::transactions() const {
 
 void NodeAdmin::watch_intents() {
   std::map<std::string, Instant> open;
-  each_led_record(shards_, [&](const std::string& id, const Intents::Record& record) {
+  each_led_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
     const auto seen = intents_seen_.find(id);
     if (!record.decides) open.emplace(id, seen != intents_seen_.end() ? seen->second : now());
   });

@@ -15,38 +15,38 @@
 
 namespace cairn::server {
 namespace {
-// The clients of all shards, and the keys that they asked for.
+// The clients of this node, and the keys that they asked for.
 struct ClientTotals {
   uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
   uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
   uint64_t tracked = 0, tracked_keys = 0, scripts = 0, long_scripts = 0, channels = 0, patterns = 0, shard_channels = 0;
   uint64_t hits = 0, misses = 0, expired = 0, evicted = 0;
 
-  void add(Shard& shard) {
-    const SessionHub& hub = shard.router().hub();
-    connected += hub.sessions().size();
-    blocked += hub.blocked();
-    for (const auto& [range, replica] : shard.ranges().all()) {
+  explicit ClientTotals(DataPlane& data_plane) {
+    const SessionHub& hub = data_plane.router().hub();
+    connected = hub.sessions().size();
+    blocked = hub.blocked();
+    for (const auto& [range, replica] : data_plane.ranges().all()) {
       waiters += replica->backlog().waiters;
       long_scripts += replica->backlog().long_scripts;
     }
-    tracked += hub.listeners.tracking.connections();
-    tracked_keys += hub.listeners.tracking.keys();
-    scripts += hub.scripts.size();
-    channels += hub.listeners.subscriptions().names(Topic::kChannel).size();
-    patterns += hub.listeners.subscriptions().names(Topic::kPattern).size();
-    shard_channels += hub.listeners.subscriptions().names(Topic::kShardChannel).size();
+    tracked = hub.listeners.tracking.connections();
+    tracked_keys = hub.listeners.tracking.keys();
+    scripts = hub.scripts.size();
+    channels = hub.listeners.subscriptions().names(Topic::kChannel).size();
+    patterns = hub.listeners.subscriptions().names(Topic::kPattern).size();
+    shard_channels = hub.listeners.subscriptions().names(Topic::kShardChannel).size();
     for (const auto& [id, session] : hub.sessions()) {
       input_max = std::max<uint64_t>(input_max, session->input_bytes());
       output_max = std::max<uint64_t>(output_max, session->pending_bytes());
     }
-    closed_query_buffer += hub.limits.query_buffer.get();
-    closed_output_buffer += hub.limits.output_buffer.get();
-    closed_idle += hub.limits.idle.get();
-    closed_login += hub.limits.login.get();
-    evicted += shard.counters().evicted.get();
+    closed_query_buffer = hub.limits.query_buffer.get();
+    closed_output_buffer = hub.limits.output_buffer.get();
+    closed_idle = hub.limits.idle.get();
+    closed_login = hub.limits.login.get();
+    evicted = data_plane.counters().evicted.get();
     for (const KeyLookupMetrics* lookups :
-         {&shard.counters().replica.lookups, &shard.range_router().follower_reads().metrics().lookups}) {
+         {&data_plane.counters().replica.lookups, &data_plane.range_router().follower_reads().metrics().lookups}) {
       hits += lookups->hits.get();
       misses += lookups->misses.get();
       expired += lookups->expired.get();
@@ -84,7 +84,7 @@ bool Node::ready(std::string* why) const {
     return state_.network.of(state_.identity.node, voter.node) != Ailment::kNone;
   };
   for (const auto& [id, replica] : replicas()) {
-    if (state_.reaches(replica->core().leader()) || !shards_.of(id).ranges().established(*replica)) continue;
+    if (state_.reaches(replica->core().leader()) || !data_plane().ranges().established(*replica)) continue;
     leaderless += std::ranges::none_of(replica->core().configuration().voters, is_relayed_to) ? 1 : 0;
   }
   if (leaderless == 0) return true;
@@ -102,7 +102,7 @@ bool Node::ready(std::string* why) const {
 
 bool Node::cluster_ready(std::string* why) const {
   if (!ready(why)) return false;
-  const auto configuration = shards_.system_replica()->core().status().configuration;
+  const auto configuration = data_plane_.system_replica()->core().status().configuration;
   const auto staying =
       std::ranges::count_if(state_.directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
   const size_t wanted = std::min<size_t>({state_.directory.cluster()->initial_nodes, static_cast<size_t>(staying), 5});
@@ -208,8 +208,7 @@ InfoSections Node::info_sections() const {
       keys[replica->shape().number] += replica->tablet().row_sum();
   }
   const Footprint used = footprint(*this);
-  ClientTotals clients;
-  for (const auto& shard : shards_) clients.add(*shard);
+  const ClientTotals clients(data_plane());
   const auto port = split_address(state_.options.addresses.any_client()).second;
   InfoSections sections;
   sections.push_back(fields("server", {{"redis_version", std::string(kRedisVersion)},

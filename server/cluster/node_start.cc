@@ -21,7 +21,7 @@ Result<void> Node::start() {
   }
   // Durable before the first message of this life.
   state_.identity.incarnation = state_.identity.incarnation.next();
-  for (const auto& shard : shards_) shard->range_router().forwarding().begin_life(state_.identity.incarnation);
+  data_plane_.range_router().forwarding().begin_life(state_.identity.incarnation);
   disk_.begin_start();
   auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity);
   if (!saved && saved.error().code == ErrorCode::kNoSpace && disk_.make_room())
@@ -43,8 +43,8 @@ Result<void> Node::start() {
 
 Result<void> Node::open_storage() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(join_path(state_.options.data_dir, "log")));
-  for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->storage().create_folders());
-  for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->open());
+  CAIRN_TRY_VOID(data_plane_.storage().create_folders());
+  CAIRN_TRY_VOID(data_plane_.open());
   disk_.end_start();
   return {};
 }
@@ -55,18 +55,14 @@ Result<void> Node::adopt_identity() {
       link_env_, state_.identity.node, state_.identity.incarnation, state_.options.link, state_.first_life,
       [this](const PeerReport& report) { on_liveness(report); },
       [this] {
-        double longest = 0;
         // A loop that only ends turns, and never gets to its timers, makes no progress.
-        bool moves = std::exchange(ticked_, false);
-        for (const auto& shard : shards_) {
-          longest = std::max(longest, shard->admission().write_delay());
-          moves = moves && shard->storage().log_moves();
-        }
-        return LinkDriver::Pulse{moves, shards_.logs_rest(), static_cast<uint64_t>(longest * kPicoseconds)};
+        const bool moves = std::exchange(ticked_, false) && data_plane_.storage().log_moves();
+        const double delay = std::max(0.0, data_plane_.admission().write_delay());
+        return LinkDriver::Pulse{moves, data_plane_.storage().log_rests(), static_cast<uint64_t>(delay * kPicoseconds)};
       });
-  for (const auto& shard : shards_) shard->storage().watch_log_from_now();
+  data_plane_.storage().watch_log_from_now();
   if (on_identity) on_identity(state_.identity);
-  CAIRN_TRY_VOID(shards_.system().ranges().begin_system());
+  CAIRN_TRY_VOID(data_plane_.ranges().begin_system());
   joining_.update_peers();
   link_env_.link_loop->post([links = links_.get()] { links->start(); });
   load_directory();
@@ -93,7 +89,7 @@ void Node::load_directory() {
     rows_since_load_.clear();
     directory_changed();
   };
-  shards_.system_replica()->tablet().fetch(std::move(request), loop_.unless_stopped(loaded));
+  data_plane_.system_replica()->tablet().fetch(std::move(request), loop_.unless_stopped(loaded));
 }
 
 void Node::system_replaced() {
@@ -116,7 +112,7 @@ void Node::system_applied(std::string_view operations) {
   }
   if (!changed) return;
   // At once: the next command is routed by this map, and its client would seem to ignore a map that it has.
-  for (const auto& shard : shards_) shard->router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
+  data_plane_.router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
   // Posted: replicas are not created in the middle of a core's step.
   loop_.run_later([this] { directory_changed(); });
 }
@@ -127,7 +123,7 @@ void Node::directory_changed() {
   if (open_cluster_port && !state_.cluster_address && state_.directory_loaded && !state_.draining &&
       directory.level() >= kCostsLevel && !directory.foreign() && directory.range_map().covers({}))
     state_.cluster_address = open_cluster_port(directory, state_.identity.node);
-  for (const auto& shard : shards_) shard->directory_changed();
+  data_plane_.directory_changed();
   leaderships_.hand_back();
   const auto self = state_.directory.all_nodes().find(state_.identity.node);
   if (self == state_.directory.all_nodes().end() || self->second.membership != Membership::kGone ||

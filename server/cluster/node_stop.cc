@@ -9,15 +9,15 @@ namespace cairn::server {
 
 void Node::drain(Duration limit, Task done) {
   state_.draining = true;
-  shards_.send_to_all(LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
+  data_plane_.send_to_all(LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   loop_.poll_until(
       loop_.now() + limit, [this] { return !leaderships_.hand_over_all(); }, std::move(done));
 }
 
 void Node::leave(Duration limit, Task done) {
-  shards_.send_to_all(LeavingFrame{LeavingFrame::Stage::kClosing}.encode());
+  data_plane_.send_to_all(LeavingFrame{LeavingFrame::Stage::kClosing}.encode());
   loop_.poll_until(
-      loop_.now() + limit, [this] { return std::ranges::none_of(shards_, &Shard::owes_peers); }, std::move(done));
+      loop_.now() + limit, [this] { return !data_plane_.owes_peers(); }, std::move(done));
 }
 
 void Node::flush_all(Duration limit, Task done) {
@@ -34,7 +34,7 @@ void Node::flush_all(Duration limit, Task done) {
 void Node::stop() {
   if (loop_.stopped()) return;
   loop_.stop();
-  for (const auto& shard : shards_) shard->stop();
+  data_plane_.stop();
 }
 
 }  // namespace cairn::server

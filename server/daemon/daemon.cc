@@ -220,7 +220,7 @@ class Daemon {
         data_net_(loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         link_net_(link_loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         node_(environment(), node_options(config, flags, cluster_address)),
-        clients_(loop_, shard_.router(), &stats_, client_options(config)),
+        clients_(loop_, data_plane_.router(), &stats_, client_options(config)),
         listener_(
             link_loop_, credentials_.peer_secrets(),
             [this](PeerSocket socket, const PeerHello& hello) { hand_over(std::move(socket), hello); }, log_line,
@@ -235,18 +235,18 @@ class Daemon {
             },
             &credentials_.tls(), [](const std::string& line) { log_line(LogLevel::kWarn, line); }),
         api_(sources(), guard_options(config)),
-        facts_({&shard_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
+        facts_({&data_plane_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
         signals_{.stop{loop_.context(), SIGTERM, SIGINT},
                  .early_stop{admin_loop_.context(), SIGTERM, SIGINT},
                  .hang_up{loop_.context(), SIGHUP}} {
-    shard_.router().hub().set_parameters(live_);
-    shard_.router().hub().stats = &stats_;
-    shard_.router().hub().saves = &backups_;
+    data_plane_.router().hub().set_parameters(live_);
+    data_plane_.router().hub().stats = &stats_;
+    data_plane_.router().hub().saves = &backups_;
     apply(config_);
     live_.admit = [this](const config::NodeConfig& next, const ConfigValues& requested) {
       return admit(next, requested);
     };
-    data_net_.set_events(&shard_);
+    data_net_.set_events(&data_plane_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
     listener_.on_other_cluster = [this](const PeerHello& hello) {
       loop_.post([this, hello] { node_.founding().claimed(hello.cluster, hello.from.node, hello.to); });
@@ -304,7 +304,7 @@ class Daemon {
       return give_up(loaded.error());
     }
     clients_.on_connections = [this](size_t count) {
-      shard_.store().set_open_tables_max(descriptors_for_tables(count));
+      data_plane_.store().set_open_tables_max(descriptors_for_tables(count));
     };
     clients_.serve(std::move(clients));
     signals_.stop.async_wait([this](const boost::system::error_code& error, int) {
@@ -322,7 +322,7 @@ class Daemon {
       clients_.end_turn();
       do {
         loop_.lap(LoopProfile::Phase::kReplies);
-        shard_.end_turn();
+        data_plane_.end_turn();
         loop_.lap(LoopProfile::Phase::kCommit);
       } while (clients_.end_turn());
       loop_.lap(LoopProfile::Phase::kReplies);
@@ -351,7 +351,7 @@ class Daemon {
   // Before anybody is served.
   Result<void> recall_users() {
     CAIRN_TRY_VOID(records_.start(config_.audit_file));
-    Users& users = shard_.router().hub().users;
+    Users& users = data_plane_.router().hub().users;
     records_.prepare(users);
     api_.adopt_users(users.table());
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
@@ -398,7 +398,7 @@ class Daemon {
     options.prepare_users = [this](Users& users) { records_.prepare(users); };
     options.parameters = live_.list();
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
-    options.new_session_id = [this] { return shard_.router().new_session_id(); };
+    options.new_session_id = [this] { return data_plane_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
     CAIRN_TRY_VOID(server.start(clients_.listening()));
     const Result<void> started = node_.start();
@@ -438,7 +438,7 @@ class Daemon {
       if (!writer_) log_line(LogLevel::kInfo, "no io_uring here: the log is written inline");
     }
     if (!writer_) writer_ = std::make_unique<storage::InlineDurableWriter>();
-    ShardEnvironment env;
+    DataPlaneEnvironment env;
     env.clock = &clock_;
     env.random = &random_;
     env.loop = &loop_;
@@ -457,7 +457,7 @@ class Daemon {
     env.log = log_line;
     env.fatal = [](const Error& error) { die(error); };
     env.session_output = [this](uint64_t session) { clients_.output_ready(session); };
-    return {.shards = {env}, .link_loop = &link_loop_, .links = &link_net_};
+    return {.data_plane = env, .link_loop = &link_loop_, .links = &link_net_};
   }
 
   AdminSources sources() {
@@ -475,7 +475,7 @@ class Daemon {
     s.stats = &stats_;
     s.config = &config_;
     s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };
-    s.live.slow_log = &shard_.router().hub().slow_log;
+    s.live.slow_log = &data_plane_.router().hub().slow_log;
     s.http = &http_.metrics();
     s.tls = &credentials_.tls();
     s.tls_findings = [this] { return credentials_.watch().findings(); };
@@ -555,7 +555,7 @@ class Daemon {
         loop_.stop();
       });
     };
-    node_.drain(kDrainLimit, [this, leave, commands_until = shard_.router().now() + kCommandsLimit] {
+    node_.drain(kDrainLimit, [this, leave, commands_until = data_plane_.router().now() + kCommandsLimit] {
       node_.flush_all(kFlushLimit, leave);
       clients_.finish(kFinishLimit, leave, commands_until);
     });
@@ -566,7 +566,7 @@ class Daemon {
 
   // The last check of every change of the configuration.
   Result<void> admit(const config::NodeConfig& next, const ConfigValues& requested) {
-    const Users& users = shard_.router().hub().users;
+    const Users& users = data_plane_.router().hub().users;
     const acl::NodeLocks locks = locks_of(next);
     CAIRN_TRY(
         const std::vector<std::string> remarks,
@@ -580,12 +580,12 @@ class Daemon {
   // Makes a configuration effective; what needs a restart is the same in it.
   void apply(const config::NodeConfig& c) {
     node_.reconfigure(c.node);
-    shard_.router().hub().users.locks = locks_of(c);
+    data_plane_.router().hub().users.locks = locks_of(c);
     credentials_.peer_secrets().set(c.peer_secret, c.peer_secret_second);
     credentials_.report_to(node_.admin());
     data_net_.follow_tls();
     link_loop_.post([this] { link_net_.follow_tls(); });
-    shard_.router().hub().set_settings(c.sessions);
+    data_plane_.router().hub().set_settings(c.sessions);
     clients_.set_options(client_options(c));
     loop_.set_spin(c.runtime.spin);
     set_log_level(log_level_named(c.log_level).value_or(LogLevel::kInfo));
@@ -658,9 +658,9 @@ class Daemon {
   UserRecords records_{config_.data_dir, clock_};
   bool stopping_ = false;
   Node node_;
-  Shard& shard_ = node_.shard(0);  // of loop_
-  backup::BackupService backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,
-                                  config_.backup, [this] { return node_.shards().leads_system(); },
+  DataPlane& data_plane_ = node_.data_plane();
+  backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.shared_rows(), data_plane_.router(),
+                                  loop_, clock_, config_.backup, [this] { return node_.data_plane().leads_system(); },
                                   node_.memory_budget()}};
   ClientServer clients_;
   PeerListener listener_;

@@ -61,14 +61,14 @@ bool SimClient::connect() {
   while (machines_[chosen]->retired) chosen = world_.random.below(machines_.size());
   SimMachine& machine = home_ != nullptr ? *home_ : *machines_[chosen];
   if (!machine.running() || machine.node()->draining()) return false;
-  const auto& numbers = machine.node()->shard(0).router().hub().keyspaces.by_number;
+  const auto& numbers = machine.node()->data_plane().router().hub().keyspaces.by_number;
   if (options_.keyspace != 0 && !numbers.contains(options_.keyspace)) return false;
   machine_ = &machine;
   server::SessionOptions options;
   options.peer_address = fmt::format("client{}:1", id_);
-  session_ = std::make_unique<server::Session>(machine.node()->shard(0).router().new_session_id(),
-                                               machine.node()->shard(0).router(), options);
-  machine.node()->shard(0).router().add_session(*session_);
+  session_ = std::make_unique<server::Session>(machine.node()->data_plane().router().new_session_id(),
+                                               machine.node()->data_plane().router(), options);
+  machine.node()->data_plane().router().add_session(*session_);
   if (options_.keyspace != 0) {
     session_->on_input(command_bytes({"SELECT", std::to_string(options_.keyspace)}));
     session_->output().clear();
@@ -91,7 +91,7 @@ void SimClient::drop_connection() {
   if (!session_) return;
   ++connection_;
   session_->on_close();
-  if (machine_->node() != nullptr) machine_->node()->shard(0).router().remove_session(session_->id());
+  if (machine_->node() != nullptr) machine_->node()->data_plane().router().remove_session(session_->id());
   session_.reset();
   machine_ = nullptr;
   received_.clear();

@@ -306,7 +306,7 @@ class ConvergentWorkload final : public ProtocolWorkload {
     std::map<RangeId, std::set<std::optional<uint64_t>>> digests;
     for (const auto& machine : stage_.machines) {
       if (!machine->running()) continue;
-      if (machine->node()->shard(0).convergent().hint_bytes() > 0 || !machine->node()->cluster_ready(nullptr))
+      if (machine->node()->data_plane().convergent().hint_bytes() > 0 || !machine->node()->cluster_ready(nullptr))
         return false;
       for (const auto& [id, replica] : machine->node()->replicas()) {
         if (replica->convergent()) digests[id].insert(machine->node()->admin().digest(id));

@@ -203,7 +203,7 @@ class Life {
   // Aimed: now and then everything is deleted while somebody waits for rows from disk.
   void flush_under_fetches(SimMachine& machine) {
     if (!flusher_aims_ || machine.node() == nullptr) return;
-    const uint64_t fetches = machine.node()->shard(0).counters().replica.row_fetches.get();
+    const uint64_t fetches = machine.node()->data_plane().counters().replica.row_fetches.get();
     uint64_t& seen = fetches_seen_[&machine];
     if (fetches > seen && world_.random.chance(0.3)) clients_.back()->flush_now();
     seen = fetches;
@@ -472,7 +472,7 @@ class Life {
     };
     if (!run_until(world_.now() + 60 * kSecond, whole)) violation("not whole 60 s after a scrub:" + left);
     for (const auto& m : machines_) {
-      if (m->running()) report_.faults["(repairs)"] += m->node()->shard(0).counters().repairs.get();
+      if (m->running()) report_.faults["(repairs)"] += m->node()->data_plane().counters().repairs.get();
     }
   }
 
@@ -480,7 +480,7 @@ class Life {
     for (const auto& m : machines_) {
       if (!m->running()) continue;
       std::printf("%s forwarding %zu\n", m->address().c_str(),
-                  m->node()->shard(0).range_router().forwarding().waiting());
+                  m->node()->data_plane().range_router().forwarding().waiting());
       for (const auto& [id, replica] : m->node()->replicas()) {
         std::printf("  %s term %llu leader %llu\n", replica->waiting_text().c_str(),
                     static_cast<unsigned long long>(replica->core().term().value),

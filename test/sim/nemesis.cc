@@ -181,8 +181,8 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
     if (m == nullptr) return false;
     // A command of a megabyte, outside the keys that are checked; less where it becomes many small rows.
     const size_t bytes = std::min<size_t>(1'000'000, size_t{2000} * m->options().replica.chunk_bytes);
-    auto session = std::make_shared<server::Session>(m->node()->shard(0).router().new_session_id(),
-                                                     m->node()->shard(0).router(), server::SessionOptions{});
+    auto session = std::make_shared<server::Session>(m->node()->data_plane().router().new_session_id(),
+                                                     m->node()->data_plane().router(), server::SessionOptions{});
     session->on_input(command_bytes({"SET", "large", std::string(bytes, 'z')}));
     session->on_close();
     return true;

@@ -121,12 +121,12 @@ bool SimMachine::start() {
         world_.at(process->paused_until, [this, process] {
           if (!process->alive) return;
           life_->turn_scheduled = false;
-          life_->node->shard(0).end_turn();
+          life_->node->data_plane().end_turn();
           if (process->alive && after_turn) after_turn(*this);
         });
         return;
       }
-      life_->node->shard(0).end_turn();
+      life_->node->data_plane().end_turn();
       if (process->alive && after_turn) after_turn(*this);
     });
   });
@@ -139,7 +139,7 @@ bool SimMachine::start() {
   life.link = std::make_unique<SimTransport>(network_, address_, *life.link_loop, process);
   life.random = std::make_unique<SeededRandom>(world_.random.next());
 
-  server::ShardEnvironment env;
+  server::DataPlaneEnvironment env;
   env.clock = &clock_;
   env.random = life.random.get();
   env.loop = life.loop.get();
@@ -176,8 +176,8 @@ bool SimMachine::start() {
   if (has_client_port) options.addresses.client += ":6379";
   options.cluster_address = address_ + "7";
   life.node =
-      std::make_unique<server::Node>(server::NodeEnvironment{{env}, life.link_loop.get(), life.link.get()}, options);
-  life.data->set_events(&life.node->shard(0));
+      std::make_unique<server::Node>(server::NodeEnvironment{env, life.link_loop.get(), life.link.get()}, options);
+  life.data->set_events(&life.node->data_plane());
   life.node->on_identity = [this, process](const server::Identity& identity) {
     const PeerIdentity self{identity.node, identity.incarnation};
     life_->data->set_identity(identity.cluster, self);
@@ -328,7 +328,7 @@ void SimMachine::hang_disk(Duration d) {
 bool SimMachine::second_process_refused() {
   if (!life_) return true;
   SeededRandom random(1);
-  server::ShardEnvironment env;
+  server::DataPlaneEnvironment env;
   env.clock = &clock_;
   env.random = &random;
   env.loop = life_->loop.get();

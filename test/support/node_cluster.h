@@ -37,7 +37,7 @@ struct NodeCluster {
   }
   ~NodeCluster() {
     for (auto& [n, session] : clients) {
-      if (n->node) n->node->shard(0).router().remove_session(session->id());
+      if (n->node) n->node->data_plane().router().remove_session(session->id());
     }
   }
   // One more connection to a node.
@@ -45,9 +45,9 @@ struct NodeCluster {
     server::SessionOptions options;
     options.peer_address = address;
     options.cluster_port = cluster_port;
-    clients.emplace_back(&n, std::make_unique<server::Session>(n.node->shard(0).router().new_session_id(),
-                                                               n.node->shard(0).router(), options));
-    n.node->shard(0).router().add_session(*clients.back().second);
+    clients.emplace_back(&n, std::make_unique<server::Session>(n.node->data_plane().router().new_session_id(),
+                                                               n.node->data_plane().router(), options));
+    n.node->data_plane().router().add_session(*clients.back().second);
     return *clients.back().second;
   }
   static std::string take(server::Session& session) {

@@ -80,13 +80,12 @@ class NodeHarness {
     return o;
   }
 
-  // Frames reach only the first shard, so a node with several has to be alone.
-  HarnessNode& start(server::NodeOptions options, size_t shards = 1) {
+  HarnessNode& start(server::NodeOptions options) {
     HarnessNode& n = nodes[options.addresses.peer];
     n.options = options;
     n.data = std::make_unique<HarnessTransport>(*this, options.addresses.peer);
     n.links = std::make_unique<HarnessTransport>(*this, options.addresses.peer);
-    server::ShardEnvironment env;
+    server::DataPlaneEnvironment env;
     const auto clock = clocks.find(options.data_dir);
     const auto disk = disks.find(options.data_dir);
     env.clock = clock != clocks.end() ? clock->second : &machine.clock;
@@ -100,12 +99,11 @@ class NodeHarness {
     env.log = [](server::LogLevel, std::string_view) {};
     env.fatal = [](const Error& error) { throw std::runtime_error(to_string(error)); };
     env.session_output = [](uint64_t) {};
-    n.node = std::make_unique<server::Node>(
-        server::NodeEnvironment{std::vector(shards, env), &machine.loop, n.links.get()}, options);
+    n.node = std::make_unique<server::Node>(server::NodeEnvironment{env, &machine.loop, n.links.get()}, options);
     if (const auto started = n.node->start(); !started) throw std::runtime_error(to_string(started.error()));
-    n.session = std::make_unique<server::Session>(n.node->shard(0).router().new_session_id(), n.node->shard(0).router(),
-                                                  server::SessionOptions{});
-    n.node->shard(0).router().add_session(*n.session);
+    n.session = std::make_unique<server::Session>(n.node->data_plane().router().new_session_id(),
+                                                  n.node->data_plane().router(), server::SessionOptions{});
+    n.node->data_plane().router().add_session(*n.session);
     return n;
   }
   void stop(const std::string& address) {
@@ -133,7 +131,7 @@ class NodeHarness {
     while (events < events_a_turn && (background_hangs ? machine.loop.run_one() : machine.step())) ++events;
     if (events == 0) pass_time();
     for (auto& [address, n] : nodes) {
-      for (const auto& shard : n.node->shards()) shard->end_turn();
+      n.node->data_plane().end_turn();
     }
   }
   // True once `done` holds; false if `limit` has passed first.
@@ -169,7 +167,7 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
   auto arrive = [&nodes = nodes_, to, target = address->second, from, channel, frame = std::move(frame)]() mutable {
     const auto there = nodes.nodes.find(target);
     if (there == nodes.nodes.end() || there->second.node->identity().node != to) return;
-    server::TransportEvents* events = &there->second.node->shard(0);
+    server::TransportEvents* events = &there->second.node->data_plane();
     if (channel == server::Channel::kLink) events = there->second.node->links();
     if (events != nullptr) events->on_frame(from, channel, SharedBytes{std::move(frame)});
   };
@@ -184,7 +182,8 @@ inline void HarnessTransport::call(const std::string& address, std::string reque
   auto arrive = [&nodes = nodes_, address, request = std::move(request), done = std::move(done)]() mutable {
     const auto there = nodes.nodes.find(address);
     if (there == nodes.nodes.end()) return done(Error{ErrorCode::kUnavailable, address + ": nobody listens"});
-    static_cast<server::TransportEvents&>(there->second.node->shard(0)).on_call(std::move(request), std::move(done));
+    static_cast<server::TransportEvents&>(there->second.node->data_plane())
+        .on_call(std::move(request), std::move(done));
   };
   if (nodes_.call_delay == 0) return nodes_.machine.loop.post(std::move(arrive));
   nodes_.machine.loop.run_after(nodes_.call_delay, std::move(arrive));

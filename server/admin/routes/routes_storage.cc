@@ -9,7 +9,7 @@
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/shard/data_plane_facts.h"
 
 namespace cairn::server {
 namespace {
@@ -161,13 +161,7 @@ void amplification(const AdminSources& s, const RouteCall& call, const std::vect
                       {"strategy", storage::to_string(stats.strategy)},
                       {"amplification", amplification_json(stats.amplification)}});
   }
-  storage::StoreGauges gauges;
-  const std::vector<ShardFacts> shards = s.node->shards();
-  for (const ShardFacts& shard : shards) {
-    gauges.recent_write_amplification += shard.gauges.recent_write_amplification / number(shards.size());
-    gauges.temp_bytes += shard.gauges.temp_bytes;
-    gauges.compaction_bytes_per_second += shard.gauges.compaction_bytes_per_second;
-  }
+  const storage::StoreGauges gauges = s.node->data_plane_facts().gauges;
   done(json_reply({{"strategy", storage::to_string(asked_strategy(*s.node, call))},
                    {"recent_write", gauges.recent_write_amplification},
                    {"temp_bytes", gauges.temp_bytes},

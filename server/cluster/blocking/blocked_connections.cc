@@ -5,7 +5,7 @@
 namespace cairn::server {
 
 BlockedCommand::BlockedCommand(BlockedConnections& table, const CommandCall& call, Instant deadline)
-    : ShardPart(table),
+    : DataPlanePart(table),
       table_(table),
       range_router_(table.range_router_),
       call_{call.spec, {}, call.place, call.proto, call.target},

@@ -18,7 +18,7 @@ inline Instant deadline_in(uint64_t ms, Instant now) {
 class BlockedConnections;
 
 // The command in which one connection is blocked. Each kind of command supplies its next attempt.
-class BlockedCommand : protected ShardPart, public std::enable_shared_from_this<BlockedCommand> {
+class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_this<BlockedCommand> {
  public:
   BlockedCommand(BlockedConnections& table, const CommandCall& call, Instant deadline);
   virtual ~BlockedCommand() = default;
@@ -61,9 +61,10 @@ class BlockedCommand : protected ShardPart, public std::enable_shared_from_this<
 // The table owns the blocked commands and their one timer. Attempts that are due at the same time run in the order in
 // which their commands have blocked.
 // Invariants: a connection is blocked in at most one command, and that command gets at most one reply.
-class BlockedConnections : ShardPart {
+class BlockedConnections : DataPlanePart {
  public:
-  BlockedConnections(const ShardPart& part, RangeRouter& range_router) : ShardPart(part), range_router_(range_router) {}
+  BlockedConnections(const DataPlanePart& part, RangeRouter& range_router)
+      : DataPlanePart(part), range_router_(range_router) {}
 
   // Blocks the command's connection. The reply may be sent before this call returns.
   void add(const std::shared_ptr<BlockedCommand>& command);

@@ -8,7 +8,7 @@
 #include "base/lifetime.h"
 #include "server/cluster/cache/size_balance.h"
 #include "server/cluster/cache/victim_walk.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "storage/census/row_class.h"
 
 namespace cairn::server {
@@ -22,10 +22,11 @@ class Replica;
 // Invariant: a range is not weighed while an eviction of its keys is unanswered or unapplied. So the freed bytes are
 // either in the weight or in `freed`, and never in both or neither.
 // Thread safety: on the range loop.
-class KeyspaceEvictor : ShardPart {
+class KeyspaceEvictor : DataPlanePart {
  public:
-  KeyspaceEvictor(const ShardPart& part, Ranges& ranges, RangeRouter& router, KeyUseTable& uses, KeyspaceId keyspace)
-      : ShardPart(part), ranges_(ranges), router_(router), uses_(uses), keyspace_(keyspace) {}
+  KeyspaceEvictor(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, KeyUseTable& uses,
+                  KeyspaceId keyspace)
+      : DataPlanePart(part), ranges_(ranges), router_(router), uses_(uses), keyspace_(keyspace) {}
 
   void set_limit(const SizeLimit& limit);
   void stop() { life_.end(); }  // No task and no answer reaches it afterwards.

@@ -17,8 +17,8 @@
 
 namespace cairn::server {
 
-SizeLimits::SizeLimits(const ShardPart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows)
-    : ShardPart(part), ranges_(ranges), router_(router), shared_rows_(shared_rows) {}
+SizeLimits::SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows)
+    : DataPlanePart(part), ranges_(ranges), router_(router), shared_rows_(shared_rows) {}
 
 SizeLimits::~SizeLimits() = default;
 
@@ -56,7 +56,8 @@ void SizeLimits::follow_directory() {
     if (limit.max_bytes == 0) continue;
     std::unique_ptr<KeyspaceEvictor>& evictor = evictors_[id];
     if (!evictor)
-      evictor = std::make_unique<KeyspaceEvictor>(static_cast<const ShardPart&>(*this), ranges_, router_, uses_, id);
+      evictor =
+          std::make_unique<KeyspaceEvictor>(static_cast<const DataPlanePart&>(*this), ranges_, router_, uses_, id);
     evictor->set_limit(enforced(id, limit));
   }
 }

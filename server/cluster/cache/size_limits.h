@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "server/call/peers.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/replica/evaluation/key_use_table.h"
 
 namespace cairn::server {
@@ -18,9 +18,9 @@ class Replica;
 class SystemRowStore;
 
 // Thread safety: on the range loop.
-class SizeLimits final : ShardPart, public KeyspaceLimits {
+class SizeLimits final : DataPlanePart, public KeyspaceLimits {
  public:
-  SizeLimits(const ShardPart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows);
+  SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows);
   ~SizeLimits() override;
 
   void follow_directory();

@@ -6,8 +6,8 @@
 #include "server/cluster/blocking/replication_wait.h"
 #include "server/cluster/clients/empty_database.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/cluster/transactions/transaction_coordinator.h"
 #include "server/cluster/wire/address.h"
 #include "server/commands/keys.h"
@@ -41,9 +41,9 @@ uint64_t large_command_bytes_max(const NodeState& node) {
 }
 }  // namespace
 
-CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
+CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ranges& ranges, RangeRouter& range_router,
                              SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
-    : ShardPart(part),
+    : DataPlanePart(part),
       host_(host),
       ranges_(ranges),
       range_router_(range_router),

@@ -1,4 +1,4 @@
-// The entry point for the commands of a shard's client connections. It decides which way a command takes: to one range
+// The entry point for the commands of a node's client connections. It decides which way a command takes: to one range
 // (RangeRouter), to a convergent range, to the blocked connections, into a transaction across ranges, or to all ranges.
 // It also answers what sessions want to know about the cluster.
 #pragma once
@@ -12,7 +12,7 @@
 #include "server/cluster/clients/row_prefetcher.h"
 #include "server/cluster/clients/time_series_command_runner.h"
 #include "server/cluster/indexes/search_command_runner.h"
-#include "server/cluster/state/shard_host.h"
+#include "server/cluster/state/data_plane_host.h"
 #include "server/session/hub.h"
 #include "server/session/large_commands.h"
 
@@ -21,9 +21,9 @@ namespace cairn::server {
 class SystemRowStore;
 struct Request;
 
-class CommandRouter final : ShardPart, public CommandSink {
+class CommandRouter final : DataPlanePart, public CommandSink {
  public:
-  CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
+  CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ranges& ranges, RangeRouter& range_router,
                 SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
 
   // Registers a connection of this node. The session must live until remove_session().
@@ -113,7 +113,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   bool asks_for_share(const CommandCall& call) const;
   void request(const Request& request, Done done);
 
-  ShardHost& host_;
+  DataPlaneHost& host_;
   Ranges& ranges_;
   RangeRouter& range_router_;
   SystemRowStore& shared_rows_;

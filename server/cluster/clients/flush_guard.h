@@ -5,7 +5,7 @@
 #include <string>
 
 #include "server/cluster/backups/backup_catalog.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
@@ -13,7 +13,7 @@ namespace cairn::server {
 // Invariant: if a store has `before_flush` when a flush arrives, the flush passes only after the good end of a backup
 // that has begun after it arrived. The cut of that backup is not enough: a job that loses its cut takes another.
 // Thread safety: on the range loop.
-class FlushGuard : ShardPart {
+class FlushGuard : DataPlanePart {
  public:
   static constexpr size_t kWaitingMax = 1024;  // Further flushes at this node are refused.
   // A flush gives up when its node has had no word from the system range for so long.
@@ -27,7 +27,7 @@ class FlushGuard : ShardPart {
     std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Gets the job of the backup.
   };
 
-  FlushGuard(const ShardPart& part, SessionHub& hub) : ShardPart(part), hub_(hub) {}
+  FlushGuard(const DataPlanePart& part, SessionHub& hub) : DataPlanePart(part), hub_(hub) {}
 
   // False: a flush may run at once. A node with a store may have missed a new schedule, so it has to ask.
   bool may_hold_back() const;

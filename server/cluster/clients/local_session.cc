@@ -10,7 +10,8 @@ namespace cairn::server {
 LocalSession::LocalSession(CommandRouter& router) : router_(router) {}
 
 LocalSession::~LocalSession() {
-  // A shard that is being destroyed takes its sessions out of the hub first, for its router can withdraw nothing more.
+  // A data plane that is being destroyed takes its sessions out of the hub first, for its router can withdraw nothing
+  // more.
   if (!session_ || router_.hub().find(session_->id()) == nullptr) return;
   session_->on_close();
   router_.remove_session(session_->id());

@@ -9,7 +9,7 @@
 
 #include "base/result.h"
 #include "server/call/command_call.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::server {
 
@@ -27,15 +27,15 @@ struct Search;
 
 // Each function follows the prefix rules of its keyspace, as a connection that has selected the keyspace does. Every
 // `done` runs once. An error that a retry may overcome is kUnavailable.
-class TimeSeriesCommandRunner : ShardPart {
+class TimeSeriesCommandRunner : DataPlanePart {
  public:
   template <class T>
   using Done = std::function<void(Result<T>)>;
   using Pages = std::vector<std::string>;  // see series::SamplePages
 
-  TimeSeriesCommandRunner(const ShardPart& part, Ranges& ranges, RangeRouter& range_router,
+  TimeSeriesCommandRunner(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router,
                           SearchCommandRunner& indexes, SessionHub& hub)
-      : ShardPart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
 
   // The call is one of kSearchCommands. Its reply is delivered in a later turn.
   void execute(const CommandCall& call);

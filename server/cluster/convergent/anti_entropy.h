@@ -12,10 +12,11 @@
 
 namespace cairn::server {
 
-class AntiEntropy : ShardPart {
+class AntiEntropy : DataPlanePart {
  public:
-  AntiEntropy(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, ConvergentMetrics& metrics)
-      : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
+  AntiEntropy(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges,
+              ConvergentMetrics& metrics)
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
   void met(NodeId peer);  // The peer is reachable again, so its replicas are compared at once.

@@ -5,7 +5,7 @@
 #include "base/codec.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/anti_entropy.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {

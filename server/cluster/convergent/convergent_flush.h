@@ -12,12 +12,12 @@
 namespace cairn::server {
 
 // Thread safety: on the range loop. The object keeps itself alive until it has answered.
-class ConvergentFlush : ShardPart, public std::enable_shared_from_this<ConvergentFlush> {
+class ConvergentFlush : DataPlanePart, public std::enable_shared_from_this<ConvergentFlush> {
  public:
-  ConvergentFlush(const ShardPart& part, ConvergentHost& host, const PeerExchange& exchange,
+  ConvergentFlush(const DataPlanePart& part, ConvergentHost& host, const PeerExchange& exchange,
                   ConvergentRangeTable& ranges, QuorumCoordinator& coordinator, AntiEntropy& anti_entropy,
                   RangeId range, const CommandCall& call, Instant deadline)
-      : ShardPart(part),
+      : DataPlanePart(part),
         host_(host),
         exchange_(exchange),
         ranges_(ranges),

@@ -51,9 +51,10 @@ struct ConvergentRange {
 
 // Thread safety: on the range loop. A ConvergentRange keeps its address as long as the range has a row in the directory
 // or a replica here. The pending reads and writes of that replica end before the replica is removed.
-class ConvergentRangeTable : ShardPart {
+class ConvergentRangeTable : DataPlanePart {
  public:
-  ConvergentRangeTable(const ShardPart& part, const PeerExchange& exchange) : ShardPart(part), exchange_(exchange) {}
+  ConvergentRangeTable(const DataPlanePart& part, const PeerExchange& exchange)
+      : DataPlanePart(part), exchange_(exchange) {}
 
   ConvergentRange* find(RangeId id);  // null: this node knows no such range
   ConvergentReplica* copy_of(RangeId id);

@@ -33,9 +33,9 @@ bool is_for_one_replica(const CommandSpec& spec) {
 }
 }  // namespace
 
-class ConvergentRanges::Parts final : public ConvergentRowSteps, public ShardPart {
+class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlanePart {
  public:
-  Parts(const ShardPart& part, ConvergentHost& shard) : ShardPart(part), host(shard) {}
+  Parts(const DataPlanePart& part, ConvergentHost& shard) : DataPlanePart(part), host(shard) {}
 
   bool run(uint64_t step, RowView& rows) override {
     RowStep* found = steps.find(step);
@@ -132,7 +132,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public ShardPar
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
 };
 
-ConvergentRanges::ConvergentRanges(const ShardPart& part, ConvergentHost& host)
+ConvergentRanges::ConvergentRanges(const DataPlanePart& part, ConvergentHost& host)
     : parts_(std::make_unique<Parts>(part, host)) {}
 ConvergentRanges::~ConvergentRanges() = default;
 

@@ -1,4 +1,4 @@
-// The keyspaces of a shard that have no single leader: `quorum` and `sites` (docs/using/convergent.md). The rest of the
+// The keyspaces of a node that have no single leader: `quorum` and `sites` (docs/using/convergent.md). The rest of the
 // node knows only this class of the folder.
 #pragma once
 
@@ -23,7 +23,7 @@ class ConvergentRowSteps;
 // Thread safety: on the range loop.
 class ConvergentRanges {
  public:
-  ConvergentRanges(const ShardPart& part, ConvergentHost& host);
+  ConvergentRanges(const DataPlanePart& part, ConvergentHost& host);
   ConvergentRanges(const ConvergentRanges&) = delete;
   ConvergentRanges& operator=(const ConvergentRanges&) = delete;
   ~ConvergentRanges();

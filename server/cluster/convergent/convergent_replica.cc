@@ -133,9 +133,9 @@ void ConvergentReplica::start_survey() {
 
 // ---- its life ----
 
-ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part,
+ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const DataPlanePart& part,
                                      ConvergentHost& host, consensus::StampClock& purged, bool born_filled)
-    : ShardPart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
+    : DataPlanePart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
 
 bool ConvergentReplica::open() const { return replica_.leads(); }
 

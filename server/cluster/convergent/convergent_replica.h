@@ -30,10 +30,10 @@ struct RowStep {
 };
 
 // Thread safety: on the range loop. Each `done` runs once, maybe inside the call, and before the copy is destroyed.
-class ConvergentReplica : ShardPart {
+class ConvergentReplica : DataPlanePart {
  public:
   // `born_filled`: the replica is complete from the start, because no write quorum has ever included it.
-  ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part, ConvergentHost& host,
+  ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const DataPlanePart& part, ConvergentHost& host,
                     consensus::StampClock& purged, bool born_filled);
   ConvergentReplica(const ConvergentReplica&) = delete;
   ConvergentReplica& operator=(const ConvergentReplica&) = delete;

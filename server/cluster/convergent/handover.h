@@ -17,11 +17,11 @@
 
 namespace cairn::server {
 
-class Handover : ShardPart {
+class Handover : DataPlanePart {
  public:
-  Handover(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, ConvergentRangeTable& ranges,
+  Handover(const DataPlanePart& part, ConvergentHost& host, PeerExchange& exchange, ConvergentRangeTable& ranges,
            const HintedHandoff& hints, const AntiEntropy& anti_entropy)
-      : ShardPart(part),
+      : DataPlanePart(part),
         host_(host),
         exchange_(exchange),
         ranges_(ranges),

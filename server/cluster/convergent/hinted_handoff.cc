@@ -6,12 +6,12 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/values/versioned_row.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a shard; anti-entropy finds the other keys
+constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a node; anti-entropy finds the other keys
 constexpr uint64_t kStoredBytesMax = 64U << 20;  // for one range, in one replica
 constexpr uint64_t kNoteOverhead = 80;
 constexpr size_t kHintsAtOnce = 256, kDebtorsAtOnce = 4;

@@ -15,10 +15,11 @@
 
 namespace cairn::server {
 
-class HintedHandoff : ShardPart {
+class HintedHandoff : DataPlanePart {
  public:
-  HintedHandoff(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, ConvergentMetrics& metrics)
-      : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
+  HintedHandoff(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges,
+                ConvergentMetrics& metrics)
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void note(RangeId range, NodeId node, std::string_view key);
   bool owes(RangeId range, NodeId node) const { return owed_.contains({range, node}); }

@@ -1,4 +1,4 @@
-// What the parts of convergent replication need of their shard.
+// What the parts of convergent replication need of the data plane.
 #pragma once
 
 #include <functional>
@@ -6,7 +6,7 @@
 
 #include "base/metrics.h"
 #include "server/call/command_call.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::server {
 

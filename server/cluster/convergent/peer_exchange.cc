@@ -1,7 +1,7 @@
 #include "server/cluster/convergent/peer_exchange.h"
 
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 
 namespace cairn::server {
 namespace {

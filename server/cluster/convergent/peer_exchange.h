@@ -15,10 +15,10 @@
 
 namespace cairn::server {
 
-class PeerExchange : ShardPart {
+class PeerExchange : DataPlanePart {
  public:
   using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
-  explicit PeerExchange(const ShardPart& part) : ShardPart(part) {}
+  explicit PeerExchange(const DataPlanePart& part) : DataPlanePart(part) {}
 
   NodeId self() const;
   uint32_t level() const;             // The cluster level, which says which data formats all nodes understand.

@@ -11,8 +11,8 @@
 #include "server/call/peers.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/convergent/values/key_commands.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 

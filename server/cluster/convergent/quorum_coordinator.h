@@ -21,12 +21,12 @@
 
 namespace cairn::server {
 
-class QuorumCoordinator : ShardPart {
+class QuorumCoordinator : DataPlanePart {
  public:
   using Done = std::function<void(std::string_view reply)>;
-  QuorumCoordinator(const ShardPart& part, ConvergentHost& host, PeerExchange& exchange, ConvergentRangeTable& ranges,
-                    HintedHandoff& hints, ConvergentMetrics& metrics)
-      : ShardPart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+  QuorumCoordinator(const DataPlanePart& part, ConvergentHost& host, PeerExchange& exchange,
+                    ConvergentRangeTable& ranges, HintedHandoff& hints, ConvergentMetrics& metrics)
+      : DataPlanePart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
   // Starts a command that merge_refusal() accepts. The reply goes to `done`, or else to the command's target, maybe
   // inside this call.

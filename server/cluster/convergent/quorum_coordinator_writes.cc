@@ -7,7 +7,7 @@
 #include "server/cluster/convergent/quorum_coordinator.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 
 namespace cairn::server {
 

@@ -16,11 +16,11 @@
 
 namespace cairn::server {
 
-class TombstonePurge : ShardPart {
+class TombstonePurge : DataPlanePart {
  public:
-  TombstonePurge(const ShardPart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
+  TombstonePurge(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
                  ConvergentMetrics& metrics)
-      : ShardPart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
   void tick();
   void serve(const Note& request, const Source& source);

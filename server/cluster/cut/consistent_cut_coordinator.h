@@ -22,13 +22,13 @@ namespace cairn::server {
 
 class RangeRouter;
 
-// Shard::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread safety:
-// on the range loop.
-class ConsistentCutCoordinator : ShardPart {
+// DataPlane::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread
+// safety: on the range loop.
+class ConsistentCutCoordinator : DataPlanePart {
  public:
   using Image = CutImages::Image;  // Any thread may read an image (storage/tablet/tablet_image.h).
-  ConsistentCutCoordinator(const ShardPart& part, const Ranges& ranges, RangeRouter& router, CutImages& cut_images)
-      : ShardPart(part), ranges_(ranges), router_(router), cut_images_(cut_images) {}
+  ConsistentCutCoordinator(const DataPlanePart& part, const Ranges& ranges, RangeRouter& router, CutImages& cut_images)
+      : DataPlanePart(part), ranges_(ranges), router_(router), cut_images_(cut_images) {}
 
   // Takes a cut, a consistent snapshot of the whole cluster. It tries again for 15 s while ranges split, merge or lack
   // a leader. Then the error says why.

@@ -22,10 +22,10 @@ struct CutRequest {
 
 // Sends requests about cuts (cluster-wide snapshots) to other nodes, and serves their requests from the CutImages of
 // this node. Thread safety: on the range loop.
-class ConsistentCutRpc : ShardPart {
+class ConsistentCutRpc : DataPlanePart {
  public:
   using Done = std::function<void(Result<std::string>)>;
-  ConsistentCutRpc(const ShardPart& part, CutImages& cut_images) : ShardPart(part), cut_images_(cut_images) {}
+  ConsistentCutRpc(const DataPlanePart& part, CutImages& cut_images) : DataPlanePart(part), cut_images_(cut_images) {}
 
   // `node` may be this node. `done` runs once, in a later iteration of the event loop. Requires: the request has a kind
   // with an answer.

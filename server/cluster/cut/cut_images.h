@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "base/result.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::storage {
 class TabletImage;
@@ -26,12 +26,12 @@ inline constexpr Duration kCutLease = 30 * kSecond;
 
 // Invariant: an image never changes, whatever happens to its replica later. Only memory refers to the images, so a
 // restart drops them. Thread safety: on the range loop.
-class CutImages : ShardPart {
+class CutImages : DataPlanePart {
  public:
   using Image = std::shared_ptr<const storage::TabletImage>;
   using Opened = std::function<void(Result<Image>)>;
-  CutImages(const ShardPart& part, const Ranges& ranges, ConvergentRanges& convergent)
-      : ShardPart(part), ranges_(ranges), convergent_(convergent) {}
+  CutImages(const DataPlanePart& part, const Ranges& ranges, ConvergentRanges& convergent)
+      : DataPlanePart(part), ranges_(ranges), convergent_(convergent) {}
 
   // Snapshots the replica's rows. It has just applied the log entry that marks the cluster-wide snapshot `cut`.
   void marked(Replica& replica, uint64_t cut);

@@ -229,8 +229,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   Instant sent_at_ = loop_.now(), beat_at_ = sent_at_ + kExportBeat;
 };
 
-RdbExports::RdbExports(const ShardPart& part, ConsistentCutCoordinator& cuts, SessionHub& hub)
-    : ShardPart(part), cuts_(cuts), hub_(hub) {
+RdbExports::RdbExports(const DataPlanePart& part, ConsistentCutCoordinator& cuts, SessionHub& hub)
+    : DataPlanePart(part), cuts_(cuts), hub_(hub) {
   hub.exporter = this;
 }
 

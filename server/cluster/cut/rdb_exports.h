@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "server/call/exporter.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::server {
 
@@ -14,9 +14,9 @@ class ConsistentCutCoordinator;
 class SessionHub;
 
 // Invariant: the SYNC of an export is answered once, and its cut is released then. Thread safety: on the range loop.
-class RdbExports final : ShardPart, public Exporter {
+class RdbExports final : DataPlanePart, public Exporter {
  public:
-  RdbExports(const ShardPart& part, ConsistentCutCoordinator& cuts, SessionHub& hub);
+  RdbExports(const DataPlanePart& part, ConsistentCutCoordinator& cuts, SessionHub& hub);
 
   void begin(uint64_t session, ReplyDone done) override;
   void output_sent(uint64_t session) override;

@@ -6,7 +6,7 @@
 #include <bit>
 #include <utility>
 
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_store.h"
@@ -48,15 +48,13 @@ void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& 
   }
 }
 
-WalkedFiles walk_files(storage::FileSystem& fs, const std::vector<ShardPaths>& shards) {
+WalkedFiles walk_files(storage::FileSystem& fs, const StoragePaths& paths) {
   WalkedFiles sum;
-  for (const ShardPaths& paths : shards) {
-    add_files_in(fs, paths.sstables, sum);
-    add_files_in(fs, paths.manifest, sum);
-    const auto names = fs.list(paths.snapshots);
-    for (const std::string& name : names ? *names : std::vector<std::string>())
-      add_files_in(fs, storage::join_path(paths.snapshots, name), sum);
-  }
+  add_files_in(fs, paths.sstables, sum);
+  add_files_in(fs, paths.manifest, sum);
+  const auto names = fs.list(paths.snapshots);
+  for (const std::string& name : names ? *names : std::vector<std::string>())
+    add_files_in(fs, storage::join_path(paths.snapshots, name), sum);
   return sum;
 }
 }  // namespace
@@ -78,49 +76,40 @@ void DiskKeeper::end_start() {
   count_tables();
   measure();
   follow_debts(kFreedForStart);
-  tell_shards();
+  tell_storage();
 }
 
 void DiskKeeper::tick(Instant now) {
   if (now < measure_at_) return;
   measure_at_ = now + kMeasureDiskEvery;
   if (now >= count_at_) {
-    count_at_ = now + shards_.replicas().size() * kCountingPausePerReplica;
+    count_at_ = now + data_plane_.replicas().size() * kCountingPausePerReplica;
     count_tables();
   }
   measure();
   follow_debts(kReserveGrowthMax);
-  tell_shards();
+  tell_storage();
   look_for_held_files(now);
 }
 
 void DiskKeeper::count_tables() {
-  table_bytes_ = merge_bytes_ = manifest_bytes_ = 0;
-  for (const auto& shard : shards_) {
-    const storage::StoreSpace::Needs needs = shard->store().space()->needs();
-    table_bytes_ += shard->store().table_bytes();
-    merge_bytes_ += needs.merge_bytes;
-    manifest_bytes_ += needs.manifest_bytes;
-  }
+  const storage::StoreSpace::Needs needs = data_plane_.store().space()->needs();
+  table_bytes_ = data_plane_.store().table_bytes();
+  merge_bytes_ = needs.merge_bytes;
+  manifest_bytes_ = needs.manifest_bytes;
 }
 
 uint64_t DiskKeeper::known_file_bytes() const {
-  uint64_t bytes = 0;
-  for (const auto& shard : shards_) bytes += shard->store().table_bytes() + shard->store().temp_bytes();
-  return bytes;
+  return data_plane_.store().table_bytes() + data_plane_.store().temp_bytes();
 }
 
 // The free space is measured anew each time. So nothing adds up errors, and other programs count too.
 void DiskKeeper::measure() {
   const NodeOptions& options = state_.options;
-  uint64_t memtables = 0;
-  log_bytes_ = 0;
-  for (size_t number = 0; open_ && number < state_.shards; ++number) {
-    memtables += shards_[number].store().memtable_bytes();
-    log_bytes_ += shards_[number].log().metrics().file_bytes.get();
-  }
+  const uint64_t memtables = open_ ? data_plane_.store().memtable_bytes() : 0;
+  log_bytes_ = open_ ? data_plane_.log().metrics().file_bytes.get() : 0;
   const uint64_t tables = open_ && options.disk_budget_bytes != 0 ? known_file_bytes() : table_bytes_;
-  const uint64_t segments = state_.shards * options.log.first_segment_bytes;
+  const uint64_t segments = options.log.first_segment_bytes;
   const auto free = env_.fs->free_bytes(options.data_dir);
   account_.update({.free = free    ? *free
                            : open_ ? account_.facts().free
@@ -180,25 +169,22 @@ void DiskKeeper::note_fullness() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
   if (std::exchange(noted_log_bytes_, log_bytes_) > log_bytes_ || !account_.overdrawn()) log_shrank_at_ = now;
-  const bool log_shrinks = log_bytes_ > kSegmentsOfShortLog * state_.shards * state_.options.log.first_segment_bytes &&
+  const bool log_shrinks = log_bytes_ > kSegmentsOfShortLog * state_.options.log.first_segment_bytes &&
                            now < log_shrank_at_ + kLogShrinksWithin;
   state_.full.deletions = !account_.overdrawn()      ? DeletionRoom::kLeft
                           : reclaims_ || log_shrinks ? DeletionRoom::kComing
                                                      : DeletionRoom::kSpent;
 }
 
-void DiskKeeper::tell_shards() {
+void DiskKeeper::tell_storage() {
   const bool full = account_.full();
   if (full != std::exchange(told_full_, full)) {
     loop_.note(full ? LogLevel::kError : LogLevel::kInfo,
                full ? "the disk is full: writes that add data are refused, and the node frees what room it can"
                     : "there is space on the disk again: writes go on");
   }
-  reclaims_ = false;
-  for (const auto& shard : shards_) {
-    reclaims_ = shard->store().space()->follow({account_.room(), full, account_.overdrawn()}) || reclaims_;
-    if (full || account_.room() < log_bytes_) shard->log().give_back();
-  }
+  reclaims_ = data_plane_.store().space()->follow({account_.room(), full, account_.overdrawn()});
+  if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
   note_fullness();
 }
 
@@ -210,19 +196,18 @@ void DiskKeeper::look_for_held_files(Instant now) {
   const bool changed = std::exchange(walked_file_bytes_, before) != before || account_.facts().claimed != 0;
   if (!changed && now < walk_unasked_at_) return;
   walk_at_ = kNever;
-  std::vector<ShardPaths> paths;
-  for (const auto& shard : shards_) paths.push_back(shard->storage().paths());
   const auto walked = std::make_shared<WalkedFiles>();
   auto then = loop_.unless_stopped([this, before, walked] {
     const uint64_t held = walked->bytes - std::min(walked->bytes, std::max(before, known_file_bytes()));
     walk_at_ = loop_.now() + kSecond + walked->files * kWalkPausePerFile;
     walk_unasked_at_ = std::exchange(held_bytes_, held) != held ? walk_at_ : walk_at_ + kWalkAtLeastEvery;
   });
-  env_.background->submit(JobPriority::kLow, [fs = env_.fs, loop = env_.loop, paths = std::move(paths), walked, then] {
-    *walked = walk_files(*fs, paths);
-    loop->post(then);
-    return false;
-  });
+  env_.background->submit(JobPriority::kLow,
+                          [fs = env_.fs, loop = env_.loop, paths = data_plane_.storage().paths(), walked, then] {
+                            *walked = walk_files(*fs, paths);
+                            loop->post(then);
+                            return false;
+                          });
 }
 
 DiskFacts DiskKeeper::facts() const {

@@ -1,5 +1,5 @@
 // Keeps the account of the node's disk (storage/io/disk_account.h). It measures, grants claims, sizes the file RESERVE,
-// and has the shards free room while the disk is full.
+// and has the log and the store free room while the disk is full.
 #pragma once
 
 #include <atomic>
@@ -43,14 +43,14 @@ class DiskKeeper : NodePart {
   void follow_debts(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
   void note_fullness();
-  void tell_shards();
+  void tell_storage();
   void look_for_held_files(Instant now);
   uint64_t known_file_bytes() const;
 
   storage::DiskAccount account_;
   storage::DiskReserve reserve_;
   const Sum claimed_ = std::make_shared<std::atomic<uint64_t>>(0), drawn_ = std::make_shared<std::atomic<uint64_t>>(0);
-  bool open_ = false;  // The shards have their logs and stores.
+  bool open_ = false;  // The log and the store are open.
   bool told_full_ = false;
   bool reclaims_ = false;  // A store compacts a tablet to free room.
   uint64_t noted_log_bytes_ = 0;

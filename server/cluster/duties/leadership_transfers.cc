@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "server/cluster/duties/node_health_monitor.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -23,10 +23,10 @@ bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
 void LeadershipTransfers::hand_back() {
   if (state_.draining || !state_.directory_loaded) return;
   const Instant at = loop_.now();
-  const size_t most = kHandoversAtOnce + shards_.replicas().size() / kReplicasAHandover;
+  const size_t most = kHandoversAtOnce + data_plane_.replicas().size() / kReplicasAHandover;
   size_t asked = 0;
   std::erase_if(handover_at_, [&](const auto& pause) { return at >= pause.second; });
-  for (Replica* replica : shards_.attended()) {
+  for (Replica* replica : data_plane_.ranges().attended()) {
     const RangeId id = replica->range();
     if (id == kSystemRange || asked >= most || !replica->leads()) continue;
     const NodeId owner = state_.directory.owner(id);
@@ -37,13 +37,13 @@ void LeadershipTransfers::hand_back() {
     }
     if (handover_at_.contains({id, owner})) continue;
     const consensus::Status status = replica->core().status();
-    if (!status.configuration.is_voter(owner) || shards_.of(id).snapshots().sends(id, owner)) continue;
+    if (!status.configuration.is_voter(owner) || data_plane_.snapshots().sends(id, owner)) continue;
     for (const auto& peer : status.peers) {
       if (peer.member.node != owner || peer.snapshotting) continue;
       if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       handover_at_[{id, owner}] = at + kHandoverPause;
       ++asked;
-      shards_.of(id).hand_over(*replica, owner);
+      data_plane_.hand_over(*replica, owner);
     }
   }
 }
@@ -71,7 +71,7 @@ NodeId LeadershipTransfers::successor(const Replica& replica) const {
 
 bool LeadershipTransfers::hand_over_all() {
   bool leading = false;
-  for (const auto& [range, replica] : shards_.replicas()) {
+  for (const auto& [range, replica] : data_plane_.replicas()) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     const consensus::Status status = replica->core().status();
     if (status.configuration.voters.size() <= 1) continue;  // nobody to hand it to

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "server/cluster/duties/link_driver.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -39,13 +39,13 @@ void LinkWaker::observe_frames(bool observing) {
   const FrameSender::Observer observer = [this](NodeId to, std::string_view frame) {
     if (keeps_link_awake(frame)) wake(to, loop_.now());
   };
-  for (const auto& shard : shards_) shard->sender().set_observer(observing ? observer : nullptr);
+  data_plane_.sender().set_observer(observing ? observer : nullptr);
 }
 
 // Reads under a lease send no frames, so they are found by the counts of the replicas.
 void LinkWaker::wake_voters_of_serving_leaders(Instant now) {
   std::map<RangeId, uint64_t> commands;
-  for (const auto& [range, replica] : shards_.replicas()) {
+  for (const auto& [range, replica] : data_plane_.replicas()) {
     if (replica->convergent() || !replica->leads()) continue;
     const uint64_t served = commands[range] = replica->load().counts().commands;
     const auto before = commands_.find(range);

@@ -6,9 +6,9 @@
 
 #include "base/memory_budget.h"
 #include "server/cluster/cache/size_limits.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
@@ -55,29 +55,21 @@ void MemoryGovernor::tick() {
 
 void MemoryGovernor::measure_storage() {
   MemoryBudget& budget = *state_.memory;
-  uint64_t memtables = 0, blocks = 0, keys = 0, indexes = 0, jobs = 0, commands = 0;
-  for (const auto& shard : shards_) {
-    const storage::StoreResources store = shard->store().resources();
-    memtables += shard->store().memtable_bytes();
-    blocks += store.cache_bytes;
-    KeyUseTable& uses = shard->size_limits().uses();
-    uses.set_bytes_max(budget.total() / 16 / state_.shards);
-    keys += store.hot_row_bytes + uses.bytes();
-    indexes += store.index_bytes;
-    jobs += store.job_bytes;
-    // The effects of a write that is not committed are in the log, and once more in the leader's overlay.
-    commands += shard->counters().replica.waiting_bytes + shard->counters().replica.pending_bytes;
-  }
-  budget.set_measured(MemoryConsumer::kMemtables, memtables);
-  budget.set_measured(MemoryConsumer::kBlockCache, blocks);
-  budget.set_measured(MemoryConsumer::kKeyCaches, keys);
-  budget.set_measured(MemoryConsumer::kTableIndexes, indexes);
-  budget.set_measured(MemoryConsumer::kCompactions, jobs);
-  budget.set_measured(MemoryConsumer::kCommands, commands);
+  const storage::StoreResources store = data_plane_.store().resources();
+  KeyUseTable& uses = data_plane_.size_limits().uses();
+  uses.set_bytes_max(budget.total() / 16);
+  budget.set_measured(MemoryConsumer::kMemtables, data_plane_.store().memtable_bytes());
+  budget.set_measured(MemoryConsumer::kBlockCache, store.cache_bytes);
+  budget.set_measured(MemoryConsumer::kKeyCaches, store.hot_row_bytes + uses.bytes());
+  budget.set_measured(MemoryConsumer::kTableIndexes, store.index_bytes);
+  budget.set_measured(MemoryConsumer::kCompactions, store.job_bytes);
+  // The effects of a write that is not committed are in the log, and once more in the leader's overlay.
+  const ReplicaMetrics& replicas = data_plane_.counters().replica;
+  budget.set_measured(MemoryConsumer::kCommands, replicas.waiting_bytes + replicas.pending_bytes);
 }
 
 void MemoryGovernor::measure_logs() {
-  const auto& replicas = shards_.replicas();
+  const auto& replicas = data_plane_.replicas();
   logs_due_ = loop_.now() + replicas.size() * kLogPauseForEachReplica;
   MemoryBudget& budget = *state_.memory;
   uint64_t payloads = 0, all = 0;
@@ -97,7 +89,7 @@ void MemoryGovernor::measure_logs() {
     if (replica->core().log_bytes() > cap) above.push_back(range);
   }
   for (const RangeId range : above) {
-    if (Replica* replica = shards_.find_replica(range)) trim_log(*replica, cap);
+    if (Replica* replica = data_plane_.ranges().find(range)) trim_log(*replica, cap);
   }
 }
 
@@ -113,14 +105,11 @@ void MemoryGovernor::measure_other() {
 
 void MemoryGovernor::resize_caches() {
   const MemoryBudget& budget = *state_.memory;
-  const uint64_t wanted = std::max(budget.left(), budget.total() / 64) / state_.shards;
-  shrinks_on_ = false;
-  for (const auto& shard : shards_) {
-    const uint64_t held = shard->store().resources().cache_bytes;
-    const uint64_t reachable = held - std::min(held, kEvictedAtOnceMax);
-    shard->store().set_cache_capacity(std::max(wanted, reachable));
-    shrinks_on_ = shrinks_on_ || reachable > wanted;
-  }
+  const uint64_t wanted = std::max(budget.left(), budget.total() / 64);
+  const uint64_t held = data_plane_.store().resources().cache_bytes;
+  const uint64_t reachable = held - std::min(held, kEvictedAtOnceMax);
+  data_plane_.store().set_cache_capacity(std::max(wanted, reachable));
+  shrinks_on_ = reachable > wanted;
   if (shrinks_on_) loop_.run_after(kMillisecond, [this] { resize_caches(); });
 }
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/cluster/duties/link_driver.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -82,7 +82,7 @@ void NetworkMonitor::follow_links() {
     // The commands that wait in the queue of a slow link take the relay.
     const bool turned_slow = ailment == Ailment::kSlow && (known == before.end() || known->second != ailment);
     if (!turned_slow || (link.first != self && link.second != self)) continue;
-    for (const auto& shard : shards_) shard->peer_lost(link.first == self ? link.second : link.first);
+    data_plane_.peer_lost(link.first == self ? link.second : link.first);
   }
 }
 
@@ -91,7 +91,7 @@ bool NetworkMonitor::leads_in_vain(NodeId node) const {
   const auto is_well = [&](const consensus::Member& voter) {
     return state_.reaches(voter.node) && state_.network.of(voter.node) == Ailment::kNone;
   };
-  return std::ranges::any_of(shards_.replicas(), [&](const auto& entry) {
+  return std::ranges::any_of(data_plane_.replicas(), [&](const auto& entry) {
     const consensus::ReplicatedLog& core = entry.second->core();
     const std::vector<consensus::Member>& voters = core.configuration().voters;
     return core.leader() == node && 2 * std::ranges::count_if(voters, is_well) > std::ssize(voters);
@@ -106,7 +106,7 @@ void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
   shun_at = now + kShunPause;
   // The first shun also takes back the commands that wait for the node. It would only stop a range that needs the node.
   const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
-  if (leads_in_vain(node) || (first && std::ranges::none_of(shards_.replicas(), is_led_by_it)))
+  if (leads_in_vain(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
     links_->shun(node, kShunFor);
 }
 

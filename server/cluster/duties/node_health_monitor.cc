@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
@@ -51,18 +51,13 @@ bool NodeHealthMonitor::changed() const {
 }
 
 // Differs once a range here has another leader or other copies, or a node has come or gone.
-uint64_t NodeHealthMonitor::leaderships() const {
-  uint64_t sum = hearings_;
-  for (const auto& shard : shards_) sum += shard->status_changes();
-  return sum;
-}
+uint64_t NodeHealthMonitor::leaderships() const { return hearings_ + data_plane_.status_changes(); }
 
-bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !shards_.logs_have_room(); }
+bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
 
 // A write that has found no space may fail again. The account needs no such doubt, for it waits for room to spare.
 void NodeHealthMonitor::look_for_room(Instant now) {
-  const auto finds_space = [](const auto& shard) { return shard->log().has_room() && shard->store().has_room(); };
-  if (!std::ranges::all_of(shards_, finds_space)) room_at_ = now + kRoomSettles;
+  if (!data_plane_.log().has_room() || !data_plane_.store().has_room()) room_at_ = now + kRoomSettles;
   state_.full.own = state_.full.account || now < room_at_;
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
 }
@@ -93,15 +88,12 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
 
 // Thousands of idle replicas are looked at less often.
 bool NodeHealthMonitor::nothing_happened(Instant now) const {
-  return now < surveyed_at_ + shards_.replicas().size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
-         marks_.empty() && pauses_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, has_whole_copies);
+  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
+         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() &&
+         std::ranges::all_of(own_.led, has_whole_copies);
 }
 
-uint64_t NodeHealthMonitor::logged() const {
-  uint64_t sum = 0;
-  for (const auto& shard : shards_) sum += shard->log().end().value;
-  return sum;
-}
+uint64_t NodeHealthMonitor::logged() const { return data_plane_.log().end().value; }
 
 void NodeHealthMonitor::begin_survey(Instant now) {
   survey_.emplace();
@@ -112,10 +104,10 @@ void NodeHealthMonitor::begin_survey(Instant now) {
 }
 
 void NodeHealthMonitor::look_on(Instant now) {
-  auto at = shards_.replicas().lower_bound(survey_->next);
-  for (size_t seen = 0; at != shards_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
+  auto at = data_plane_.replicas().lower_bound(survey_->next);
+  for (size_t seen = 0; at != data_plane_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
     look_at(*at->second, now);
-  if (at == shards_.replicas().end()) return send(now);
+  if (at == data_plane_.replicas().end()) return send(now);
   survey_->next = at->first;
 }
 
@@ -129,7 +121,7 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
     survey_->unwell[CopyState::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
-  if (replica.convergent()) return survey_->led[shards_.of(range).convergent().copies(range)].push_back(range);
+  if (replica.convergent()) return survey_->led[data_plane_.convergent().copies(range)].push_back(range);
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
@@ -193,7 +185,7 @@ void NodeHealthMonitor::send(Instant now) {
 void NodeHealthMonitor::tell(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
-  if (own_.facts) own_.facts->users = shards_.of(kSystemRange).user_row().facts();
+  if (own_.facts) own_.facts->users = data_plane_.user_row().facts();
   own_.tls = own_tls_;
   own_at_ = now;
   next_survey_ = now + kReportEvery;
@@ -204,7 +196,7 @@ void NodeHealthMonitor::tell(Instant now) {
   ++round_;
   for (const auto& [id, record] : state_.directory.nodes()) {
     const bool has_turn = (round_ + self.value + id.value) % rounds == 0;
-    if (has_turn && id != self && state_.peer(id).reachable) shards_.send(id, frame);
+    if (has_turn && id != self && state_.peer(id).reachable) data_plane_.sender().send(id, frame);
   }
 }
 
@@ -249,7 +241,7 @@ void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
 
 void NodeHealthMonitor::greet(NodeId node) {
   own_.wall_ms = env_.clock->wall_ms();
-  if (own_at_ != 0) shards_.send(node, own_.encode());
+  if (own_at_ != 0) data_plane_.sender().send(node, own_.encode());
 }
 
 // ---- the others' reports ----
@@ -320,7 +312,7 @@ std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
 DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
   DiskPace worst = DiskPace::kFine;
   if (node == state_.identity.node) {
-    for (const auto& shard : shards_) worst = std::max(worst, shard->disk_pace());
+    worst = data_plane_.disk_pace();
   } else if (const auto peer = peers_.find(node);
              peer != peers_.end() && peer->second.incarnation == state_.peer(node).incarnation) {
     worst = peer->second.report.disk;
@@ -352,7 +344,7 @@ void NodeHealthMonitor::hand_away(Instant now) {
   if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
   if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
-  for (const auto& [id, replica] : shards_.replicas()) {
+  for (const auto& [id, replica] : data_plane_.replicas()) {
     const bool must = state_.full.own || !replica->writable();
     if (!replica->core().may_propose() || (!must && !slow)) continue;
     const auto tried = away_at_.find(id);
@@ -361,7 +353,7 @@ void NodeHealthMonitor::hand_away(Instant now) {
       continue;
     }
     again[id] = now + kAwayPause;
-    if (const NodeId to = relief_for(*replica, must); to.value != 0) shards_.of(id).hand_over(*replica, to);
+    if (const NodeId to = relief_for(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
   }
   away_at_ = std::move(again);
 }
@@ -394,7 +386,7 @@ void NodeHealthMonitor::refuse_writes() {
   }
   if (full.empty() && !refusing_) return;
   refusing_ = !full.empty();
-  for (const auto& [id, replica] : shards_.replicas()) {
+  for (const auto& [id, replica] : data_plane_.replicas()) {
     size_t reachable = 0, with_room = 0;
     const auto& voters = replica->core().configuration().voters;
     for (const consensus::Member& voter : voters) {
@@ -464,20 +456,20 @@ HealthView NodeHealthMonitor::view() const {
   const auto add = [&](RangeId id) -> HealthView::Range& {
     HealthView::Range& range = view.ranges.emplace_back();
     range.id = id;
-    if (const Replica* replica = shards_.find_replica(id); replica != nullptr && !replica->convergent()) {
+    if (const Replica* replica = data_plane_.ranges().find(id); replica != nullptr && !replica->convergent()) {
       range.leader = replica->core().leader();
       for (const auto& member : replica->core().configuration().voters) range.members.push_back(member.node);
     }
     return range;
   };
-  if (shards_.replicas().contains(kSystemRange)) add(kSystemRange);
+  if (data_plane_.replicas().contains(kSystemRange)) add(kSystemRange);
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
     range.copies = directory.replication_factor(descriptor.keyspace_id);
     range.replication = directory.keyspace(descriptor.keyspace_id).replication;
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
-    const NodeId hint = shards_.last_leader(id);
+    const NodeId hint = data_plane_.range_router().last_leader(id);
     range.hint = hint.value != 0 ? hint : directory.owner(id);
   }
   return view;

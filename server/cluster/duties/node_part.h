@@ -5,21 +5,23 @@ namespace cairn::server {
 
 class Loop;
 class Replica;
-class Shards;
+class DataPlane;
 struct NodeState;
-struct ShardEnvironment;
+struct DataPlaneEnvironment;
 
-// Thread safety: the parts are on the loop of the shard that holds group 0, and `env` is that shard's.
+// Thread safety: on the range loop.
 class NodePart {
  public:
-  NodePart(const Loop& loop, const ShardEnvironment& env, NodeState& state, const Shards& shards)
-      : loop_(loop), env_(env), state_(state), shards_(shards) {}
+  NodePart(const Loop& loop, const DataPlaneEnvironment& env, NodeState& state, DataPlane& data_plane)
+      : loop_(loop), env_(env), state_(state), data_plane_(data_plane) {}
+
+  DataPlane& data_plane() const { return data_plane_; }
 
  protected:
   const Loop& loop_;
-  const ShardEnvironment& env_;
+  const DataPlaneEnvironment& env_;
   NodeState& state_;
-  const Shards& shards_;
+  DataPlane& data_plane_;
 };
 
 }  // namespace cairn::server

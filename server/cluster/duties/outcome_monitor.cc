@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
 
@@ -21,16 +21,12 @@ void OutcomeMonitor::tick(Instant now) {
   state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = commits_stall(now)};
 }
 
-uint64_t OutcomeMonitor::failed_commands() const {
-  uint64_t failed = 0;
-  for (const auto& shard : shards_) failed += shard->router().hub().failures.get();
-  return failed;
-}
+uint64_t OutcomeMonitor::failed_commands() const { return data_plane_.router().hub().failures.get(); }
 
 bool OutcomeMonitor::commits_stall(Instant now) {
   std::map<RangeId, Waiting> waiting;
   bool stall = false;
-  for (Replica* replica : shards_.attended()) {
+  for (Replica* replica : data_plane_.ranges().attended()) {
     const consensus::ReplicatedLog& core = replica->core();
     const TransactionParticipant* participant = replica->participant();
     const bool holds_writes = participant != nullptr && participant->write_holder() != 0;

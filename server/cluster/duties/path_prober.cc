@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "server/cluster/duties/link_driver.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 
 namespace cairn::server {
 namespace {
@@ -35,7 +35,7 @@ PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
     peer.path.connection_lost(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
     // The new process may be of a build that knows no bypass. What has taken one to the old process is in doubt.
     const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
-    if (std::erase_if(shards_.system().sender().bypasses(), is_to_node) > 0) shards_.system().peer_lost(node);
+    if (std::erase_if(data_plane_.sender().bypasses(), is_to_node) > 0) data_plane_.peer_lost(node);
   }
   return peer;
 }
@@ -48,7 +48,8 @@ void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
       .now = now,
       .traffic = env_.data->traffic(report.node, Channel::kData),
       .distance = report.distance,
-      .interval = std::min(DataPath::kInterval * rounds * (shards_.logs_rest() ? 2 : 1), DataPath::kIntervalMax),
+      .interval =
+          std::min(DataPath::kInterval * rounds * (data_plane_.storage().log_rests() ? 2 : 1), DataPath::kIntervalMax),
       .padded_interval = std::max(kPaddedIntervalMin, kPaddedIntervalPerPeer * state_.liveness.size()),
       .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
       .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
@@ -83,7 +84,7 @@ bool PathProber::is_delayed(NodeId peer) const {
 
 // A bypass ends only when the peer has read all that took it. Otherwise a later frame could overtake an earlier one.
 void PathProber::follow_bypasses(Instant now, NodeId node, Peer& peer) {
-  FrameSender::Bypasses& bypasses = shards_.system().sender().bypasses();
+  FrameSender::Bypasses& bypasses = data_plane_.sender().bypasses();
   for (const Channel channel : {Channel::kBulk, Channel::kLarge}) {
     if (peer.path.blocked(channel) && bypasses.try_emplace({node, channel}, false).second) {
       loop_.note(LogLevel::kWarn, fmt::format("the connection for {} to node {} is blocked: they take another one",

@@ -9,7 +9,7 @@
 #include "server/cluster/duties/range_stats_reporter.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -30,7 +30,7 @@ void PlannerDriver::tick() {
 // On every node, so that a new leader of group 0 need not begin to count.
 void PlannerDriver::watch_silence() {
   const Instant now = loop_.now();
-  const bool cut_off = !shards_.hears_system_leader();  // then all the others seem silent
+  const bool cut_off = !data_plane_.hears_system_leader();  // then all the others seem silent
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto hears_it = [&](const auto& peer) {
       return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
@@ -42,12 +42,12 @@ void PlannerDriver::watch_silence() {
 
 void PlannerDriver::go_on() {
   if (writing_) return;
-  if (!shards_.leads_system() || !state_.directory_loaded || state_.draining) {
+  if (!data_plane_.leads_system() || !state_.directory_loaded || state_.draining) {
     for (const auto& [request, target] : std::exchange(requests_, {}))
-      shards_.system().range_router().deliver(target, kNotLeading);
+      data_plane_.range_router().deliver(target, kNotLeading);
     return;
   }
-  Replica* const replica = shards_.system_replica();
+  Replica* const replica = data_plane_.system_replica();
   const consensus::Status group0 = replica->core().status();
   PlannerFacts known = facts();
   known.group0 = &group0;
@@ -73,8 +73,8 @@ void PlannerDriver::check_rule() {
   const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
   if (!due) return;
   checking_ = true;
-  const Checked asked{shards_.system_replica()->core().term(), due->first, due->second};
-  find_key_with_prefix(shards_.system().router(), asked.rule.from, asked.rule.prefix,
+  const Checked asked{data_plane_.system_replica()->core().term(), due->first, due->second};
+  find_key_with_prefix(data_plane_.router(), asked.rule.from, asked.rule.prefix,
                        [this, asked](const Result<std::optional<std::string>>& key) {
                          checking_ = false;
                          if (key) checked_.emplace(asked).found = key->has_value();
@@ -92,7 +92,7 @@ void PlannerDriver::go_on_later() {
 
 void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target) {
   const auto request = Request::decode(encoded);
-  RangeRouter& router = shards_.system().range_router();
+  RangeRouter& router = data_plane_.range_router();
   if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
   go_on_later();
   if (request->kind == Request::Kind::kCarriedOut) {
@@ -111,7 +111,7 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
 void PlannerDriver::serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts) {
   Result<DirectoryChange> granted = grant(request, facts);
   const auto answer = [this, target, reply = reply_of(granted)](bool written) {
-    shards_.system().range_router().deliver(target, written ? reply : kOutcomeUnknown);
+    data_plane_.range_router().deliver(target, written ? reply : kOutcomeUnknown);
   };
   if (!granted || granted->empty()) return answer(true);
   write(planner_.rows_of(std::move(*granted), facts), answer);
@@ -165,7 +165,7 @@ PlannerFacts PlannerDriver::facts() const {
       if (state_.directory.level() >= kMachinesLevel) node.machine = told->second.machine;
     }
   }
-  facts.leader_of = [this](RangeId range) { return shards_.last_leader(range); };
+  facts.leader_of = [this](RangeId range) { return data_plane_.range_router().last_leader(range); };
   facts.ranges = &reports_.facts();
   facts.traffic = &reports_.traffic();
   facts.ranges_version = reports_.version();
@@ -176,7 +176,7 @@ PlannerFacts PlannerDriver::facts() const {
 void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
   CAIRN_ASSERT_MSG(!writing_, "one write to the system range is under way at a time");
   writing_ = true;
-  CAIRN_ASSERT(shards_.leads_system());
+  CAIRN_ASSERT(data_plane_.leads_system());
   const auto effects = [&](RowView& rows) {
     for (const auto& [key, value] : step.rows) rows.put(key, value);
     for (const std::string& key : step.removed) rows.remove(key);
@@ -187,7 +187,7 @@ void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
     if (written) go_on_later();
     if (done) done(written);
   };
-  shards_.system_replica()->write(effects, {shards_.system().range_router().callback(std::move(answered))});
+  data_plane_.system_replica()->write(effects, {data_plane_.range_router().callback(std::move(answered))});
   for (const std::string& event : step.events) loop_.note(LogLevel::kInfo, event);
 }
 

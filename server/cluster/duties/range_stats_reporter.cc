@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "server/cluster/duties/node_health_monitor.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -54,21 +54,21 @@ void RangeStatsReporter::tick(Instant now) {
     tally_at_ = now + kTallyEvery;
     frame.transactions = take_tallies();
   }
-  for (Replica* replica : shards_.attended()) {
+  for (Replica* replica : data_plane_.ranges().attended()) {
     if (replica->range() != kSystemRange && replica->leads()) measure(*replica, now, frame.ranges);
   }
   const bool all = now >= tell_all_at_;
   if (all) {
     tell_all_at_ = now + std::max(kTellAllEvery, facts_.size() * kTellAllEach);
     std::erase_if(measured_, [&](const auto& entry) {
-      const Replica* replica = shards_.find_replica(entry.first);
+      const Replica* replica = data_plane_.ranges().find(entry.first);
       return replica == nullptr || replica->core().role() != consensus::Role::kLeader;
     });
     for (const auto& [range, known] : measured_) frame.ranges.emplace_hint(frame.ranges.end(), range, known.told);
-    std::erase_if(facts_, [&](const auto& entry) { return !shards_.of(entry.first).ranges().map().has(entry.first); });
+    std::erase_if(facts_, [&](const auto& entry) { return !data_plane_.ranges().map().has(entry.first); });
   }
   if (all || !frame.ranges.empty() || !frame.transactions.empty()) {
-    shards_.send_to_all(frame.encode());
+    data_plane_.send_to_all(frame.encode());
     take(state_.identity.node, std::move(frame));
   }
   if (now >= sample_at_) sample_traffic(now);
@@ -77,11 +77,9 @@ void RangeStatsReporter::tick(Instant now) {
 // An older build could not read the tallies. So below kSoleRangeLevel only those for ranges that are led here count.
 TransactionTallies RangeStatsReporter::take_tallies() {
   TransactionTallies all;
-  for (const auto& shard : shards_) {
-    for (auto& [range, tally] : shard->transactions().take_tallies()) {
-      all[range].count += tally.count;
-      all[range].key = std::move(tally.key);
-    }
+  for (auto& [range, tally] : data_plane_.transactions().take_tallies()) {
+    all[range].count += tally.count;
+    all[range].key = std::move(tally.key);
   }
   if (state_.level() < kSoleRangeLevel) count_transactions(std::exchange(all, {}));
   return all;
@@ -89,7 +87,7 @@ TransactionTallies RangeStatsReporter::take_tallies() {
 
 void RangeStatsReporter::count_transactions(const TransactionTallies& tallies) {
   for (const auto& [range, tally] : tallies) {
-    Replica* replica = shards_.find_replica(range);
+    Replica* replica = data_plane_.ranges().find(range);
     if (replica != nullptr && replica->leads()) replica->load().count_transactions(tally.count, tally.key);
   }
 }
@@ -174,7 +172,7 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
 
 bool RangeStatsReporter::healthy(const Replica& replica) const {
   if (replica.convergent()) {
-    const auto copies = shards_.of(replica.range()).convergent().copies(replica.range());
+    const auto copies = data_plane_.convergent().copies(replica.range());
     return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
   }
   const consensus::Status status = replica.core().status();

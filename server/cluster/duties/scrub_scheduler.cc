@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -46,43 +46,24 @@ void ScrubScheduler::save() {
 
 bool ScrubScheduler::start(const std::vector<RangeId>& ranges) {
   if (status().state == storage::ScrubStatus::State::kRunning) return false;
-  for (const auto& shard : shards_) (void)shard->store().scrub(ranges);  // a store skips the ranges of others
-  of_all_ = ranges.size() == shards_.replicas().size();
+  (void)data_plane_.store().scrub(ranges);
+  of_all_ = ranges.size() == data_plane_.replicas().size();
   return true;
 }
 
 bool ScrubScheduler::cancel() {
-  bool cancelled = false;
-  for (const auto& shard : shards_) cancelled = shard->store().cancel_scrub() || cancelled;
-  if (!cancelled) return false;
+  if (!data_plane_.store().cancel_scrub()) return false;
   base_ms_ = env_.clock->wall_ms();  // whoever cancels it does not want the next one at once
   of_all_ = false;
   return true;
 }
 
-storage::ScrubStatus ScrubScheduler::status() const {
-  using State = storage::ScrubStatus::State;
-  storage::ScrubStatus all;
-  all.state = State::kDone;
-  for (const auto& shard : shards_) {
-    const storage::ScrubStatus& part = shard->store().scrub_status();
-    if (part.state != State::kDone) all.state = part.state;  // all shards start and are cancelled together
-    all.started_ms = std::max(all.started_ms, part.started_ms);
-    all.ended_ms = std::max(all.ended_ms, part.ended_ms);
-    all.files += part.files;
-    all.files_done += part.files_done;
-    all.bytes += part.bytes;
-    all.bytes_done += part.bytes_done;
-    all.errors += part.errors;
-    all.findings.insert(all.findings.end(), part.findings.begin(), part.findings.end());
-  }
-  return all;
-}
+storage::ScrubStatus ScrubScheduler::status() const { return data_plane_.store().scrub_status(); }
 
 void ScrubScheduler::look_for_files() {
   if (loop_.now() < look_at_) return;
   look_at_ = loop_.now() + kLookForFilesEvery;
-  for (const auto& shard : shards_) shard->store().look_for_missing_tables();
+  data_plane_.store().look_for_missing_tables();
 }
 
 // Nodes that were set up together do not scrub together.
@@ -98,13 +79,13 @@ void ScrubScheduler::tick() {
     if (status.errors > 0) loop_.note(LogLevel::kError, fmt::format("scrub: {} damaged SSTables", status.errors));
   }
   const uint64_t interval_ms = state_.options.scrub_interval / kMillisecond;
-  if (interval_ms == 0 || shards_.replicas().empty()) return;
+  if (interval_ms == 0 || data_plane_.replicas().empty()) return;
   const uint64_t now_ms = env_.clock->wall_ms();
   if (now_ms < base_ms_) base_ms_ = now_ms;  // the clock went back
   const uint64_t earlier_ms = interval_ms / 32 * (state_.identity.node.value % 8);
   if (now_ms - base_ms_ + earlier_ms < interval_ms) return;
   std::vector<RangeId> ranges;
-  for (const auto& [range, replica] : shards_.replicas()) ranges.push_back(range);
+  for (const auto& [range, replica] : data_plane_.replicas()) ranges.push_back(range);
   if (start(ranges)) loop_.note(LogLevel::kInfo, fmt::format("scrub of {} ranges begins", ranges.size()));
 }
 

@@ -20,8 +20,8 @@ class ScrubScheduler : NodePart {
   void tick();
   // Checks the SSTables of these replicas. False: a scrub is under way.
   bool start(const std::vector<RangeId>& ranges);
-  bool cancel();                        // false: none is under way
-  storage::ScrubStatus status() const;  // The progress of the scrub, summed over all shards.
+  bool cancel();  // false: none is under way
+  storage::ScrubStatus status() const;
 
  private:
   void save();

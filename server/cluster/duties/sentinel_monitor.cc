@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/cluster/wire/address.h"
 #include "server/replica/replica.h"
 
@@ -64,7 +64,7 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
 // every range is enough too. A single range without a leader is no reason to send clients away: no node could serve it.
 bool SentinelMonitor::is_with_majority(const std::function<bool(NodeId)>& hears) const {
   const Directory& directory = state_.directory;
-  const Replica* system = shards_.system_replica();
+  const Replica* system = data_plane_.system_replica();
   if (system == nullptr || !state_.directory_loaded || directory.foreign() || directory.ranges().empty()) return false;
   const auto hears_most = [&](const auto& members, auto node_of) {
     return 2 * std::ranges::count_if(members, std::cref(hears), node_of) > std::ssize(members);
@@ -83,21 +83,18 @@ bool SentinelMonitor::is_heard_by_a_peer(NodeId node) const {
 }
 
 void SentinelMonitor::tick() {
-  const auto has_listeners = [](const auto& shard) { return has_sentinel_listeners(shard->router().hub()); };
-  if (std::ranges::none_of(shards_, has_listeners)) {
+  const SessionHub& own = data_plane_.router().hub();
+  if (!has_sentinel_listeners(own)) {
     for (SentinelEvents& events : events_) events.forget();
     return;
   }
-  const SessionHub& own = shards_.system().router().hub();
   const std::vector<std::string_view> names = sentinel_names(own.settings.sentinel_names);
   for (const bool tls : {false, true}) {
     std::vector<SentinelEvents::Message> messages = events_[tls ? 1 : 0].follow(view(tls), names);
     if (messages.empty()) continue;
     const Listeners::SentinelAudience audience{.tls = tls, .patterns = patterns_hear_sentinel(own)};
     loop_.run_after(kAnnouncementDelay, [this, audience, messages = std::move(messages)] {
-      for (const auto& shard : shards_) {
-        for (const auto& [channel, text] : messages) shard->router().hub().listeners.post(channel, text, audience);
-      }
+      for (const auto& [channel, text] : messages) data_plane_.router().hub().listeners.post(channel, text, audience);
     });
   }
 }

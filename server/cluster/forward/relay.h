@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/cluster/wire/peer_frames.h"
 
 namespace cairn::server {
@@ -38,9 +38,9 @@ struct RelayLostFrame {
 };
 
 // Invariant: a frame passes through at most one other node. Thread safety: on the range loop.
-class Relay : ShardPart {
+class Relay : DataPlanePart {
  public:
-  explicit Relay(const ShardPart& part) : ShardPart(part) {}
+  explicit Relay(const DataPlanePart& part) : DataPlanePart(part) {}
 
   // Returns where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: there is no route.
   NodeId hop_to(NodeId to) const;

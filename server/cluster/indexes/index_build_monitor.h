@@ -8,10 +8,10 @@ namespace cairn::server {
 class SystemRowStore;
 
 // Thread safety: on the range loop.
-class IndexBuildMonitor : ShardPart {
+class IndexBuildMonitor : DataPlanePart {
  public:
-  IndexBuildMonitor(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows)
-      : ShardPart(part), ranges_(ranges), range_router_(range_router), shared_rows_(shared_rows) {}
+  IndexBuildMonitor(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows)
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), shared_rows_(shared_rows) {}
   void tick();
 
  private:

@@ -5,7 +5,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/system_row_store.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/transactions/transaction_coordinator.h"
 #include "server/commands/index/global_index_writer.h"
 #include "server/commands/index/maintenance_step.h"

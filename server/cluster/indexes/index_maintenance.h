@@ -14,11 +14,11 @@ class SystemRowStore;
 class TransactionCoordinator;
 
 // Thread safety: on the range loop.
-class IndexMaintenance : ShardPart {
+class IndexMaintenance : DataPlanePart {
  public:
-  IndexMaintenance(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows,
+  IndexMaintenance(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows,
                    TransactionCoordinator& transactions)
-      : ShardPart(part),
+      : DataPlanePart(part),
         ranges_(ranges),
         range_router_(range_router),
         shared_rows_(shared_rows),

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-// The parts of a shard that are needed to ask ranges about an index.
+// The parts of the data plane that are needed to ask ranges about an index.
 struct IndexAsker {
   const Loop& loop;
   const Ranges& ranges;

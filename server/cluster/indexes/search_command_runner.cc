@@ -10,8 +10,8 @@
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/system_row_store.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/acl/authorize.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/key_access.h"
@@ -67,9 +67,12 @@ void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& req
 }
 }  // namespace
 
-SearchCommandRunner::SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
+SearchCommandRunner::SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
                                          SystemRowStore& shared_rows)
-    : ShardPart(part), asker_{loop_, ranges, range_router}, shared_rows_(shared_rows), cursors_(loop_, *node_.memory) {}
+    : DataPlanePart(part),
+      asker_{loop_, ranges, range_router},
+      shared_rows_(shared_rows),
+      cursors_(loop_, *node_.memory) {}
 
 const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
   static const IndexRecord none;

@@ -13,9 +13,9 @@ namespace cairn::server {
 class SystemRowStore;
 
 // Every `done` runs once, in a later iteration of the event loop. Thread safety: on the range loop.
-class SearchCommandRunner : ShardPart {
+class SearchCommandRunner : DataPlanePart {
  public:
-  SearchCommandRunner(const ShardPart& part, const Ranges& ranges, RangeRouter& range_router,
+  SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
                       SystemRowStore& shared_rows);
 
   void execute(const CommandCall& call) { execute(call, false); }

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "server/cluster/membership/cluster_join.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 
 namespace cairn::server {
 namespace {

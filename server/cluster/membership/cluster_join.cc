@@ -10,7 +10,7 @@
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/restore.h"
 #include "server/cluster/planner/advice.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -179,7 +179,7 @@ void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
   };
   facts.own_address = own;
   facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
-  if (self != nodes.end() || shards_.hears_system_leader()) return;
+  if (self != nodes.end() || data_plane_.hears_system_leader()) return;
   for (const PeerHint& peer : peers_) {
     if (peer.address.empty() || state_.reaches(peer.node)) continue;
     facts.silent_peers[peer.node] = peer.address;
@@ -219,7 +219,7 @@ void ClusterJoin::announce_addresses() {
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
   // Nobody tells a node that was removed. It learns that by asking.
   if (recorded && (state_.draining || hears_the_cluster())) return;
-  const Replica* system = shards_.system_replica();
+  const Replica* system = data_plane_.system_replica();
   const bool loads = !state_.directory_loaded && (system == nullptr || !system->core().damaged());
   if (loads || loop_.now() < announce_at_) return;
   announce_at_ = loop_.now() + (recorded ? kCutOffPause : kAnnouncePause);
@@ -229,7 +229,7 @@ void ClusterJoin::announce_addresses() {
   frame.addresses = own_addresses();
   frame.cluster_address = state_.cluster_address;
   if (frame.cluster_address || !frame.addresses.tls.empty()) frame.level = kBuildLevel;
-  if (shards_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
+  if (data_plane_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
     if (!peer.address.empty()) members.push_back(peer.address);
@@ -266,13 +266,13 @@ void ClusterJoin::announce_addresses() {
 // The node that it takes for the leader of group 0 may have been deposed by one that it does not hear.
 bool ClusterJoin::hears_the_cluster() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
-  return shards_.leads_system() ||
-         (shards_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
+  return data_plane_.leads_system() ||
+         (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
 }
 
 void ClusterJoin::claim_copy() {
   if (!state_.directory.foreign() || !state_.directory_loaded || planner_.writing() || state_.draining ||
-      !shards_.leads_system()) {
+      !data_plane_.leads_system()) {
     return;
   }
   ClusterRecord cluster = *state_.directory.cluster();
@@ -372,7 +372,7 @@ std::string ClusterJoin::ask_other() const {
     if (!peer.address.empty()) reply.peers.emplace_back(peer.node, peer.address);
   }
   if (state_.identity.node.value != 0) reply.peers.emplace_back(state_.identity.node, state_.options.addresses.peer);
-  if (const Replica* replica = shards_.system_replica()) {
+  if (const Replica* replica = data_plane_.system_replica()) {
     const NodeId leader = replica->core().leader();
     const auto found = std::ranges::find(reply.peers, leader, [](const auto& peer) { return peer.first; });
     if (leader != state_.identity.node && found != reply.peers.end()) reply.detail = found->second;
@@ -388,7 +388,8 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
     announced_[known->id] = {known->addresses.peer, frame.addresses};
     update_peers();
   }
-  if (!shards_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() || state_.directory.foreign())
+  if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
+      state_.directory.foreign())
     return done(ask_other());
   if (known == nullptr && frame.level < state_.directory.level())
     return done(refusal_frame({}, std::string(kLevelTooLow)));

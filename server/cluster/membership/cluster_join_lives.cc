@@ -7,7 +7,7 @@
 #include "server/cluster/membership/cluster_join.h"
 #include "server/cluster/membership/restore.h"
 #include "server/cluster/membership/startup_responder.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -47,7 +47,7 @@ Result<void> ClusterJoin::come_back() {
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
     // Earlier versions did not note it apart. The rows of a restored copy name the original's.
-    Replica* system = shards_.system_replica();
+    Replica* system = data_plane_.system_replica();
     if (system == nullptr) return begin({});
     storage::FetchRequest request;
     request.prefixes.resize(2);

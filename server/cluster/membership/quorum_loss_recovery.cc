@@ -4,7 +4,7 @@
 
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/cluster_join.h"
-#include "server/cluster/shard/shards.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
 #include "storage/rows/write_batch.h"
@@ -49,8 +49,8 @@ Result<Losses> QuorumLossRecovery::losses(const std::set<NodeId>& lost) const {
   std::optional<consensus::Status> group0;
   std::optional<Directory> directory;
   if (state_.directory_loaded) {
-    facts.group0 = &group0.emplace(shards_.system_replica()->core().status());
-    facts.directory = &directory.emplace(with_whole_log(state_.directory, *shards_.system_replica()));
+    facts.group0 = &group0.emplace(data_plane_.system_replica()->core().status());
+    facts.directory = &directory.emplace(with_whole_log(state_.directory, *data_plane_.system_replica()));
   }
   std::set<NodeId> all = state_.identity.given_up;
   all.insert(lost.begin(), lost.end());
@@ -65,7 +65,7 @@ Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
   joining_.update_peers();
   for (const NodeId id : lost) {
     loop_.note(LogLevel::kWarn, fmt::format("the operator has given node {} up for good", id.value));
-    for (const auto& shard : shards_) shard->liveness_changed(id, false);
+    data_plane_.liveness_changed(id, false);
   }
   return {};
 }
@@ -74,7 +74,7 @@ bool QuorumLossRecovery::recovers() const {
   const std::set<NodeId>& given_up = state_.identity.given_up;
   if (given_up.empty() || !state_.directory_loaded) return false;
   if (state_.directory.cluster()) return recovery_is_due(given_up, state_.directory);
-  return recovery_is_due(given_up, with_whole_log(state_.directory, *shards_.system_replica()));
+  return recovery_is_due(given_up, with_whole_log(state_.directory, *data_plane_.system_replica()));
 }
 
 void QuorumLossRecovery::tick(Instant now) {
@@ -83,7 +83,7 @@ void QuorumLossRecovery::tick(Instant now) {
     return;
   }
   std::vector<SurvivingReplica> replicas;
-  for (const auto& [id, replica] : shards_.replicas()) {
+  for (const auto& [id, replica] : data_plane_.replicas()) {
     const sharding::RangeDescriptor* row = state_.directory.find_range(id);
     if (replica->convergent()) {
       using State = SurvivingReplica::State;
@@ -96,7 +96,7 @@ void QuorumLossRecovery::tick(Instant now) {
   tell_at_ = kNever;
   const Request report{
       .kind = Request::Kind::kSurvivors, .node = state_.identity.node, .text = encode_survivors(replicas)};
-  shards_.system().range_router().ask_leader(
+  data_plane_.range_router().ask_leader(
       kRequestCommand, kSystemRange, [this](std::string_view) { tell_at_ = loop_.now() + kTellSurvivorsEvery; },
       report.encode());
 }

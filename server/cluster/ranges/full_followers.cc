@@ -1,8 +1,8 @@
 #include "server/cluster/ranges/full_followers.h"
 
 #include "base/assert.h"
+#include "server/cluster/ranges/node_storage.h"
 #include "server/cluster/ranges/ranges.h"
-#include "server/cluster/ranges/shard_storage.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"

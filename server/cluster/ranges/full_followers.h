@@ -1,5 +1,5 @@
 // Brings deletions to the followers that lack room on their disks. It carries out what StaleCopy decides for the ranges
-// that this shard leads.
+// that this node leads.
 #pragma once
 
 #include <map>
@@ -8,19 +8,19 @@
 
 #include "consensus/replicated_log.h"
 #include "server/cluster/ranges/stale_copy.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::server {
 
 class Ranges;
 class Replica;
-class ShardStorage;
+class NodeStorage;
 class Snapshots;
 
-class FullFollowers : ShardPart {
+class FullFollowers : DataPlanePart {
  public:
-  FullFollowers(const ShardPart& part, ShardStorage& storage, Ranges& ranges, Snapshots& snapshots)
-      : ShardPart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
+  FullFollowers(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, Snapshots& snapshots)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
   void tick(Instant now);
 
@@ -30,7 +30,7 @@ class FullFollowers : ShardPart {
   bool lacks_room(const Key& key, Instant now) const;
   void help(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now);
 
-  ShardStorage& storage_;
+  NodeStorage& storage_;
   Ranges& ranges_;
   Snapshots& snapshots_;
   std::map<Key, StaleCopy> copies_;

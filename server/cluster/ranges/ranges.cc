@@ -45,9 +45,9 @@ bool is_answer(const consensus::Message& message) {
 }
 }  // namespace
 
-Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeObserver& events,
+Ranges::Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
                ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes)
-    : ShardPart(part),
+    : DataPlanePart(part),
       storage_(storage),
       host_(host),
       events_(events),
@@ -289,7 +289,7 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
 Result<bool> Ranges::prepare_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node_.directory.ranges()) {
-    if (!row.is_first() || !storage_.is_home_of(id) || !may_make(row)) continue;
+    if (!row.is_first() || !may_make(row)) continue;
     if (storage_.store().find(id) == nullptr) ranges.push_back(id);
     if (ranges.size() == kReplicasATurn) break;
   }
@@ -413,7 +413,7 @@ void Ranges::reconcile() {
   for (const auto& [id, row] : node_.directory.ranges()) {
     const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
     if (late && may_make(row)) return shapes_changed();
-    const auto created = storage_.is_home_of(id) ? create(row) : Result<void>();
+    const auto created = create(row);
     if (created) continue;
     reconciled_ = 0;
     if (created.error().code == ErrorCode::kNoSpace) break;

@@ -1,7 +1,7 @@
-// The replicas of one shard. They are made when the node starts and when group 0 assigns them to it, and destroyed when
+// The replicas of one node. They are made when the node starts and when group 0 assigns them to it, and destroyed when
 // group 0 no longer does.
 //
-// Invariant: a shard has at most one replica of a range.
+// Invariant: a node has at most one replica of a range.
 // Invariant: the tablet of a destroyed replica is dropped only when its tombstone is durable in the log.
 #pragma once
 
@@ -16,7 +16,7 @@
 #include "base/key_place.h"
 #include "consensus/replicated_log.h"
 #include "server/cluster/ranges/local_replica_by_slot.h"
-#include "server/cluster/ranges/shard_storage.h"
+#include "server/cluster/ranges/node_storage.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
 #include "storage/census/row_class.h"
@@ -35,7 +35,7 @@ class ReplicaHost;
 class SplitsAndMerges;
 struct ConsensusFrame;
 
-// These callbacks tell the rest of a shard what has become of its replicas.
+// These callbacks tell the rest of a node what has become of its replicas.
 class RangeObserver {
  public:
   virtual ~RangeObserver() = default;
@@ -48,10 +48,10 @@ class RangeObserver {
 
 // Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
 // holds until the present task ends.
-class Ranges : ShardPart {
+class Ranges : DataPlanePart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
-  Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeObserver& events,
+  Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
          ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes);
   ~Ranges();
 
@@ -63,7 +63,7 @@ class Ranges : ShardPart {
   void tick();
 
   const Replicas& all() const { return replicas_; }
-  Replica* find(RangeId range) const;  // Null: this shard has no replica of the range.
+  Replica* find(RangeId range) const;  // Null: this node has no replica of the range.
   // The bounds of all ranges: from the rows of group 0, or from local replicas that know newer ones.
   const sharding::RangeMap& map() const { return map_; }
   // The local replica that has the slot. Null: there is none, or the range is not known yet.
@@ -135,7 +135,7 @@ class Ranges : ShardPart {
   void drop_tablets();
   void follow_shapes();
 
-  ShardStorage& storage_;
+  NodeStorage& storage_;
   ReplicaHost& host_;
   RangeObserver& events_;
   ConvergentRanges& convergent_;

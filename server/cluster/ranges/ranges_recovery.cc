@@ -1,4 +1,4 @@
-// How the replicas of a shard come back from the log and the manifest when the node starts.
+// How the replicas of a node come back from the log and the manifest when the node starts.
 #include <fmt/format.h>
 
 #include "server/cluster/ranges/ranges.h"

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
@@ -81,16 +81,16 @@ bool ReplicaRepairs::all_whole() const {
   if (!std::ranges::all_of(ranges_.all(), whole)) return false;
   return std::ranges::all_of(node_.directory.ranges(), [&](const auto& entry) {
     const bool here = entry.second.replica_on(node_.identity.node).value != 0;
-    return !here || !storage_.is_home_of(entry.first) || ranges_.all().contains(entry.first);
+    return !here || ranges_.all().contains(entry.first);
   });
 }
 
 Result<void> ReplicaRepairs::find_leftovers() {
   storage::FileSystem& fs = *storage_.env().fs;
-  const std::string& shard = storage_.paths().manifest;
-  CAIRN_TRY(const auto names, fs.list(shard));
+  const std::string& folder = storage_.paths().manifest;
+  CAIRN_TRY(const auto names, fs.list(folder));
   for (const std::string& name : names) {
-    if (name.ends_with(storage::kDamagedManifest)) manifests_.push_back(join_path(shard, name));
+    if (name.ends_with(storage::kDamagedManifest)) manifests_.push_back(join_path(folder, name));
   }
   if (manifests_.empty()) return {};
   orphans_ = storage_.store().leftovers();

@@ -15,10 +15,10 @@ namespace cairn::server {
 
 class Snapshots;
 
-class ReplicaRepairs : ShardPart {
+class ReplicaRepairs : DataPlanePart {
  public:
-  ReplicaRepairs(const ShardPart& part, ShardStorage& storage, Ranges& ranges, Snapshots& snapshots)
-      : ShardPart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
+  ReplicaRepairs(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, Snapshots& snapshots)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
   void tablet_damaged(RangeId range, const Error& error);
   void tick();  // Asks the leaders for snapshots of the damaged replicas, until these are installed.
@@ -43,7 +43,7 @@ class ReplicaRepairs : ShardPart {
   bool all_whole() const;
   void remove_leftovers();
 
-  ShardStorage& storage_;
+  NodeStorage& storage_;
   Ranges& ranges_;
   Snapshots& snapshots_;
   std::map<RangeId, Instant> asked_;         // The damaged replicas, and when to ask for a snapshot again.

@@ -38,9 +38,7 @@ bool may_send(const Replica* replica) {
 
 using storage::join_path;
 
-uint64_t Snapshots::new_id() {
-  return node_.identity.incarnation.value << 32 | (++ids_given_ * node_.shards + storage_.number());
-}
+uint64_t Snapshots::new_id() { return node_.identity.incarnation.value << 32 | ++ids_given_; }
 
 // A node with a full disk may have room in the place of its stale copy. It is asked once, and again when the range has
 // shrunk.
@@ -194,7 +192,7 @@ void Snapshots::send_more(uint64_t id) {
     }
     send_more(id);
   });
-  const ShardEnvironment& env = storage_.env();
+  const DataPlaneEnvironment& env = storage_.env();
   auto job = [then, data, length, loop = env.loop, fs = env.fs, path = join_path(out.checkpoint.dir, file.name),
               offset = out.offset, hash = out.hash, file] {
     const auto read = [&]() -> Result<std::string> {

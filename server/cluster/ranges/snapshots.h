@@ -14,7 +14,7 @@
 #include "base/temp_bytes.h"
 #include "consensus/replicated_log.h"
 #include "server/cluster/ranges/full_followers.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/cluster/wire/snapshot_frames.h"
 #include "storage/io/file_hash.h"
 #include "storage/io/file_system.h"
@@ -25,8 +25,8 @@ namespace cairn::server {
 class RangeObserver;
 class Ranges;
 class Replica;
-class ShardHost;
-class ShardStorage;
+class DataPlaneHost;
+class NodeStorage;
 
 struct SnapshotMetrics {
   Counter sent, received, failed, bytes_sent, bytes_received;
@@ -56,10 +56,10 @@ struct SnapshotMeta {
 std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id);
 
 // Thread safety: on the range loop; file reads and writes run in the background.
-class Snapshots : ShardPart {
+class Snapshots : DataPlanePart {
  public:
-  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeObserver& events, ShardHost& host)
-      : ShardPart(part), storage_(storage), ranges_(ranges), events_(events), host_(host) {}
+  Snapshots(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, RangeObserver& events, DataPlaneHost& host)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges), events_(events), host_(host) {}
 
   // Leader: `need` came out of the core.
   void want(Replica& replica, const consensus::NeedSnapshot& need);
@@ -131,7 +131,7 @@ class Snapshots : ShardPart {
     Instant told_at = 0;  // the sender, that there is some
   };
 
-  // No other shard, and no other life of the node, gives this id.
+  // No other life of the node gives this id.
   uint64_t new_id();
   bool may_begin(RangeId range, NodeId peer) const;  // False: it waits for its receiver.
   bool resumes() const;                              // every node can
@@ -168,10 +168,10 @@ class Snapshots : ShardPart {
   // A receiver that checks files tells nothing meanwhile in older builds.
   static constexpr Duration kNanosecondsAByte = 100;
 
-  ShardStorage& storage_;
+  NodeStorage& storage_;
   Ranges& ranges_;
   RangeObserver& events_;
-  ShardHost& host_;
+  DataPlaneHost& host_;
   FullFollowers full_followers_{*this, storage_, ranges_, *this};
   uint64_t ids_given_ = 0;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id

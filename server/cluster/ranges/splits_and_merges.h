@@ -1,4 +1,4 @@
-// Splits and merges of the tablets of a shard, and the replicas that they make (docs/operating/ranges.md).
+// Splits and merges of the tablets of a node, and the replicas that they make (docs/operating/ranges.md).
 #pragma once
 
 #include <map>
@@ -8,10 +8,10 @@
 
 namespace cairn::server {
 
-class SplitsAndMerges : ShardPart {
+class SplitsAndMerges : DataPlanePart {
  public:
-  SplitsAndMerges(const ShardPart& part, ShardStorage& storage, Ranges& ranges, ReplicaHost& host)
-      : ShardPart(part), storage_(storage), ranges_(ranges), host_(host) {}
+  SplitsAndMerges(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, ReplicaHost& host)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges), host_(host) {}
 
   // Splits the parent's tablet as the planned split in `order` says. `at` is the position of the log entry that splits.
   void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
@@ -23,7 +23,7 @@ class SplitsAndMerges : ShardPart {
   void merged(const sharding::RangeDescriptor& row, const Result<void>& result);
 
   enum class Merge : uint8_t { kUnderWay, kDamaged };
-  ShardStorage& storage_;
+  NodeStorage& storage_;
   Ranges& ranges_;
   ReplicaHost& host_;
   std::map<RangeId, Merge> merges_;

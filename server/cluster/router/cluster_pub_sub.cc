@@ -2,8 +2,8 @@
 #include "server/cluster/router/cluster_pub_sub.h"
 
 #include "server/cluster/router/system_row_store.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/session/connection_commands.h"
 
 namespace cairn::server {

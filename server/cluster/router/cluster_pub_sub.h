@@ -17,11 +17,11 @@ class SystemRowStore;
 
 // Each node sends each other one a numbered stream of frames. The receiver notices a gap or silence. It then asks for
 // all listeners again, and has its clients drop their caches. Thread safety: on the range loop.
-class ClusterPubSub final : ShardPart, public Peers {
+class ClusterPubSub final : DataPlanePart, public Peers {
  public:
-  ClusterPubSub(const ShardPart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router,
+  ClusterPubSub(const DataPlanePart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router,
                 SystemRowStore& shared_rows, SessionHub& hub)
-      : ShardPart(part),
+      : DataPlanePart(part),
         ranges_(ranges),
         relay_(relay),
         range_router_(range_router),

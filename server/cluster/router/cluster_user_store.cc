@@ -16,8 +16,8 @@ constexpr Duration kStaleAfter = kSecond;
 constexpr Duration kLeaseKeptFor = 60 * kSecond;  // behind the last command
 }  // namespace
 
-ClusterUserStore::ClusterUserStore(const ShardPart& part, SystemRowStore& shared, SessionHub& hub)
-    : ShardPart(part), shared_(shared), hub_(hub) {
+ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub)
+    : DataPlanePart(part), shared_(shared), hub_(hub) {
   hub.users.store = this;
   hub.users.starts = node_.options.asks_for_users;
   shared.followed = [this] { follow_directory(); };

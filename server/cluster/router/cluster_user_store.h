@@ -11,9 +11,9 @@ namespace cairn::server {
 
 // Commands need the lease of SystemRowStore, which a node keeps up while it has clients. Data must not stop with group
 // 0, so after a second without an answer the node is stale, and goes on. Thread safety: on the range loop.
-class ClusterUserStore final : ShardPart, public UserStore {
+class ClusterUserStore final : DataPlanePart, public UserStore {
  public:
-  ClusterUserStore(const ShardPart& part, SystemRowStore& shared, SessionHub& hub);
+  ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);
 
   Standing standing() override;
   bool has_lease() const override { return shared_.has_lease(); }

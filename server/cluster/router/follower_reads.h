@@ -16,7 +16,7 @@
 #include "server/call/command_call.h"
 #include "server/call/execution.h"
 #include "server/call/read_index.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::storage {
 struct FetchRequest;
@@ -37,10 +37,10 @@ struct FollowerReadMetrics {
   KeyLookupMetrics lookups;
 };
 
-class FollowerReads : ShardPart {
+class FollowerReads : DataPlanePart {
  public:
-  FollowerReads(const ShardPart& part, RangeRouter& router, Ranges& ranges, SessionHub& hub)
-      : ShardPart(part), router_(router), ranges_(ranges), hub_(hub) {}
+  FollowerReads(const DataPlanePart& part, RangeRouter& router, Ranges& ranges, SessionHub& hub)
+      : DataPlanePart(part), router_(router), ranges_(ranges), hub_(hub) {}
 
   // True: reads of this connection for this range are under way: what it sends now must come through offer().
   bool busy(uint64_t session, RangeId range) const {

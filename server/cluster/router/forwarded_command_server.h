@@ -16,10 +16,10 @@ class RangeRouter;
 class Ranges;
 class Replica;
 
-class ForwardedCommandServer : ShardPart {
+class ForwardedCommandServer : DataPlanePart {
  public:
-  ForwardedCommandServer(const ShardPart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
-      : ShardPart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
+  ForwardedCommandServer(const DataPlanePart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
+      : DataPlanePart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
 
   void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
   void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);

@@ -3,7 +3,7 @@
 
 #include <map>
 
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::server {
 
@@ -15,10 +15,10 @@ class SystemRowStore;
 // So it knows at least what every earlier leader of its range knew, and a range never again accepts writes of an import
 // that it has seen end.
 // Thread safety: on the range loop.
-class ImportFenceUpdater : ShardPart {
+class ImportFenceUpdater : DataPlanePart {
  public:
-  ImportFenceUpdater(const ShardPart& part, Ranges& ranges, SystemRowStore& shared)
-      : ShardPart(part), ranges_(ranges), shared_(shared) {}
+  ImportFenceUpdater(const DataPlanePart& part, Ranges& ranges, SystemRowStore& shared)
+      : DataPlanePart(part), ranges_(ranges), shared_(shared) {}
 
   // The number of the data import whose writes the replica accepts. See RowView::import.
   uint64_t import_for(const Replica& replica) const;

@@ -7,8 +7,8 @@
 #include "server/call/outcome.h"
 #include "server/cluster/convergent/convergent_ranges.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/eviction.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/leaving.h"
@@ -28,9 +28,9 @@ void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) 
 }
 }  // namespace
 
-RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay,
+RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay,
                          SessionHub& hub, Resume resume)
-    : ShardPart(part),
+    : DataPlanePart(part),
       ranges_(ranges),
       convergent_(convergent),
       relay_(relay),

@@ -16,11 +16,11 @@ class ConvergentRanges;
 
 inline constexpr RangeId kAnyRange{~uint64_t{0}};  // The range of a call that has to find its range by its slot.
 
-class RangeRouter final : ShardPart, private ForwardingHost {
+class RangeRouter final : DataPlanePart, private ForwardingHost {
  public:
   // This callback takes up a command of a client that has waited for its range. See ForwardingHost::resume().
   using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
-  RangeRouter(const ShardPart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay, SessionHub& hub,
+  RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay, SessionHub& hub,
               Resume resume);
 
   // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.

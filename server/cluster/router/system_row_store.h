@@ -13,11 +13,11 @@ namespace cairn::server {
 
 // A node reads its own copy under a lease: for a second after it has asked the leader how far the log is committed. A
 // writer waits until every node has its change, or until all earlier leases are over. Thread safety: on the range loop.
-class SystemRowStore final : ShardPart, public ClusterWideValues {
+class SystemRowStore final : DataPlanePart, public ClusterWideValues {
  public:
-  SystemRowStore(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, ClusterPubSub& messaging,
+  SystemRowStore(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, ClusterPubSub& messaging,
                  SessionHub& hub)
-      : ShardPart(part), ranges_(ranges), range_router_(range_router), messaging_(messaging), hub_(hub) {}
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), messaging_(messaging), hub_(hub) {}
 
   Currency currency() override;
   std::string_view value(Name name) const override;

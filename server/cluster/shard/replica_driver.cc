@@ -11,7 +11,7 @@
 #include "server/cluster/ranges/replica_repairs.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/ranges/splits_and_merges.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"

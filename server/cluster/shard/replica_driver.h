@@ -1,5 +1,5 @@
-// The ReplicaHost of a shard's replicas. It gives them their turns and timers, and passes what they ask for to the part
-// of the shard that does it.
+// The ReplicaHost of a node's replicas. It gives them their turns and timers, and passes what they ask for to the part
+// of the data plane that does it.
 #pragma once
 
 #include <map>
@@ -9,8 +9,8 @@
 #include "server/cluster/cache/size_limits.h"
 #include "server/cluster/router/cluster_pub_sub.h"
 #include "server/cluster/shard/write_admission.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 
 namespace cairn::server {
 
@@ -18,13 +18,13 @@ class CutImages;
 class IndexMaintenance;
 class Snapshots;
 
-class ReplicaDriver final : ShardPart, public ReplicaHost {
+class ReplicaDriver final : DataPlanePart, public ReplicaHost {
  public:
-  ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
+  ReplicaDriver(const DataPlanePart& part, DataPlaneHost& host, NodeStorage& storage, Ranges& ranges,
                 WriteAdmission& admission, RangeRouter& range_router, ClusterPubSub& messaging,
                 ConvergentRanges& convergent, Snapshots& snapshots, SplitsAndMerges& reshapes, ReplicaRepairs& repairs,
                 IndexMaintenance& index_maintenance, CutImages& cut_images, SystemRowStore& shared_rows)
-      : ShardPart(part),
+      : DataPlanePart(part),
         host_(host),
         storage_(storage),
         ranges_(ranges),
@@ -93,8 +93,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
  private:
   void pursue_order(Replica& replica);
 
-  ShardHost& host_;
-  ShardStorage& storage_;
+  DataPlaneHost& host_;
+  NodeStorage& storage_;
   Ranges& ranges_;
   WriteAdmission& admission_;
   RangeRouter& range_router_;

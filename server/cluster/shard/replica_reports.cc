@@ -37,8 +37,8 @@ ReplicaReport::Event reported_event(const consensus::EventRing::Record& record, 
 }
 }  // namespace
 
-ReplicaReports::ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub)
-    : ShardPart(part),
+ReplicaReports::ReplicaReports(const DataPlanePart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub)
+    : DataPlanePart(part),
       ranges_(ranges),
       relay_(relay),
       denials_(hub.users.log),

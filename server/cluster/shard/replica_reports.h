@@ -7,7 +7,7 @@
 #include <optional>
 #include <set>
 
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/cluster/trace/trace_collector.h"
 #include "server/cluster/wire/pending_requests.h"
 #include "server/cluster/wire/replica_report.h"
@@ -19,11 +19,11 @@ class Ranges;
 class Relay;
 class SessionHub;
 
-class ReplicaReports : ShardPart {
+class ReplicaReports : DataPlanePart {
  public:
   using Done = std::function<void(RangeReport)>;
   // It registers its TraceCollector with `hub`.
-  ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub);
+  ReplicaReports(const DataPlanePart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub);
 
   std::optional<ReplicaReport> own(RangeId range) const;  // None: this node has no replica of the range.
   // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside

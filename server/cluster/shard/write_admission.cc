@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"

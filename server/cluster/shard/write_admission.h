@@ -1,4 +1,4 @@
-// Decides when a shard lets writes through, by the room on the disk, the memory, and the pace of flushes.
+// Decides when a node lets writes through, by the room on the disk, the memory, and the pace of flushes.
 #pragma once
 
 #include "server/cluster/ranges/ranges.h"
@@ -10,10 +10,10 @@ namespace cairn::server {
 // Whether the follower can go on from the leader's log, without a snapshot.
 bool follows_log(const Replica& leader, const consensus::PeerStatus& peer);
 
-class WriteAdmission : ShardPart {
+class WriteAdmission : DataPlanePart {
  public:
-  WriteAdmission(const ShardPart& part, const ShardStorage& storage, const Ranges& ranges)
-      : ShardPart(part), storage_(storage), ranges_(ranges) {}
+  WriteAdmission(const DataPlanePart& part, const NodeStorage& storage, const Ranges& ranges)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges) {}
 
   // ReplicaHost says what these six mean.
   bool has_room() const;
@@ -37,7 +37,7 @@ class WriteAdmission : ShardPart {
   bool others_suffice(const Replica& replica) const;
   bool trickles(uint64_t bytes);
 
-  const ShardStorage& storage_;
+  const NodeStorage& storage_;
   const Ranges& ranges_;
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.

@@ -19,7 +19,7 @@ struct Identity {
   std::string cluster;      // 16 bytes; empty until joined
   NodeId node;              // 0 until joined
   Incarnation incarnation;  // of the boot under way; durable before the first message
-  uint32_t shards = 1;      // fixed when the directory is made
+  uint32_t shards = 1;      // The file keeps this field, which is always 1.
   std::string address;      // peer address under which this node took part last; empty: not known
   std::string copy;         // name that `cairnd restore` was given last; empty: never
   Incarnation outlived;     // peers have seen this life of the node, which the directory does not know: it is an older

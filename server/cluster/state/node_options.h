@@ -47,7 +47,7 @@ struct NodeOptions : config::NodeSettings {
   size_t open_tables_at_start = SIZE_MAX;  // The most SSTable files that are open, until the shell says otherwise.
 };
 
-struct ShardEnvironment : LoopEnvironment {
+struct DataPlaneEnvironment : LoopEnvironment {
   storage::FileSystem* fs = nullptr;
   storage::DurableWriter* writer = nullptr;
   storage::AsyncReader* reader = nullptr;                // of rows; null: background threads
@@ -59,9 +59,9 @@ struct ShardEnvironment : LoopEnvironment {
 };
 
 struct NodeEnvironment {
-  std::vector<ShardEnvironment> shards;  // at least one; the first holds group 0
-  Executor* link_loop = nullptr;         // the loop of the node links
-  Transport* links = nullptr;            // on `link_loop`
+  DataPlaneEnvironment data_plane;
+  Executor* link_loop = nullptr;  // the loop of the node links
+  Transport* links = nullptr;     // on `link_loop`
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// What a node knows of itself and of the cluster. The node writes it, and its shards read it.
+// What a node knows of itself and of the cluster. The node writes it, and its data plane reads it.
 #pragma once
 
 #include <algorithm>
@@ -38,9 +38,7 @@ struct FullDisks {
 };
 
 struct NodeState final : consensus::LivenessView {
-  explicit NodeState(NodeOptions given, size_t shard_count = 1) : options(std::move(given)), shards(shard_count) {
-    options.replica.memory = memory.get();
-  }
+  explicit NodeState(NodeOptions given) : options(std::move(given)) { options.replica.memory = memory.get(); }
 
   NodeOptions options;
   const std::shared_ptr<MemoryBudget> memory = std::make_shared<MemoryBudget>(
@@ -65,10 +63,7 @@ struct NodeState final : consensus::LivenessView {
   FullDisks full;
   std::set<NodeId> slow_disks;                // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
-  const size_t shards;
 
-  // The shard that has or gets the range's replica.
-  size_t shard_number(RangeId range) const { return range.value % shards; }
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
   // An idle node of a large cluster sends each periodic frame to a peer only in one of so many rounds, so that it sends
   // about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.

@@ -7,13 +7,13 @@
 #include <set>
 
 #include "server/call/trace/tracer.h"
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 #include "server/cluster/trace/trace_merge.h"
 
 namespace cairn::server {
 
 // Thread safety: on the range loop.
-class TraceCollector final : public Tracer, ShardPart {
+class TraceCollector final : public Tracer, DataPlanePart {
  public:
   // Followers apply an entry, and a transaction cleans up, after the reply. Such steps are awaited for this long.
   static constexpr Duration kSettleMax = 250 * kMillisecond;
@@ -24,7 +24,7 @@ class TraceCollector final : public Tracer, ShardPart {
     std::function<void(TraceId, const std::set<NodeId>&, std::function<void(RangeReport)>)> ask;
     std::function<bool(uint64_t session)> is_connected;
   };
-  TraceCollector(const ShardPart& part, Host host) : ShardPart(part), host_(std::move(host)) {}
+  TraceCollector(const DataPlanePart& part, Host host) : DataPlanePart(part), host_(std::move(host)) {}
 
   TraceId begin(uint64_t session) override;
   void finish(TraceId trace, std::string reply, int proto, std::function<void(std::string_view)> done) override;

@@ -3,8 +3,8 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
 

@@ -15,10 +15,10 @@ inline void run_next_slice(const Loop& loop, Task task) { loop.run_after(100 * k
 
 // Invariant: a decision is forgotten only after every other range of its transaction has confirmed that it has followed
 // it. Thread safety: on the range loop.
-class IntentResolver : ShardPart {
+class IntentResolver : DataPlanePart {
  public:
-  IntentResolver(const ShardPart& part, Ranges& ranges, RangeRouter& router)
-      : ShardPart(part), ranges_(ranges), router_(router) {}
+  IntentResolver(const DataPlanePart& part, Ranges& ranges, RangeRouter& router)
+      : DataPlanePart(part), ranges_(ranges), router_(router) {}
 
   // Tells the other ranges of a transaction that it has committed. `anchor` is a key of the range that stores the
   // decision, and `others` has one key of each other range. `done` runs when all have answered. One iteration of the

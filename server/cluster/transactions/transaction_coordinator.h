@@ -18,7 +18,7 @@ class SessionHub;
 // Invariant: the transactions of one connection run in the order in which they came, and each is answered once.
 // Invariant: a group has at most one attempt at a time, and takes no further member once its first attempt has begun.
 // Thread safety: on the range loop.
-class TransactionCoordinator : ShardPart {
+class TransactionCoordinator : DataPlanePart {
  public:
   // One transaction: a command, an EXEC or a script. The reply target of its command names the connection.
   struct Member {
@@ -34,9 +34,9 @@ class TransactionCoordinator : ShardPart {
     Instant held_up = kNever;  // Since this time the transaction waits for keys that others hold.
   };
 
-  TransactionCoordinator(const ShardPart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,
+  TransactionCoordinator(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,
                          std::shared_ptr<const SubscriberCounts> audience)
-      : ShardPart(part), ranges_(ranges), router_(router), hub_(hub), audience_(std::move(audience)) {}
+      : DataPlanePart(part), ranges_(ranges), router_(router), hub_(hub), audience_(std::move(audience)) {}
 
   // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);

@@ -61,7 +61,7 @@ class Transport {
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
 };
 
-// It counts the frames of a shard, and knows whether any wait for a flush.
+// It counts the frames of a node, and knows whether any wait for a flush.
 class FrameSender {
  public:
   FrameSender(Transport& transport, Counter& frames) : transport_(transport), frames_(frames) {}

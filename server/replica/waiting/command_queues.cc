@@ -9,14 +9,14 @@
 namespace cairn::server {
 
 void CommandQueues::recount(uint64_t before, uint64_t after) {
-  CAIRN_ASSERT(before <= bytes_ && bytes_ <= shard_bytes_);
+  CAIRN_ASSERT(before <= bytes_ && bytes_ <= node_bytes_);
   bytes_ = bytes_ - before + after;
-  shard_bytes_ = shard_bytes_ - before + after;
+  node_bytes_ = node_bytes_ - before + after;
 }
 
 WaitingCommand* CommandQueues::add(const CommandCall& call) {
   OwnedCommand command(call);
-  if (bytes_ + command.size() > bytes_max_ || shard_bytes_ + command.size() > shard_bytes_max_) return nullptr;
+  if (bytes_ + command.size() > bytes_max_ || node_bytes_ + command.size() > node_bytes_max_) return nullptr;
   WaitingCommand& waiting = commands_[next_id_];
   waiting.id = next_id_++;
   waiting.command_bytes = command.size();

@@ -59,11 +59,11 @@ class CommandQueues {
  public:
   using Commands = std::map<uint64_t, WaitingCommand>;
 
-  // The queues also count their bytes in `shard_bytes`, which outlives them.
-  CommandQueues(const ReplicaOptions& options, uint64_t& shard_bytes)
+  // The queues also count their bytes in `node_bytes`, which outlives them.
+  CommandQueues(const ReplicaOptions& options, uint64_t& node_bytes)
       : bytes_max_(options.waiting_bytes_max),
-        shard_bytes_max_(std::max(bytes_max_, MemoryBudget::or_unlimited(options.memory).total() / 4)),
-        shard_bytes_(shard_bytes),
+        node_bytes_max_(std::max(bytes_max_, MemoryBudget::or_unlimited(options.memory).total() / 4)),
+        node_bytes_(node_bytes),
         keys_(options.arguments_here_max / 8) {}
 
   // True: the call has to queue behind a waiting command, as when they share a key.
@@ -136,9 +136,9 @@ class CommandQueues {
   }
   void recount(uint64_t before, uint64_t after);
 
-  const uint64_t bytes_max_, shard_bytes_max_;
+  const uint64_t bytes_max_, node_bytes_max_;
   uint64_t bytes_ = 0;
-  uint64_t& shard_bytes_;
+  uint64_t& node_bytes_;
   uint64_t next_id_ = 1;
   bool moved_ = false;  // A command has left since moving_for_peers() was last called.
   Commands commands_;

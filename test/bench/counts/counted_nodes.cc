@@ -72,7 +72,7 @@ void CountedNodes::write(storage::File& file, uint64_t offset, std::string_view 
 bool CountedNodes::turn() {
   bool worked = false;
   while (harness_.machine.step()) worked = true;
-  for (auto& [address, n] : harness_.nodes) n.node->shard(0).end_turn();
+  for (auto& [address, n] : harness_.nodes) n.node->data_plane().end_turn();
   return worked;
 }
 

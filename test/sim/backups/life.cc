@@ -67,7 +67,7 @@ class BackupLife {
   std::optional<T> answer_of(SimMachine& machine, Ask ask) {
     const auto answer = std::make_shared<std::optional<T>>();
     machine.run_on_loop(
-        [&machine, ask, answer] { ask(machine.node()->shard(0), [answer](auto got) { answer->emplace(got); }); });
+        [&machine, ask, answer] { ask(machine.node()->data_plane(), [answer](auto got) { answer->emplace(got); }); });
     cluster_.run_until([&] { return answer->has_value(); }, 20 * kSecond);
     return *answer;
   }
@@ -92,8 +92,8 @@ class BackupLife {
         edit(*edited = BackupCatalog::decode(row));
         return Result<std::string>(edited->encode());
       };
-      const auto reply = answer_of<std::string>(awake_machine(), [change](server::Shard& shard, auto done) {
-        shard.shared_rows().change(server::ClusterWideValues::Name::kBackups, change, done);
+      const auto reply = answer_of<std::string>(awake_machine(), [change](server::DataPlane& data_plane, auto done) {
+        data_plane.shared_rows().change(server::ClusterWideValues::Name::kBackups, change, done);
       });
       catalog_ = *edited;
       return reply && reply->starts_with('+');
@@ -154,8 +154,8 @@ class BackupLife {
   server::Cut take_cut(uint32_t database) {
     std::optional<Result<server::Cut>> cut;
     repeat_until("a cut", [&] {
-      cut = answer_of<Result<server::Cut>>(awake_machine(),
-                                           [](server::Shard& shard, auto done) { shard.cuts().take(done); });
+      cut = answer_of<Result<server::Cut>>(
+          awake_machine(), [](server::DataPlane& data_plane, auto done) { data_plane.cuts().take(done); });
       return cut && *cut;
     });
     std::erase_if((*cut)->parts, [&](const server::CutPart& part) { return part.range.number != database; });
@@ -207,7 +207,8 @@ class BackupLife {
       SimMachine* machine = cluster_.machine_of(share.node);
       if (machine == nullptr) return false;
       const auto image = answer_of<Result<server::ConsistentCutCoordinator::Image>>(
-          *machine, [id = cut.id, part](server::Shard& shard, auto done) { shard.cuts().open(id, part, done); });
+          *machine,
+          [id = cut.id, part](server::DataPlane& data_plane, auto done) { data_plane.cuts().open(id, part, done); });
       if (!image || !*image) return false;
       saved_[part.range.id] = read_image(***image, part.range);
     }
@@ -317,9 +318,10 @@ class BackupLife {
   }
 
   Result<Census> count(const server::Cut& cut) {
-    const auto census = answer_of<Result<Census>>(
-        awake_machine(),
-        [cut, now_ms = backup_ms_](server::Shard& shard, auto done) { shard.cuts().count(cut, now_ms, done); });
+    const auto census = answer_of<Result<Census>>(awake_machine(),
+                                                  [cut, now_ms = backup_ms_](server::DataPlane& data_plane, auto done) {
+                                                    data_plane.cuts().count(cut, now_ms, done);
+                                                  });
     return census.value_or(Error{ErrorCode::kUnavailable, "no answer"});
   }
 

@@ -12,7 +12,7 @@ Worker::Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJo
       job_(std::move(job)),
       share_(share),
       batches_(std::move(batches)),
-      session_(std::make_shared<server::LocalSession>(machine.node()->shard(0).router())) {
+      session_(std::make_shared<server::LocalSession>(machine.node()->data_plane().router())) {
   cluster_.observe(*this);
   post([this] { prepare_batch(); });
 }

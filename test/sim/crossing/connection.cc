@@ -35,7 +35,7 @@ Connection::~Connection() {
 }
 
 void Connection::open() {
-  server::CommandRouter& router = machine_.node()->shard(0).router();
+  server::CommandRouter& router = machine_.node()->data_plane().router();
   const uint64_t id = router.new_session_id();
   server::SessionOptions options;
   options.peer_address = fmt::format("client{}:1", id);
@@ -47,7 +47,7 @@ void Connection::open() {
 void Connection::close() {
   if (!session_) return;
   session_->on_close();
-  machine_.node()->shard(0).router().remove_session(session_->id());
+  machine_.node()->data_plane().router().remove_session(session_->id());
   session_.reset();
 }
 

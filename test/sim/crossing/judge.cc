@@ -155,7 +155,7 @@ Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit,
   // The first write of a database stores the row that maps databases, also if it changes no key. The subject may have
   // that row from a write in doubt, so it must not count as the effect of this unit.
   if (allowance_.no_ok || allowance_.copies != 0) plain.require({"DEL", stage_.commands().key("absent")});
-  const Counter& writes = stage_.plain().machines().front()->node()->shard(0).counters().replica.writes_acked;
+  const Counter& writes = stage_.plain().machines().front()->node()->data_plane().counters().replica.writes_acked;
   const uint64_t before = writes.get();
   manner.level = {};
   manner.token = {};

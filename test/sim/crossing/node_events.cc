@@ -192,7 +192,7 @@ std::optional<Happening> take_cut(const Scene& scene) {
   const auto check = [origin, progress](const Result<server::Cut>& cut) {
     --progress->awaited;
     if (!cut) return void(progress->fault = cut.error().message);
-    server::ConsistentCutCoordinator& cuts = origin->node()->shard(0).cuts();
+    server::ConsistentCutCoordinator& cuts = origin->node()->data_plane().cuts();
     for (const server::CutPart& part : cut->parts) {
       if (part.holders.front() != origin->node()->identity().node || part.convergent()) continue;
       ++progress->awaited;
@@ -206,7 +206,7 @@ std::optional<Happening> take_cut(const Scene& scene) {
     }
     if (progress->awaited == 0) cuts.release(cut->id);
   };
-  return Happening{[origin, check] { origin->run_on_loop([=] { origin->node()->shard(0).cuts().take(check); }); },
+  return Happening{[origin, check] { origin->run_on_loop([=] { origin->node()->data_plane().cuts().take(check); }); },
                    [progress] { return progress->awaited == 0; },
                    [progress] {
                      if (!progress->fault.empty()) throw Violation("the cut has failed: " + progress->fault);

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 
 namespace cairn::sim::crossing {
 namespace {
@@ -20,7 +20,7 @@ void set_time_of_scripts(Stage& stage, Duration time) {
 uint64_t sum_over_leaders(Stage& stage, Counter server::ReplicaMetrics::*counter) {
   uint64_t sum = 0;
   for (const auto& machine : stage.subject().machines())
-    sum += (machine->node()->shard(0).counters().replica.*counter).get();
+    sum += (machine->node()->data_plane().counters().replica.*counter).get();
   return sum;
 }
 

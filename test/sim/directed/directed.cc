@@ -26,7 +26,7 @@ void read_on_follower_behind_split(SpreadCluster& nodes) {
   cluster.settle();
   Connection reader(cluster, follower);
   reader.require({"READONLY"});
-  const server::FollowerReadMetrics& reads = follower.node()->shard(0).range_router().follower_reads().metrics();
+  const server::FollowerReadMetrics& reads = follower.node()->data_plane().range_router().follower_reads().metrics();
   reader.require({"GET", range.key});
   require_situation(reads.served.get() == 1, "the follower serves reads");
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::sim::directed {
@@ -109,7 +109,7 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
     });
     Connection client(cluster, door), writer(cluster, door), reader(cluster, door), late_reader(cluster, door);
     writer.require({"MSET", "cache:1", "1", "cache:2", "1", "n", "0", "other", "0"});
-    const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
+    const Counter& holds = leader.node()->data_plane().counters().replica.write_holds;
     const uint64_t holds_before = holds.get();
     client.send({purge});
     cluster.run_for(kPrompt);
@@ -129,7 +129,7 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
     if (!reader.has_reply() || !reader.receive().nil()) throw Violation("a write hold puts off the timeout of BLPOP");
 
     if (event == kCut) {
-      door.run_on_loop([&cuts = door.node()->shard(0).cuts()] {
+      door.run_on_loop([&cuts = door.node()->data_plane().cuts()] {
         cuts.take([&cuts](const Result<server::Cut>& cut) { cut ? cuts.release(cut->id) : void(); });
       });
     }
@@ -161,7 +161,7 @@ void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
   Words queues{"EXISTS"};
   for (size_t i = 0; i < 2 * cluster.machines().size(); ++i)
     producer.require({"RPUSH", queues.emplace_back(fmt::format("queue{}", i)), "job"});
-  const Counter& holds = leader.node()->shard(0).counters().replica.write_holds;
+  const Counter& holds = leader.node()->data_plane().counters().replica.write_holds;
   require_situation(cluster.run_until([&] { return holds.get() > 0; }, kRunTime), "the script holds writes");
 
   std::vector<std::unique_ptr<Connection>> workers;
@@ -208,7 +208,7 @@ void eviction_during_a_write_hold(SpreadCluster& nodes) {
   client.send({long_script("redis.call('INCR', 'n') return #redis.call('KEYS', 'cache:*')", {})});
   cluster.run_for(kSecond);
   writer.require({"SET", "other", "1"});
-  const auto& counters = leader.node()->shard(0).counters().replica;
+  const auto& counters = leader.node()->data_plane().counters().replica;
   require_situation(cluster.run_until([&] { return counters.write_holds.get() > 0; }, kRunTime),
                     "the script holds writes");
 

@@ -80,7 +80,7 @@ void SizedCluster::count(std::string_view frame) {
 Totals SizedCluster::totals() {
   totals_.at = cluster_.world().now();
   if (const server::Node* leader = system_leader())
-    totals_.system_writes = leader->shards().system_replica()->core().commit_index().value;
+    totals_.system_writes = leader->data_plane().system_replica()->core().commit_index().value;
   return totals_;
 }
 
@@ -114,7 +114,7 @@ std::map<RangeId, SimMachine*> SizedCluster::leaders() const {
 
 server::Node* SizedCluster::system_leader() const {
   for (const auto& machine : cluster_.machines()) {
-    if (machine->running() && !lost_.contains(machine.get()) && machine->node()->shards().leads_system())
+    if (machine->running() && !lost_.contains(machine.get()) && machine->node()->data_plane().leads_system())
       return machine->node();
   }
   return nullptr;
@@ -135,7 +135,7 @@ SimMachine& SizedCluster::survivor() const {
 }
 
 std::string SizedCluster::run(SimMachine& machine, const std::string& commands) {
-  server::LocalSession session(machine.node()->shard(0).router());
+  server::LocalSession session(machine.node()->data_plane().router());
   std::optional<std::string> replies;
   machine.run_on_loop([&] {
     session.open({.limits = {}, .peer_address = "client:1", .local_address = machine.address()});

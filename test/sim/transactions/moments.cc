@@ -163,7 +163,7 @@ class MomentWorkload final : public ProtocolWorkload {
     SimMachine& machine = *stage_.machines[stage_.world.random.below(stage_.machines.size())];
     if (!machine.running()) return;
     origin_ = &machine;
-    server::CommandRouter& router = machine.node()->shard(0).router();
+    server::CommandRouter& router = machine.node()->data_plane().router();
     session_ = std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions());
     router.add_session(*session_);
     began_ = now();
@@ -206,7 +206,7 @@ class MomentWorkload final : public ProtocolWorkload {
   void close() {
     if (!session_) return;
     session_->on_close();
-    if (origin_->node() != nullptr) origin_->node()->shard(0).router().remove_session(session_->id());
+    if (origin_->node() != nullptr) origin_->node()->data_plane().router().remove_session(session_->id());
     session_.reset();
   }
 

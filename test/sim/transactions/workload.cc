@@ -76,7 +76,7 @@ class TransactionWorkload final : public ProtocolWorkload {
 
   static void add_doubts(SimMachine& machine, Doubts& doubts) {
     if (machine.node() == nullptr) return;
-    const server::ForwardingMetrics& metrics = machine.node()->shard(0).range_router().forwarding().metrics();
+    const server::ForwardingMetrics& metrics = machine.node()->data_plane().range_router().forwarding().metrics();
     doubts.asked += metrics.doubted.get();
     doubts.unsettled += metrics.lost.get();
   }

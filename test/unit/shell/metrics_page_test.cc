@@ -44,8 +44,7 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   test::NodeHarness nodes;
   NodeOptions options = test::NodeHarness::options("one");
   options.bootstrap = true;
-  const size_t shards = GENERATE(1, 2);
-  test::HarnessNode& node = nodes.start(options, shards);
+  test::HarnessNode& node = nodes.start(options);
   REQUIRE(nodes.run_until([&] { return node.node->ready(nullptr); }));
 
   RealClock clock;
@@ -55,7 +54,7 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   PeerTransport data(loop, "", log), link(loop, "", log);
   ClientServer::Options with_thread;
   with_thread.socket_threads = 1;
-  ClientServer clients(loop, node.node->shard(0).router(), &stats, with_thread);
+  ClientServer clients(loop, node.node->data_plane().router(), &stats, with_thread);
   REQUIRE(clients.listen(""));
   PrometheusMetrics prometheus;
   AdminSources sources;
@@ -121,9 +120,8 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   CHECK(series.contains("cairn_peer_frames_sent_total{transport=\"data\"}"));
   CHECK(series.contains("cairn_peer_frames_sent_total{transport=\"link\"}"));
   CHECK(series.contains("cairn_node_ready"));
-  const std::string shard = shards == 1 ? "" : "shard=\"1\",";
-  CHECK(series.contains("cairn_lsm_cache_bytes{" + shard + "form=\"packed\"}"));
-  CHECK(series.contains("cairn_lsm_cache_bytes{" + shard + "form=\"unpacked\"}"));
+  CHECK(series.contains("cairn_lsm_cache_bytes{form=\"packed\"}"));
+  CHECK(series.contains("cairn_lsm_cache_bytes{form=\"unpacked\"}"));
   CHECK(families.size() > 40);
   for (const std::string& name : documented_metrics()) {
     INFO(name << " stands in docs/");

@@ -27,7 +27,7 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
   AdminSources sources;
   sources.node = &node.admin();
   sources.stats = &stats;
-  sources.started = node.shard(0).router().now();
+  sources.started = node.data_plane().router().now();
   sources.range_executor = sources.admin_executor = &nodes.machine.loop;
   const AdminApi api(sources, GuardOptions{});
   const auto ask = [&] {
@@ -55,7 +55,7 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
   nodes.run_for(3 * kSecond);
   CHECK(ask()[1].at("facts").at("version") == "other");
 
-  const uint64_t stopped_at = node.shard(0).router().wall_us() / 1'000'000;
+  const uint64_t stopped_at = node.data_plane().router().wall_us() / 1'000'000;
   nodes.stop("two:7379");
   nodes.run_for(10 * kSecond);
   members = ask();

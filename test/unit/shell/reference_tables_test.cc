@@ -71,7 +71,7 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   PeerTransport data(loop, "", log), link(loop, "", log);
   ClientServer::Options with_thread;
   with_thread.socket_threads = 1;
-  ClientServer clients(loop, node.shard(0).router(), &stats, with_thread);
+  ClientServer clients(loop, node.data_plane().router(), &stats, with_thread);
   REQUIRE(clients.listen(""));
   const HttpMetrics http;
   const GuardMetrics guard;

@@ -41,7 +41,7 @@ TEST_CASE("commands to a node that knows no ranges yet wait for them, in order")
   got.clear();
   CHECK(h.run_until([&] { return (got += again.take()).size() >= rest.size(); }));
   CHECK(got == rest);
-  CHECK(again.node->shard(0).range_router().forwarding().waiting() == 0);
+  CHECK(again.node->data_plane().range_router().forwarding().waiting() == 0);
 }
 
 TEST_CASE("a node is ready once its cluster has ranges and every local one knows a leader") {
@@ -53,7 +53,7 @@ TEST_CASE("a node is ready once its cluster has ranges and every local one knows
   std::string why;
   CHECK_FALSE(first.node->ready(&why));
   CHECK(why == "the ranges are not created yet");
-  CHECK_FALSE(first.node->shard(0).router().topology().ok);
+  CHECK_FALSE(first.node->data_plane().router().topology().ok);
 
   NodeOptions joining = NodeHarness::options("two");
   joining.join = {"one:7379"};
@@ -69,7 +69,7 @@ TEST_CASE("a node is ready once its cluster has ranges and every local one knows
     return true;
   };
   CHECK(h.run_until([&] { return check(first) && check(second); }));
-  CHECK(first.node->shard(0).router().topology().ok);
+  CHECK(first.node->data_plane().router().topology().ok);
 }
 
 TEST_CASE("a cluster that gets no ranges answers CLUSTERDOWN after cluster.wait_for_leader") {
@@ -87,13 +87,13 @@ TEST_CASE("a cluster that gets no ranges answers CLUSTERDOWN after cluster.wait_
   CHECK(n.take() == error);
   h.run_for(3 * kSecond);
   CHECK(n.take() == error);
-  CHECK(n.node->shard(0).range_router().forwarding().metrics().expired.get() == 2);
+  CHECK(n.node->data_plane().range_router().forwarding().metrics().expired.get() == 2);
 
   // Neither a closed connection nor the end of the node leaves anything behind.
   n.session->on_input(request({"GET", "a"}));
-  CHECK(n.node->shard(0).range_router().forwarding().waiting() == 1);
-  n.node->shard(0).router().remove_session(n.session->id());
-  CHECK(n.node->shard(0).range_router().forwarding().waiting() == 0);
+  CHECK(n.node->data_plane().range_router().forwarding().waiting() == 1);
+  n.node->data_plane().router().remove_session(n.session->id());
+  CHECK(n.node->data_plane().range_router().forwarding().waiting() == 0);
 }
 
 TEST_CASE("a SCAN is answered at once, but shows no write before it is committed") {
@@ -102,8 +102,8 @@ TEST_CASE("a SCAN is answered at once, but shows no write before it is committed
   options.ranges = 1;
   HarnessNode& n = h.start(options);
   REQUIRE(h.run_until([&] { return n.node->ready(nullptr); }));
-  Session other(n.node->shard(0).router().new_session_id(), n.node->shard(0).router(), {});
-  n.node->shard(0).router().add_session(other);
+  Session other(n.node->data_plane().router().new_session_id(), n.node->data_plane().router(), {});
+  n.node->data_plane().router().add_session(other);
   n.session->on_input(request({"SET", "a", "1"}) + request({"SCAN", "0"}));
   const auto page = [](const std::string& keys) { return "*2\r\n" + bulk("0") + keys; };
   std::string got;
@@ -111,10 +111,10 @@ TEST_CASE("a SCAN is answered at once, but shows no write before it is committed
   CHECK(h.run_until([&] { return (got += n.take()).size() >= both.size(); }));
   CHECK(got == both);
 
-  const uint64_t leased = n.node->shard(0).counters().replica.reads_by_lease.get();
+  const uint64_t leased = n.node->data_plane().counters().replica.reads_by_lease.get();
   n.session->on_input(request({"SCAN", "0"}) + request({"SCAN", "0", "MATCH", "b"}) + request({"PING"}));
   CHECK(n.take() == page("*1\r\n" + bulk("a")) + page("*0\r\n") + "+PONG\r\n");
-  CHECK(n.node->shard(0).counters().replica.reads_by_lease.get() == leased + 2);
+  CHECK(n.node->data_plane().counters().replica.reads_by_lease.get() == leased + 2);
 
   n.session->on_input(request({"DEL", "a"}));
   other.on_input(request({"SCAN", "0"}) + request({"PING"}));
@@ -122,7 +122,7 @@ TEST_CASE("a SCAN is answered at once, but shows no write before it is committed
   h.run_for(100 * kMillisecond);
   CHECK(n.take() == ":1\r\n");
   CHECK(other.output().front() == page("*0\r\n") + "+PONG\r\n");
-  n.node->shard(0).router().remove_session(other.id());
+  n.node->data_plane().router().remove_session(other.id());
 }
 
 TEST_CASE("writes wait while flushes lag, reads go on, and memory stays within its bound") {
@@ -148,12 +148,12 @@ TEST_CASE("writes wait while flushes lag, reads go on, and memory stays within i
   }
   CHECK(answered > 100);
   CHECK(answered < 200);
-  CHECK(n.node->shard(0).store().memtable_bytes() < 2 * options.store.memtable_budget_bytes + 64 * 1024);
-  CHECK(n.node->shard(0).counters().replica.writes_held.get() == 400 - answered);
+  CHECK(n.node->data_plane().store().memtable_bytes() < 2 * options.store.memtable_budget_bytes + 64 * 1024);
+  CHECK(n.node->data_plane().counters().replica.writes_held.get() == 400 - answered);
 
   // Another connection reads, and deletes; a key whose write waits is read after it.
-  Session other(n.node->shard(0).router().new_session_id(), n.node->shard(0).router(), {});
-  n.node->shard(0).router().add_session(other);
+  Session other(n.node->data_plane().router().new_session_id(), n.node->data_plane().router(), {});
+  n.node->data_plane().router().add_session(other);
   other.on_input(request({"STRLEN", key(0)}) + request({"DEL", key(1)}) + request({"STRLEN", key(399)}));
   h.run_for(100 * kMillisecond);
   CHECK(other.output().front() == ":4096\r\n:1\r\n");
@@ -164,7 +164,7 @@ TEST_CASE("writes wait while flushes lag, reads go on, and memory stays within i
   for (size_t i = 0; i < 400 - answered; ++i) REQUIRE(rest.substr(i * 5, 5) == "+OK\r\n");
   h.run_for(100 * kMillisecond);
   CHECK(other.output().front() == ":4096\r\n:1\r\n:4096\r\n");
-  n.node->shard(0).router().remove_session(other.id());
+  n.node->data_plane().router().remove_session(other.id());
 }
 
 TEST_CASE("a burst of writes while a flush lags is let through bit by bit, without waiting for the flush") {
@@ -180,12 +180,12 @@ TEST_CASE("a burst of writes while a flush lags is let through bit by bit, witho
 
   const std::string value(4096, 'x');
   int keys = 0;
-  while (n.node->shard(0).store().memtable_bytes() < 12 << 20) {  // of 16 MB
+  while (n.node->data_plane().store().memtable_bytes() < 12 << 20) {  // of 16 MB
     n.session->on_input(request({"SET", "k" + std::to_string(keys++), value}));
     REQUIRE(h.run_until([&] { return n.take() == "+OK\r\n"; }));
     h.run_for(kMillisecond);
   }
-  const auto held = [&] { return n.node->shard(0).counters().replica.writes_held.get(); };
+  const auto held = [&] { return n.node->data_plane().counters().replica.writes_held.get(); };
   CHECK(held() == 0);
 
   constexpr size_t kBurst = 300;
@@ -194,13 +194,13 @@ TEST_CASE("a burst of writes while a flush lags is let through bit by bit, witho
   n.session->on_input(burst);
   CHECK(held() > kBurst / 2);
   CHECK(held() < kBurst);
-  const Instant begun = n.node->shard(0).router().now();
+  const Instant begun = n.node->data_plane().router().now();
   std::string answers;
   CHECK(h.run_until([&] { return (answers += n.take()).size() >= kBurst * 5; }));
-  CHECK(n.node->shard(0).router().now() - begun > kMillisecond);
-  CHECK(n.node->shard(0).router().now() - begun < 20 * kMillisecond);
+  CHECK(n.node->data_plane().router().now() - begun > kMillisecond);
+  CHECK(n.node->data_plane().router().now() - begun < 20 * kMillisecond);
   for (size_t i = 0; i < kBurst; ++i) REQUIRE(answers.substr(i * 5, 5) == "+OK\r\n");
-  CHECK(n.node->shard(0).store().has_memory());
+  CHECK(n.node->data_plane().store().has_memory());
 }
 
 TEST_CASE("a node that was restarted with other addresses makes them known") {

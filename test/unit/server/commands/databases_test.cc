@@ -12,7 +12,7 @@ struct Databases : test::QuietRange {
     REQUIRE(ask(session, {"SELECT", std::to_string(number)}) == "+OK\r\n");
     return session;
   }
-  uint64_t evaluations() { return leader().node->shard(0).counters().replica.evaluations.get(); }
+  uint64_t evaluations() { return leader().node->data_plane().counters().replica.evaluations.get(); }
   // Lets the background take one step between two flushes, until the session has a reply.
   void flush_until_answered(Session& flusher, Session& session) {
     for (int flushes = 0; session.output().empty(); ++flushes) {

@@ -30,7 +30,7 @@ TEST_CASE_METHOD(BlockedClient, "a client keeps its place for minutes, and a pus
   std::vector<Session*> later(100);
   for (Session*& session : later) (session = &client(leader))->on_input("BLPOP q 0\r\n");
   h.run_for(130 * kSecond);
-  const ReplicaMetrics& metrics = leader.node->shard(0).counters().replica;
+  const ReplicaMetrics& metrics = leader.node->data_plane().counters().replica;
   const uint64_t evaluations = metrics.evaluations.get(), entries = metrics.entries_proposed.get();
   CHECK(ask(pusher, {"RPUSH", "q", "a", "b"}) == ":2\r\n");
   CHECK(metrics.evaluations.get() - evaluations == 4);

@@ -6,9 +6,9 @@ namespace cairn::server {
 namespace {
 
 struct QueuesFixture {
-  uint64_t shard_bytes = 0;
+  uint64_t node_bytes = 0;
   CommandQueues queues{ReplicaOptions{{}, ReplicaOptions().batch_bytes_max, 1000},
-                       shard_bytes};  // So many bytes may wait.
+                       node_bytes};  // So many bytes may wait.
 
   WaitingCommand* add(std::string_view key, uint64_t session = 1) {
     const std::string_view argv[] = {"INCR", key};
@@ -49,11 +49,11 @@ TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their limit, a
   queues.set_chunked_bytes(first, 800);
   CHECK(add("b") == nullptr);
   queues.remove(first);
-  CHECK(shard_bytes == 0);
+  CHECK(node_bytes == 0);
   CHECK(add("b") != nullptr);
-  CHECK(shard_bytes > 0);
+  CHECK(node_bytes > 0);
   CHECK(queues.take_all().size() == 1);
-  CHECK(shard_bytes == 0);
+  CHECK(node_bytes == 0);
 }
 
 TEST_CASE_METHOD(QueuesFixture,

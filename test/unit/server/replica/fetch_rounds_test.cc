@@ -21,7 +21,7 @@ struct ThinnedStream : test::QuietRange {
   std::string in_moving_time(const Commands& commands) {
     send(session, commands);
     (void)replies(session, commands.size() - 1, 0);
-    const Counter& fetches = leader().node->shard(0).counters().replica.row_fetches;
+    const Counter& fetches = leader().node->data_plane().counters().replica.row_fetches;
     uint64_t seen = 0;
     const auto answered = [&] {
       if (std::exchange(seen, fetches.get()) != fetches.get()) h.machine.clock.advance(kMillisecond);
@@ -35,7 +35,7 @@ struct ThinnedStream : test::QuietRange {
 };
 
 TEST_CASE_METHOD(ThinnedStream, "a capped XADD behind many deleted entries ends") {
-  const ReplicaMetrics& metrics = leader().node->shard(0).counters().replica;
+  const ReplicaMetrics& metrics = leader().node->data_plane().counters().replica;
   const uint64_t before = metrics.row_fetches.get();
   const Words add{"XADD", "s", "MAXLEN", GENERATE("1", "2"), "*", "f", "v"};
   SECTION("alone") { CHECK_THAT(in_moving_time({add}), Catch::StartsWith("$")); }
@@ -49,7 +49,7 @@ TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") 
   // PTTL tells the time of the evaluation, and the range ends at another id in each millisecond.
   REQUIRE(ask(session, {"SET", "clock", "v", "PX", "11999"}) == "+OK\r\n");
   const std::string script = "return #redis.call('XRANGE', 's', '-', '0-' .. redis.call('PTTL', 'clock'), 'COUNT', 2)";
-  const ReplicaMetrics& metrics = leader().node->shard(0).counters().replica;
+  const ReplicaMetrics& metrics = leader().node->data_plane().counters().replica;
   const uint64_t before = metrics.row_fetches.get();
   CHECK(in_moving_time({{"EVAL", script, "2", "s", "clock"}}) == ":1\r\n");
   CHECK(metrics.row_fetches.get() < before + 10);

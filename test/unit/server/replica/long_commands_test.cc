@@ -62,7 +62,7 @@ TEST_CASE_METHOD(LargeSet, "bulk rows appear at once or never") {
     members = ":1000\r\n";
   }
   SECTION("a FLUSHALL comes between") { CHECK(ask(second, {"FLUSHALL"}) == "+OK\r\n"); }
-  SECTION("the client is gone") { leader.node->shard(0).router().remove_session(first.id()); }
+  SECTION("the client is gone") { leader.node->data_plane().router().remove_session(first.id()); }
   SECTION("the next leader begins anew") {
     replica(leader).step(consensus::Transfer{nodes[&leader == nodes[0]]->node->identity().node});
     members = ":1000\r\n";

@@ -110,7 +110,7 @@ TEST_CASE("a long string is a string like any other") {
   CHECK(c.ask(n, {"MGET", "{t}k", "{t}l", "{t}m"}) == "*3\r\n" + bulk(a) + bulk(b) + bulk("short"));
   CHECK(c.ask(n, {"DEL", "{t}k", "{t}l"}) == ":2\r\n");
   CHECK(c.chunk_rows(n) == 0);
-  CHECK(n.node->shard(0).counters().replica.chunk_bytes.get() > 5000);
+  CHECK(n.node->data_plane().counters().replica.chunk_bytes.get() > 5000);
 }
 
 TEST_CASE("of a long string only the chunks that change are written") {
@@ -118,7 +118,7 @@ TEST_CASE("of a long string only the chunks that change are written") {
   HarnessNode& n = *c.leader();
   std::string a = text(1000);
   CHECK(c.ask(n, {"SET", "k", a}) == kOk);
-  const Counter& chunked = n.node->shard(0).counters().replica.chunk_bytes;
+  const Counter& chunked = n.node->data_plane().counters().replica.chunk_bytes;
   const uint64_t before = chunked.get();
   const auto edit = [&](size_t at, const std::string& bytes) {
     if (a.size() < at + bytes.size()) a.resize(at + bytes.size());
@@ -203,7 +203,7 @@ TEST_CASE("chunks of a leader that went away in the middle are removed by the ne
   REQUIRE(first != nullptr);
   const std::string address = first->options.addresses.peer;
   first->session->on_input(request({"SET", "k", text(20'000)}));
-  const auto& pending = first->node->shard(0).counters().replica.chunk_bytes;
+  const auto& pending = first->node->data_plane().counters().replica.chunk_bytes;
   REQUIRE(c.h.run_until([&] { return pending.get() > 2000 && c.chunk_rows(*first) > 100; }));
   CHECK(pending.get() < 20'000);
   c.h.stop(address);

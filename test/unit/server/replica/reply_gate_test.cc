@@ -31,7 +31,7 @@ struct GatedRange : test::QuietRange {
 
 TEST_CASE_METHOD(GatedRange, "a command that is refused behind its own write is answered") {
   use_keyspace(GENERATE(Durability::kQuorum, Durability::kAll));
-  leader().node->shard(0).router().hub().settings.cross_range_parts = true;
+  leader().node->data_plane().router().hub().settings.cross_range_parts = true;
   Session& session = client_of_keyspace(leader());
   const Words script{"EVAL", "redis.call('INCR', KEYS[1]) redis.call('EXPIRE', KEYS[1], 9) redis.call('GET', 'b')", "1",
                      "a"};

@@ -17,7 +17,7 @@ TEST_CASE("keys of one deadline are all deleted, and so are later ones") {
   REQUIRE(c.ask(session, {"EVAL", script, "0", deadline}) == ":1\r\n");
   c.h.run_for(distance);
   REQUIRE(c.ask(session, {"SET", "later", "v", "PX", "100"}) == "+OK\r\n");
-  const Counter& expired = c.leader().node->shard(0).counters().replica.lookups.expired;
+  const Counter& expired = c.leader().node->data_plane().counters().replica.lookups.expired;
   c.h.run_until([&] { return expired.get() == 6001; }, 10 * kSecond);
   CHECK(expired.get() == 6001);
   CHECK(c.ask(session, {"DBSIZE"}) == ":0\r\n");

@@ -49,9 +49,9 @@ TEST_CASE("any number of commands may wait for one key") {
   constexpr size_t kClients = 5, kCommands = 9000;  // each called the next one in its own frame: 20 MiB of stack
   std::vector<std::unique_ptr<Session>> clients;
   for (size_t i = 0; i < kClients; ++i) {
-    clients.push_back(std::make_unique<Session>(n.node->shard(0).router().new_session_id(), n.node->shard(0).router(),
-                                                SessionOptions{}));
-    n.node->shard(0).router().add_session(*clients.back());
+    clients.push_back(std::make_unique<Session>(n.node->data_plane().router().new_session_id(),
+                                                n.node->data_plane().router(), SessionOptions{}));
+    n.node->data_plane().router().add_session(*clients.back());
     // A connection may have so many commands under way once it has had small replies.
     clients.back()->on_input(repeated(request({"SET", "small", "x"}), 200));
     std::string got;
@@ -62,7 +62,7 @@ TEST_CASE("any number of commands may wait for one key") {
     client->on_input(repeated(request({"STRLEN", "k"}), kCommands));
     CHECK(client->output().empty());
   }
-  CHECK(n.node->shard(0).counters().replica.waiting_bytes > kClients * kCommands * 128);
+  CHECK(n.node->data_plane().counters().replica.waiting_bytes > kClients * kCommands * 128);
   const std::string lengths = repeated(":2097152\r\n", kCommands);
   for (auto& client : clients) {
     std::string got;
@@ -71,10 +71,10 @@ TEST_CASE("any number of commands may wait for one key") {
       return got.size() >= lengths.size();
     }));
     CHECK(got == lengths);
-    n.node->shard(0).router().remove_session(client->id());
+    n.node->data_plane().router().remove_session(client->id());
   }
   CHECK(n.take() == "+OK\r\n");
-  CHECK(n.node->shard(0).counters().replica.waiting_bytes == 0);
+  CHECK(n.node->data_plane().counters().replica.waiting_bytes == 0);
 }
 
 TEST_CASE("writes wait while the log has much that is not committed, and none of them fails") {
@@ -88,7 +88,7 @@ TEST_CASE("writes wait while the log has much that is not committed, and none of
   REQUIRE(h.run_until([&] { return all_ready(h); }));
   h.run_for(3 * kSecond);
   HarnessNode& n = leader(h);
-  const uint64_t leadership = n.node->shard(0).counters().replica.leader_changes.get();
+  const uint64_t leadership = n.node->data_plane().counters().replica.leader_changes.get();
 
   // Ten times what the log takes at once, and some that are alone above it; reads and deletions in between.
   const std::string value(4000, 'v'), large(100'000, 'w');
@@ -108,7 +108,7 @@ TEST_CASE("writes wait while the log has much that is not committed, and none of
     CHECK(got == expected);
   };
   run();
-  CHECK(n.node->shard(0).counters().replica.writes_behind.get() > 0);
+  CHECK(n.node->data_plane().counters().replica.writes_behind.get() > 0);
 
   // The same while a follower is away.
   for (const std::string address : {"three:7379", "two:7379"}) {
@@ -117,6 +117,6 @@ TEST_CASE("writes wait while the log has much that is not committed, and none of
     break;
   }
   run();
-  CHECK(n.node->shard(0).counters().replica.leader_changes.get() == leadership);
-  CHECK(n.node->shard(0).counters().replica.waiting_bytes == 0);
+  CHECK(n.node->data_plane().counters().replica.leader_changes.get() == leadership);
+  CHECK(n.node->data_plane().counters().replica.waiting_bytes == 0);
 }

@@ -48,8 +48,8 @@ TEST_CASE("writes that wait for memory are not run once their client has closed 
   stays.on_input(request({"SET", "{f}c", "1"}));
   c.h.run_for(20 * kMillisecond);
   CHECK(c.take(leaves).empty());
-  near.node->shard(0).router().client_closed(leaves.id());
-  near.node->shard(0).router().remove_session(breaks.id());
+  near.node->data_plane().router().client_closed(leaves.id());
+  near.node->data_plane().router().remove_session(breaks.id());
   c.h.run_for(20 * kMillisecond);
   CHECK(c.take(leaves) == kClosed + kClosed + "$-1\r\n");
   // Later ones that would have to wait as well.
@@ -75,8 +75,8 @@ TEST_CASE("a write that waits for a leader is not carried out after its client h
   Session& old = c.client(stays);
   old.on_input(request({"SET", "k", "old"}));
   c.h.run_for(20 * kMillisecond);
-  REQUIRE(stays.node->shard(0).range_router().forwarding().waiting() > 0);
-  stays.node->shard(0).router().client_closed(old.id());
+  REQUIRE(stays.node->data_plane().range_router().forwarding().waiting() > 0);
+  stays.node->data_plane().router().client_closed(old.id());
   CHECK(c.take(old) == kClosed);
   for (const NodeOptions& options : others) c.h.start(options);
   CHECK(c.ask(c.client(stays), {"SET", "k", "new"}) == "+OK\r\n");
@@ -100,7 +100,7 @@ TEST_CASE("where the followers take nothing, every command is answered in time")
   c.h.run_for(5500 * kMillisecond);
   CHECK(c.take(writer).starts_with("-INDETERMINATE"));
   CHECK(c.take(reader).starts_with("-CLUSTERDOWN"));
-  const Instant asked = leader.node->shard(0).router().now();
+  const Instant asked = leader.node->data_plane().router().now();
   for (const std::vector<std::string>& argv : std::vector<std::vector<std::string>>{
            {"SET", "{f}x", "1"}, {"DBSIZE"}, {"SCAN", "0"}, {"FLUSHALL"}, {"WATCH", "{f}x"}}) {
     c.client(leader).on_input(request(argv));
@@ -111,7 +111,7 @@ TEST_CASE("where the followers take nothing, every command is answered in time")
     CHECK(c.take(*c.clients[i].second).starts_with("-"));
   }
   CHECK_FALSE(c.take(far).empty());
-  CHECK(leader.node->shard(0).router().now() - asked < 6 * kSecond);
+  CHECK(leader.node->data_plane().router().now() - asked < 6 * kSecond);
 
   c.h.background_hangs = false;
   CHECK(c.h.run_until([&] { return leader.node->replicas().at(RangeId{1})->leads(); }));

@@ -10,7 +10,7 @@ TEST_CASE("the commands of a script count on the node of its client, and each er
   test::NodeCluster c;
   for (test::HarnessNode* node : c.nodes) {
     CommandStats stats;
-    node->node->shard(0).router().hub().stats = &stats;
+    node->node->data_plane().router().hub().stats = &stats;
     Session& client = c.client(*node);
     const auto run = [&](const std::string& text) { return c.ask(client, {"EVAL", text, "1", "k"}); };
     const auto of = [&](const char* name) -> CommandStats::Entry& { return stats.of(*find_command(name)); };
@@ -22,7 +22,7 @@ TEST_CASE("the commands of a script count on the node of its client, and each er
     CHECK(run("return redis.call('llen', 'k')").starts_with("-WRONGTYPE"));
     CHECK(of("LLEN").failed.get() == 1);
     CHECK_FALSE(stats.errors.contains("WRONGTYPE"));  // A session counts it with the script's reply.
-    node->node->shard(0).router().hub().stats = nullptr;
+    node->node->data_plane().router().hub().stats = nullptr;
   }
 }
 

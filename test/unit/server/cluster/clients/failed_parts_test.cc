@@ -31,7 +31,7 @@ TEST_CASE("an error of a part says that nothing was applied only if that is true
 }
 
 TEST_CASE_METHOD(OneCopyEach, "a write on many ranges admits that some of them have done their part") {
-  nodes[0]->node->shard(0).router().hub().settings.cross_range_parts = true;
+  nodes[0]->node->data_plane().router().hub().settings.cross_range_parts = true;
   for (int key = 0; key < 40; ++key) REQUIRE(ask(session, {"SET", std::to_string(key), "v"}) == "+OK\r\n");
   cut_off(*nodes[2]);
   h.run_for(3 * kSecond);

@@ -54,7 +54,7 @@ struct ConvergentNodes : UnwellNodes {
   }
   uint64_t purged() {
     uint64_t rows = 0;
-    for (UnwellNode& node : nodes) rows += node->shard(0).convergent().metrics().rows_purged.get();
+    for (UnwellNode& node : nodes) rows += node->data_plane().convergent().metrics().rows_purged.get();
     return rows;
   }
 };
@@ -100,7 +100,7 @@ struct LargeKeyNodes : ConvergentNodes {
 TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of its commands") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
                     [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door = c.nodes[0]->shard(0).convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  const size_t door = c.nodes[0]->data_plane().convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
   HarnessNode& client = *c.nodes[door].running;
   REQUIRE(c.ask(c.nodes[door], {"SET", "k", "0"}) == "+OK\r\n");
   c.cut_off(c.nodes[1 - door]);
@@ -121,13 +121,13 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
 TEST_CASE("the writes of a connection that is gone do not leave a site that has lost its quorum") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
                     [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door = c.nodes[0]->shard(0).convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  const size_t door = c.nodes[0]->data_plane().convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
   server::Session& session = *c.nodes[door].running->session;
   c.cut_off(c.nodes[1 - door]);
   session.on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) + request({"SET", "k", "2"}));
   c.h.run_for(10 * kMillisecond);
   const bool gone = GENERATE(false, true);
-  if (gone) c.nodes[door]->shard(0).router().remove_session(session.id());
+  if (gone) c.nodes[door]->data_plane().router().remove_session(session.id());
   c.h.run_for(10 * kSecond);
   CHECK(c.ask(c.nodes[2], {"GET", "k"}) == (gone ? "$-1\r\n" : "$1\r\n2\r\n"));
 }
@@ -253,7 +253,7 @@ TEST_CASE("a hint that a stand-in hands on late brings back no deleted key", "[p
   REQUIRE(others.size() == 1);
   if (GENERATE(false, true)) std::ranges::reverse(replicas);  // Only one of the two begins purges.
   UnwellNode &origin = *replicas[0], &away = *replicas[1], &stand_in = *others[0];
-  const auto& hints = stand_in->shard(0).convergent().metrics();
+  const auto& hints = stand_in->data_plane().convergent().metrics();
   REQUIRE(c.ask(origin, {"SELECT", "2"}) == "+OK\r\n");
 
   c.cut_off(away);
@@ -400,7 +400,7 @@ TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   UnwellNode& node = c.nodes[0];
   // Only a session that begins after the join has the number of its node in its id.
   if (GENERATE(false, true)) {
-    server::CommandRouter& router = node->shard(0).router();
+    server::CommandRouter& router = node->data_plane().router();
     router.remove_session(node.running->session->id());
     node.running->session =
         std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});

@@ -151,7 +151,7 @@ TEST_CASE_METHOD(SmallBudget, "the logs of all ranges keep to one share, also fo
 TEST_CASE_METHOD(SmallBudget, "the block cache yields to what the process holds otherwise") {
   const auto capacity = [&] {
     h.run_for(20 * kSecond);
-    return nodes[0]->node->shard(0).store().resources().cache_capacity;
+    return nodes[0]->node->data_plane().store().resources().cache_capacity;
   };
   uint64_t resident = kBudget / 2;
   nodes[0]->node->memory().process_bytes = [&] { return resident; };

@@ -230,12 +230,12 @@ TEST_CASE("a follower without memory for entries learns of a new leader") {
     return std::nullopt;
   };
   stuck.disk->set_policy(std::move(policy));
-  for (int i = 0; stuck->shard(0).store().has_memory(); ++i) {
+  for (int i = 0; stuck->data_plane().store().has_memory(); ++i) {
     REQUIRE(i < 1000);
     REQUIRE(c.ask(leader, {"SET", "k" + std::to_string(i), std::string(2000, 'v')}) == "+OK\r\n");
   }
   const NodeId next = c.nodes[(first + 2) % 3]->identity().node;
-  leader->shard(0).hand_over(*leader->replicas().at({1}), next);
+  leader->data_plane().hand_over(*leader->replicas().at({1}), next);
   c.h.run_for(20 * kMillisecond);
   REQUIRE(leader->replicas().at({1})->core().term() == stuck->replicas().at({1})->core().term());
   CHECK(stuck->replicas().at({1})->core().leader().value != 0);

@@ -52,7 +52,7 @@ TEST_CASE("every node names itself as the master, and the others as replicas and
   CHECK(master.contains(c.field("num-other-sentinels", "2")));
   CHECK(master.contains(c.sentinel(1, {"MYID"})));
   CHECK(c.sentinel(1, {"MASTERS"}).starts_with("-ERR this node lists no masters until cluster.sentinel_names"));
-  c.nodes[1]->node->shard(0).router().hub().settings.sentinel_names = "mymaster";
+  c.nodes[1]->node->data_plane().router().hub().settings.sentinel_names = "mymaster";
   CHECK(c.sentinel(1, {"MASTERS"}) == "*1\r\n" + master);
   const std::string replicas = c.sentinel(1, {"REPLICAS", "mymaster"});
   CHECK(replicas.contains(c.field("flags", "slave")));
@@ -100,7 +100,7 @@ TEST_CASE("a node that is cut off names no master, and the others call its clien
 
 TEST_CASE("a node that shuts down names another one, under every name of the master", "[sentinel]") {
   Sentinels c;
-  c.nodes[1]->node->shard(0).router().hub().settings.sentinel_names = "jobs, cache jobs";
+  c.nodes[1]->node->data_plane().router().hub().settings.sentinel_names = "jobs, cache jobs";
   Session& own = c.listener(0);
   Session& by_pattern = c.listener(1, "PSUBSCRIBE", "*");
   c.nodes[0]->node->drain(kSecond, [] {});
@@ -130,7 +130,7 @@ TEST_CASE("a node that has not joined is a master that is down, and no error", "
 
 TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
   Sentinels c([](size_t, NodeOptions& options) { options.addresses.client = "0.0.0.0:6379"; });
-  CommandRouter& router = c.nodes[0]->node->shard(0).router();
+  CommandRouter& router = c.nodes[0]->node->data_plane().router();
   SessionOptions options;
   options.local_address = "[fd00::1]:6379";
   Session session(router.new_session_id(), router, options);
@@ -140,7 +140,7 @@ TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
 
 TEST_CASE("on its Sentinel port a node is a sentinel and nothing else", "[sentinel]") {
   Sentinels c;
-  CommandRouter& router = c.nodes[0]->node->shard(0).router();
+  CommandRouter& router = c.nodes[0]->node->data_plane().router();
   router.hub().has_sentinel_port = true;
   SessionOptions options;
   options.local_address = "0.0.0.0:26379";

@@ -95,7 +95,7 @@ TEST_CASE("clients that have closed their side are served while a leadership pas
   const std::string key = led_keys(c, from, 1)[0];
   const RangeId range = from.node->directory().range_map().find({{}, sharding::key_slot(key)});
   c.h.frame_delay = 3 * kMillisecond;
-  from.node->shard(0).hand_over(*from.node->replicas().at(range), to.node->identity().node);
+  from.node->data_plane().hand_over(*from.node->replicas().at(range), to.node->identity().node);
   std::vector<Session*> clients;
   bool has_passed = false;
   for (int moment = 0; moment < 100 && !has_passed; ++moment) {
@@ -136,7 +136,7 @@ TEST_CASE("what a node leads goes to both others when it is stopped in order, an
   CHECK(c.h.run_until([&] { return left; }, kSecond));
   // Nobody sends it anything: it can go without an answer being lost.
   Session& other = c.client(*c.nodes[1]);
-  const uint64_t forwarded = c.nodes[1]->node->shard(0).range_router().forwarding().metrics().refused.get();
+  const uint64_t forwarded = c.nodes[1]->node->data_plane().range_router().forwarding().metrics().refused.get();
   for (const std::string& key : keys) CHECK(c.ask(other, {"SET", key, "b"}) == "+OK\r\n");
-  CHECK(c.nodes[1]->node->shard(0).range_router().forwarding().metrics().refused.get() == forwarded);
+  CHECK(c.nodes[1]->node->data_plane().range_router().forwarding().metrics().refused.get() == forwarded);
 }

@@ -77,7 +77,7 @@ TEST_CASE_METHOD(LostLeader, "a write that arrives after the question about it d
     const std::string key = "k" + std::to_string(steps);
     send(session, {{"INCR", key}, {"SETNX", key, "v"}});
     run_steps(steps);
-    origin.node->shard(0).range_router().forwarding().peer_lost(leader().node->identity().node);
+    origin.node->data_plane().range_router().forwarding().peer_lost(leader().node->identity().node);
     CAPTURE(steps);
     CHECK(replies(session, 2) == Words{integer(1), integer(0)});
     CHECK(ask(session, {"GET", key}) == test::bulk("1"));

@@ -5,8 +5,8 @@
 
 #include "base/random.h"
 #include "consensus/protocol.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/command.h"
 
 using namespace cairn;
@@ -33,9 +33,9 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   LoopEnvironment env{.clock = this, .loop = this, .log = {}};
   NodeState node{{}};
   Loop loop{env, node.time};
-  ShardMetrics counters;
+  DataPlaneMetrics counters;
   FrameSender sender{*this, counters.frames};
-  ShardPart part{loop, node, sender, counters};
+  DataPlanePart part{loop, node, sender, counters};
   Relay relay{part};
 
   Host() {

@@ -50,7 +50,7 @@ TEST_CASE_METHOD(test::QuietRange, "a write that runs again sees no more than a 
 
 TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a forwarded read") {
   test::HarnessNode& origin = follower();
-  const Counter& sent = origin.node->shard(0).range_router().forwarding().metrics().forwarded;
+  const Counter& sent = origin.node->data_plane().range_router().forwarding().metrics().forwarded;
   const uint64_t before = sent.get();
   Session& session = client(origin);
   send(session, {{"GET", "a"}, {"SET", "b", "v"}, {"GET", "b"}, {"SET", "a", "v"}});

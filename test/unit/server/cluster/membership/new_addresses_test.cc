@@ -22,11 +22,11 @@ struct MovingNodes : test::NodeCluster {
   }
   void let_lead(const test::HarnessNode& node) {
     for (auto& [address, other] : h.nodes) {
-      if (&other != &node && other.node->shards().leads_system())
-        other.node->shards().system_replica()->step(consensus::Transfer{node.node->identity().node});
+      if (&other != &node && other.node->data_plane().leads_system())
+        other.node->data_plane().system_replica()->step(consensus::Transfer{node.node->identity().node});
     }
     h.run_for(kSecond);
-    REQUIRE(node.node->shards().leads_system());
+    REQUIRE(node.node->data_plane().leads_system());
   }
   bool all_know_each_other() {
     return h.run_until([&] {

@@ -215,7 +215,7 @@ TEST_CASE("ranges whose commands cross merge within seconds, and then the planne
   std::string key;
   for (int i = 0; sharding::key_slot(key) != lent[0].slot; ++i) key = std::to_string(i);
   for (test::HarnessNode* n : c.nodes) {
-    const Topology topology = n->node->shard(0).router().topology();
+    const Topology topology = n->node->data_plane().router().topology();
     CHECK(topology.slots_assigned == sharding::kSlots);
     CHECK(std::ranges::none_of(topology.nodes, [](const TopologyNode& node) { return node.slots.empty(); }));
     const std::string reply = c.ask(c.client(*n, "10.0.0.9:50001", true), {"SET", key, "1"});

@@ -20,7 +20,7 @@ TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
         ranges, [&](RangeId id) { return node.replicas().at(id)->tablet().flushed().index.value > 0; }));
   };
   REQUIRE(flushed() == 0);
-  LogTruncation purge(node.shard(0).ranges());
+  LogTruncation purge(node.data_plane().ranges());
   const bool above_budget = GENERATE(false, true);
   if (!above_budget) purge.flush_in_turn(ranges);
   for (size_t done = LogTruncation::kFlushesAtOnce; done <= kRanges; done += LogTruncation::kFlushesAtOnce) {

@@ -32,7 +32,7 @@ TEST_CASE("a keyspace of many ranges comes and goes in portions, with few edits 
       const size_t now = node->replicas().size();
       most = std::max(most, std::max(now, last) - std::min(now, last));
       last = now;
-      return now == wanted && node->shard(0).store().tablets().size() == wanted;
+      return now == wanted && node->data_plane().store().tablets().size() == wanted;
     };
     cluster.wait(done, "the replicas");
     CHECK(most <= kPortion);

@@ -101,7 +101,7 @@ struct Rotten : NodeCluster {
     std::erase(nodes, other);
     std::erase_if(clients, [&](const auto& c) {
       if (c.first != other) return false;
-      other->node->shard(0).router().remove_session(c.second->id());
+      other->node->data_plane().router().remove_session(c.second->id());
       return true;
     });
     const std::string address = other->options.addresses.peer;
@@ -281,7 +281,7 @@ TEST_CASE("an append from an earlier process of a node makes no follower of that
   ConsensusFrame::encode_header(frame, range, sender.replicas().at(range)->id(), replica.id());
   consensus::encode_message(frame, append);
   const auto follows = [&](Incarnation incarnation) {
-    TransportEvents& events = receiver.shard(0);
+    TransportEvents& events = receiver.data_plane();
     events.on_frame({sender.identity().node, incarnation}, Channel::kData, SharedBytes{std::string(frame)});
     return replica.core().term() == append.term;
   };

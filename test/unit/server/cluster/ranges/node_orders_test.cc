@@ -72,7 +72,7 @@ struct Living : test::UnwellNodes {
   uint64_t snapshots() {
     uint64_t sum = 0;
     for (const test::UnwellNode& node : nodes)
-      sum += node.running != nullptr ? node->shard(0).snapshots().metrics().received.get() : 0;
+      sum += node.running != nullptr ? node->data_plane().snapshots().metrics().received.get() : 0;
     return sum;
   }
   ReplicaId replica_on(uint64_t node) { return directory().ranges().begin()->second.replica_on({node}); }
@@ -90,7 +90,7 @@ TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow
   c.order({.kind = Ask::kMerge, .range = {1}});
   REQUIRE(c.directory().ranges().size() == 1);
   CHECK(c.ask(c.nodes[1], {"DBSIZE"}) == ":50\r\n");
-  CHECK(c.nodes[1]->shard(0).store().tablets() == std::vector<RangeId>{{0}, {3}});
+  CHECK(c.nodes[1]->data_plane().store().tablets() == std::vector<RangeId>{{0}, {3}});
   CHECK(c.snapshots() == 0);
   CHECK(c.ask(c.nodes[3], {"FLUSHALL"}) == "+OK\r\n");
   CHECK(c.ask(c.nodes[2], {"DBSIZE"}) == ":0\r\n");
@@ -168,7 +168,7 @@ TEST_CASE("a transfer in the middle of a turn leaves no write in doubt") {
   leader.running->session->on_input(test::request({"INCR", "foo"}));
   c.wait([&] { return replica.core().last_index() > replica.core().commit_index(); }, "the proposal");
   leader.running->session->on_input(test::request({"INCR", "foo"}));
-  leader->shard(0).hand_over(replica, NodeId{&leader == c.nodes.data() ? 2u : 1u});
+  leader->data_plane().hand_over(replica, NodeId{&leader == c.nodes.data() ? 2u : 1u});
   c.h.run_for(kSecond);
   CHECK(leader.running->take() == ":1\r\n:2\r\n");
 }
@@ -189,7 +189,7 @@ TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost con
   Living c(4);
   c.fill(100, 2000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
-  const SnapshotMetrics& received = c.nodes[3]->shard(0).snapshots().metrics();
+  const SnapshotMetrics& received = c.nodes[3]->data_plane().snapshots().metrics();
   c.wait([&] { return received.bytes_received.get() > 100'000; }, "half of the snapshot");
   for (const std::string other : {"n1:7379", "n2:7379", "n3:7379"})
     c.h.cut.insert({{other, "n4:7379"}, {"n4:7379", other}});
@@ -197,7 +197,7 @@ TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost con
   c.h.cut.clear();
   c.rest();
   CHECK(received.bytes_received.get() < 230'000);
-  CHECK(c.nodes[1]->shard(0).store().tablets() == std::vector<RangeId>{{0}});
+  CHECK(c.nodes[1]->data_plane().store().tablets() == std::vector<RangeId>{{0}});
   c.order({.kind = Ask::kMove, .range = {1}, .node = {2}, .from = {1}});
   CHECK((c.replica_on(2) == ReplicaId{5} && c.replica_on(1) == ReplicaId{}));
   CHECK(c.ask(c.nodes[0], {"DBSIZE"}) == ":100\r\n");
@@ -225,7 +225,7 @@ TEST_CASE("a cancelled move ends its snapshot, also when the leader of the range
   c.order({.kind = Ask::kTransfer, .range = {1}, .node = {3}});
   c.fill(100, 20'000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
-  c.wait([&] { return c.nodes[3]->shard(0).snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
+  c.wait([&] { return c.nodes[3]->data_plane().snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
   CHECK_THAT(c.cancel(), Catch::StartsWith("+range 1 stays on nodes 1, 2, 3"));
   if (GENERATE(false, true)) c.stop(c.nodes[2]);
   c.rest();
@@ -239,7 +239,7 @@ TEST_CASE("a cancelled snapshot is followed by another one") {
   Living c(4);
   c.fill(100, 4000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
-  c.wait([&] { return c.nodes[3]->shard(0).snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
+  c.wait([&] { return c.nodes[3]->data_plane().snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
   std::string reply;
   NodeAdmin& receiver = c.nodes[3]->admin();
   receiver.cancel(receiver.jobs().back(), false, [&](std::string text) { reply = std::move(text); });

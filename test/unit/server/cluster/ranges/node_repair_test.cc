@@ -118,7 +118,7 @@ TEST_CASE("a damaged replica hands leadership over and is mended by a snapshot, 
     CHECK(t.ask(*t.nodes[1], {"SET", "more" + std::to_string(round), "x"}) == "+OK\r\n");
   }
   REQUIRE(damaged.node->admin().start_scrub({range}));  // of a follower nobody reads
-  CHECK(t.h.run_until([&] { return damaged.node->shard(0).counters().repairs.get() == 1 && t.whole(range); }));
+  CHECK(t.h.run_until([&] { return damaged.node->data_plane().counters().repairs.get() == 1 && t.whole(range); }));
   // It has all rows, and may lead.
   REQUIRE(t.h.run_until([&] { return t.caught_up(range); }));
   bool led = t.replica(damaged, range).leads();
@@ -148,7 +148,7 @@ TEST_CASE("a damaged replica acknowledges: with another node down the range goes
   CHECK(t.h.run_until([&] { return t.replica(*others[0], range).core().damaged(); }));
   CHECK(t.ask(leader, {"SET", "k0", "new"}) == "+OK\r\n");
   CHECK(t.h.run_until([&] { return t.whole(range); }));
-  CHECK(others[0]->node->shard(0).counters().repairs.get() == 1);
+  CHECK(others[0]->node->data_plane().counters().repairs.get() == 1);
   CHECK(t.ask(*others[0], {"GET", "k0"}) == bulk("new"));
 }
 
@@ -167,7 +167,7 @@ TEST_CASE("files that are damaged at the start of a node are mended too") {
   follower = &t.h.start(options);
   CHECK(t.h.run_until([&] {
     const auto at = follower->node->replicas().find(range);
-    return at != follower->node->replicas().end() && follower->node->shard(0).counters().repairs.get() == 1;
+    return at != follower->node->replicas().end() && follower->node->data_plane().counters().repairs.get() == 1;
   }));
   CHECK(t.whole(range));
   CHECK(t.ask(*follower, {"GET", "k0"}) == bulk(std::string(3000, 'v')));
@@ -193,7 +193,7 @@ TEST_CASE(
   options.scrub_interval = 100 * kSecond;
   HarnessNode* n = &h.start(options);
   REQUIRE(h.run_until([&] { return n->node->cluster_ready(nullptr); }));
-  const auto scrubs = [&] { return n->node->shard(0).store().metrics().scrubs.get(); };
+  const auto scrubs = [&] { return n->node->data_plane().store().metrics().scrubs.get(); };
   const auto next_after = [&](uint64_t before, Duration limit) {
     return h.run_until([&] { return scrubs() > before; }, limit);
   };
@@ -258,7 +258,7 @@ TEST_CASE("a node whose received snapshot is damaged before it was installed sta
   CHECK_FALSE(again.core().suspect());
   CHECK(again.tablet().stats().corrupt);
   t.h.background_hangs = false;
-  CHECK(t.h.run_until([&] { return follower->node->shard(0).counters().repairs.get() == 1 && t.whole(range); }));
+  CHECK(t.h.run_until([&] { return follower->node->data_plane().counters().repairs.get() == 1 && t.whole(range); }));
   CHECK(t.ask(*follower, {"GET", "k0"}) == bulk(value + "2"));
 }
 
@@ -289,7 +289,7 @@ struct Transfer : Trio {
     CHECK(ask(*sender, {"SET", keys[0], value(keys[0])}) == "+OK\r\n");
   }
   std::optional<SnapshotTransfer> outgoing() const {
-    for (const SnapshotTransfer& t : sender->node->shard(0).snapshots().transfers()) {
+    for (const SnapshotTransfer& t : sender->node->data_plane().snapshots().transfers()) {
       if (t.outgoing && t.range == range && t.total_bytes > 0) return t;
     }
     return std::nullopt;
@@ -319,7 +319,7 @@ struct Transfer : Trio {
     CHECK(h.run_until(
         [&] {
           repairs = 0;
-          for (HarnessNode* n : nodes) repairs += n->node->shard(0).counters().repairs.get();
+          for (HarnessNode* n : nodes) repairs += n->node->data_plane().counters().repairs.get();
           return repairs >= replicas && whole(range);
         },
         60 * kSecond));
@@ -327,7 +327,7 @@ struct Transfer : Trio {
     for (const std::string& key : keys) {
       for (HarnessNode* n : nodes) REQUIRE(ask(*n, {"GET", key}) == bulk(value(key)));
     }
-    for (HarnessNode* n : nodes) CHECK(n->node->shard(0).snapshots().transfers().empty());
+    for (HarnessNode* n : nodes) CHECK(n->node->data_plane().snapshots().transfers().empty());
   }
 };
 
@@ -345,8 +345,8 @@ TEST_CASE(
   REQUIRE(files.size() >= 1);
   for (const std::string& path : files) t.flip(path);  // the links share what the tablet has
   REQUIRE(t.h.run_until([&] { return t.replica(*t.sender, t.range).tablet().stats().corrupt; }));
-  CHECK(t.sender->node->shard(0).snapshots().metrics().damaged_out.get() == 1);
-  CHECK(t.receiver->node->shard(0).snapshots().metrics().received.get() == 0);
+  CHECK(t.sender->node->data_plane().snapshots().metrics().damaged_out.get() == 1);
+  CHECK(t.receiver->node->data_plane().snapshots().metrics().received.get() == 0);
   t.check_mended(2);
 }
 
@@ -359,7 +359,7 @@ TEST_CASE("a file that its receiver's disk damages is found before the log says 
   const auto files = t.files(*t.receiver, "in-");
   REQUIRE(files.size() >= 1);
   t.flip(files.back());
-  CHECK(t.h.run_until([&] { return t.receiver->node->shard(0).snapshots().metrics().damaged_in.get() == 1; }));
+  CHECK(t.h.run_until([&] { return t.receiver->node->data_plane().snapshots().metrics().damaged_in.get() == 1; }));
   CHECK_FALSE(t.replica(*t.sender, t.range).tablet().stats().corrupt);
   t.check_mended(1);
 }

@@ -55,7 +55,7 @@ struct Slow {
   }
   uint64_t failed() {
     uint64_t sum = 0;
-    for (const UnwellNode& node : c.nodes) sum += node->shard(0).snapshots().metrics().failed.get();
+    for (const UnwellNode& node : c.nodes) sum += node->data_plane().snapshots().metrics().failed.get();
     return sum;
   }
 };
@@ -64,7 +64,7 @@ struct Slow {
 
 TEST_CASE("a snapshot whose files take minutes to read arrives at the first attempt") {
   Slow s;
-  const auto received = [&] { return s.c.nodes[2]->shard(0).snapshots().metrics().received.get() > 0; };
+  const auto received = [&] { return s.c.nodes[2]->data_plane().snapshots().metrics().received.get() > 0; };
   CHECK(s.crawl(received, 2 * kSecond, 1200 * kSecond));
   CHECK(s.failed() == 0);
   REQUIRE(s.ask({"SET", "last", "x"}) == "+OK\r\n");
@@ -79,11 +79,11 @@ TEST_CASE("what is written while a snapshot is on its way comes from the log, no
     if (++written % 10 == 0) {  // after it the log may begin later
       for (size_t node = 0; node < 2; ++node) s.replica(node).tablet().flush();
     }
-    return s.c.nodes[2]->shard(0).snapshots().metrics().received.get() > 0;
+    return s.c.nodes[2]->data_plane().snapshots().metrics().received.get() > 0;
   };
   CHECK(s.crawl(received, 100 * kMillisecond, 1200 * kSecond));
   REQUIRE(written > 50);
   s.c.wait([&] { return s.replica(2).applied() == s.replica(0).applied(); }, "the third node to catch up");
-  CHECK(s.c.nodes[2]->shard(0).snapshots().metrics().received.get() == 1);
+  CHECK(s.c.nodes[2]->data_plane().snapshots().metrics().received.get() == 1);
   CHECK(s.failed() == 0);
 }

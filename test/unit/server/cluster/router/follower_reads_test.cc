@@ -47,9 +47,11 @@ struct Three {
     return got;
   }
   const FollowerReadMetrics& metrics() const {
-    return follower->node->shard(0).range_router().follower_reads().metrics();
+    return follower->node->data_plane().range_router().follower_reads().metrics();
   }
-  uint64_t forwarded() const { return follower->node->shard(0).range_router().forwarding().metrics().forwarded.get(); }
+  uint64_t forwarded() const {
+    return follower->node->data_plane().range_router().forwarding().metrics().forwarded.get();
+  }
 };
 }  // namespace
 
@@ -106,7 +108,7 @@ TEST_CASE("a key that is due is deleted once by the leader, whether or not someb
     Three t;
     REQUIRE(t.ask(*t.leader, {"SET", "k", "v", "PX", "100"}) == "+OK\r\n");
     CHECK(t.ask(*t.follower, {"GET", "k"}) == bulk("v"));
-    const auto acked = [&] { return t.leader->node->shard(0).counters().replica.writes_acked.get(); };
+    const auto acked = [&] { return t.leader->node->data_plane().counters().replica.writes_acked.get(); };
     const uint64_t before = acked();
     t.h.run_for(101 * kMillisecond);
     if (asked) CHECK(t.ask(*t.follower, {"GET", "k"}) == "$-1\r\n");

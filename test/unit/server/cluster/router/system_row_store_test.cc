@@ -16,7 +16,7 @@ TEST_CASE("a lone node that renews its lease replaces no value under the caller 
   const test::HarnessNode& lone = h.start(options);
   REQUIRE(h.run_until([&] { return lone.node->ready(nullptr); }));
   h.run_for(3 * kSecond);
-  SessionHub& hub = lone.node->shard(0).router().hub();
+  SessionHub& hub = lone.node->data_plane().router().hub();
   hub.keyspaces.imports[KeyspaceId{0}] = "an import that group 0 has ended";
   CHECK(hub.shared->currency() == Currency::kAsking);
   CHECK(hub.keyspaces.imports.size() == 1);

@@ -38,7 +38,7 @@ struct BusyDisks : test::NodeCluster {
   }
   ~BusyDisks() {
     for (auto& [node, session] : std::exchange(clients, {}))
-      node->node->shard(0).router().remove_session(session->id());
+      node->node->data_plane().router().remove_session(session->id());
     while (!h.nodes.empty()) h.stop(h.nodes.begin()->first);
   }
   BusyDisks(const BusyDisks&) = delete;

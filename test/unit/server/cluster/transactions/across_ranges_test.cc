@@ -23,7 +23,7 @@ struct SeveralRanges : test::QuietRange {
   }
   uint64_t leader_evaluations() const {
     uint64_t sum = 0;
-    for (test::HarnessNode* node : nodes) sum += node->node->shard(0).counters().replica.evaluations.get();
+    for (test::HarnessNode* node : nodes) sum += node->node->data_plane().counters().replica.evaluations.get();
     return sum;
   }
   // The value of each link names the next one. The last one names `end`.
@@ -98,7 +98,7 @@ TEST_CASE_METHOD(SeveralRanges, "a script that loses its locks begins again whil
   test::HarnessNode& origin = leader_of("b");
   test::HarnessNode& lost = leader_of("a");
   REQUIRE(&origin != &lost);
-  const auto& retries = origin.node->shard(0).counters().transactions.retries;
+  const auto& retries = origin.node->data_plane().counters().transactions.retries;
   Session& session = client(origin);
   h.background_hangs = true;
   send(session, {{"EVAL", "for i = 1, 4e5 do end redis.call('INCR', 'found') return redis.call('INCR', KEYS[1])", "2",
@@ -237,7 +237,7 @@ TEST_CASE_METHOD(SeveralRanges, "a script that waits for rows ends by SCRIPT KIL
     CHECK(last_reply(session, {{"INCR", "end"}}) == ":1\r\n");
   }
   SECTION("a lost lock") {
-    const auto& retries = origin.node->shard(0).counters().transactions.retries;
+    const auto& retries = origin.node->data_plane().counters().transactions.retries;
     const uint64_t before = retries.get();
     REQUIRE(&origin != &leader_of("a"));
     cut_off(leader_of("a"));
@@ -340,7 +340,7 @@ TEST_CASE_METHOD(SeveralRanges, "no rule of time series spans two slots") {
 }
 
 TEST_CASE_METHOD(SeveralRanges, "cluster.cross_range: parts refuses keys of two slots, but for MGET and its kin") {
-  nodes[0]->node->shard(0).router().hub().settings.cross_range_parts = true;
+  nodes[0]->node->data_plane().router().hub().settings.cross_range_parts = true;
   const Words got = pipeline(client(*nodes[0]), {{"MSET", "a", "1", "b", "2"}, {"SET", "a", "1"}, {"MGET", "a", "b"}});
   CHECK_THAT(got[0], Catch::StartsWith("-CROSSSLOT"));
   CHECK(got[2] == "*2\r\n" + bulk("1") + "$-1\r\n");
@@ -348,7 +348,7 @@ TEST_CASE_METHOD(SeveralRanges, "cluster.cross_range: parts refuses keys of two 
 
 TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, until it is released or its lease ends") {
   Session& session = any_client();
-  const TransactionStepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
+  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
   const std::string request = RowRequest{LockMode::kWholeRange}.encode();
   std::optional<RowAnswer> locked;
   sender.send(kLockStep, "a", {"\x01whole", {}, request, {}},
@@ -363,7 +363,7 @@ TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, unt
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a leader goes on serving while a lock on its whole range waits for a key") {
-  const TransactionStepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
+  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
   const std::array<std::string_view, 1> keys{"a"};
   sender.send(kLockStep, "a", {"\x01key", {}, RowRequest{LockMode::kExclusive}.encode(), keys});
   bool locked = false;
@@ -381,7 +381,7 @@ TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock o
   h.run_for(10 * kSecond);
   const auto lock_waits = [&] {
     uint64_t sum = 0;
-    for (test::HarnessNode* node : nodes) sum += node->node->shard(0).counters().replica.lock_waits.get();
+    for (test::HarnessNode* node : nodes) sum += node->node->data_plane().counters().replica.lock_waits.get();
     return sum;
   };
   Session &reader = client(healthy), &writer = client(slow);
@@ -402,7 +402,7 @@ TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock o
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a lock step that was sent twice does not wait for its own lock") {
-  const TransactionStepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
+  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
   const std::string request = RowRequest{LockMode::kExclusive}.encode();
   const std::array<std::string_view, 1> keys{"a"};
   std::vector<std::string> tokens;

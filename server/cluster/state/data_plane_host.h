@@ -1,4 +1,4 @@
-// What a shard asks of its node. Beside NodeState, this is the only way from a shard to the rest of the node.
+// What the data plane asks of its node. Beside NodeState, this is its only way to the rest of the node.
 #pragma once
 
 #include <cstdint>
@@ -14,18 +14,18 @@ namespace cairn::server {
 
 struct ReplyTarget;
 
-class ShardHost {
+class DataPlaneHost {
  public:
-  virtual ~ShardHost() = default;
+  virtual ~DataPlaneHost() = default;
 
   // Hands a Request to the planner, because this node leads group 0.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
   virtual void system_applied(std::string_view operations) = 0;  // The replica of group 0 has applied these writes.
   virtual void system_replaced() = 0;                            // A snapshot has replaced the rows of group 0.
 
-  virtual uint64_t new_session_id() = 0;  // The id is unique among all shards.
+  virtual uint64_t new_session_id() = 0;
 
-  // The shards share a disk. DiskKeeper says what these three do.
+  //  DiskKeeper says what these three do.
   virtual std::optional<TempBytes> claim_disk(uint64_t bytes, storage::DiskUse use) = 0;
   virtual bool make_room() = 0;
   virtual uint64_t room_without(uint64_t freed) const = 0;

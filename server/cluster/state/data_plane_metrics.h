@@ -1,4 +1,4 @@
-// The counters of one shard. Its loop is their only writer.
+// The counters of the data plane. The range loop is their only writer.
 #pragma once
 
 #include "base/metrics.h"
@@ -16,7 +16,7 @@ struct KeyspaceMetrics {
   LogPosition last_sync = {};
 };
 
-// Counts the transactions across ranges of this shard's clients. A command, an EXEC and a script count as one each.
+// Counts the transactions across ranges of this node's clients. A command, an EXEC and a script count as one each.
 struct TransactionMetrics {
   Counter committed, read, failed;  // `read` counts the transactions that have changed nothing.
   Counter groups;                   // The commits. One commit serves a batch of one or more transactions.
@@ -27,24 +27,24 @@ struct TransactionMetrics {
 };
 
 struct IndexMetrics {
-  Counter queries;    // The index queries of the shard's connections.
+  Counter queries;    // The index queries of the node's connections.
   Counter steps;      // The steps of index maintenance in ranges that are led here.
   Counter published;  // The documents whose pending index updates have been written to a global index.
 };
 
-// Counts the INDETERMINATE replies to the shard's connections, by their cause.
+// Counts the INDETERMINATE replies to the node's connections, by their cause.
 struct IndeterminateMetrics {
   Counter no_majority, durability, cannot_tell;
 };
 
-struct ShardMetrics {
-  ByKeyspace<KeyspaceMetrics> keyspaces;  // `keyspaces` and `of_no_keyspace` may be read only on the shard's loop.
+struct DataPlaneMetrics {
+  ByKeyspace<KeyspaceMetrics> keyspaces;  // `keyspaces` and `of_no_keyspace` may be read only on the range loop.
   KeyspaceMetrics of_no_keyspace;         // The counts of the system range, and of ranges that have left the directory.
   ReplicaMetrics replica;
   TransactionMetrics transactions;
   IndexMetrics indexes;
   IndeterminateMetrics indeterminate;
-  Counter commands;        // The commands of the shard's connections that have reached a range.
+  Counter commands;        // The commands of the node's connections that have reached a range.
   Counter commands_local;  // The commands that a local leader has taken directly.
   Counter frames;          // The frames sent to other nodes, for replication and for commands.
   Counter handovers;

@@ -1,11 +1,11 @@
-// Owns the shared log and the tablet store of a shard, and runs the tasks that wait for that log to be durable.
+// Owns the shared log and the tablet store of a node, and runs the tasks that wait for that log to be durable.
 #pragma once
 
 #include <map>
 #include <memory>
 #include <string>
 
-#include "server/cluster/state/shard_part.h"
+#include "server/cluster/state/data_plane_part.h"
 
 namespace cairn::storage {
 class SharedLog;
@@ -14,17 +14,17 @@ class TabletStore;
 
 namespace cairn::server {
 
-struct ShardEnvironment;
+struct DataPlaneEnvironment;
 
-// A shard deletes the files in its folders that it does not know, so shards share no folder.
-struct ShardPaths {
+// A node deletes the files in these folders that it does not know.
+struct StoragePaths {
   std::string log, manifest, sstables, snapshots;
 };
 
-class ShardStorage : ShardPart {
+class NodeStorage : DataPlanePart {
  public:
-  ShardStorage(const ShardPart& part, const ShardEnvironment& env, size_t number);
-  ~ShardStorage();
+  NodeStorage(const DataPlanePart& part, const DataPlaneEnvironment& env);
+  ~NodeStorage();
 
   Result<void> create_folders() const;
   void adopt(std::unique_ptr<storage::SharedLog> log);
@@ -33,10 +33,8 @@ class ShardStorage : ShardPart {
   bool is_open() const { return store_ != nullptr; }
   storage::SharedLog& log() const { return *log_; }
   storage::TabletStore& store() const { return *store_; }
-  const ShardEnvironment& env() const { return env_; }
-  const ShardPaths& paths() const { return paths_; }
-  size_t number() const { return number_; }
-  bool is_home_of(RangeId range) const;
+  const DataPlaneEnvironment& env() const { return env_; }
+  const StoragePaths& paths() const { return paths_; }
 
   // `task` runs once the log is durable up to its present end, and never inside this call.
   void when_log_durable(Task task);
@@ -46,9 +44,8 @@ class ShardStorage : ShardPart {
   void watch_log_from_now() { durable_moved_ = loop_.now(); }
 
  private:
-  const ShardEnvironment& env_;
-  const size_t number_;
-  ShardPaths paths_;
+  const DataPlaneEnvironment& env_;
+  StoragePaths paths_;
   std::unique_ptr<storage::SharedLog> log_;
   std::unique_ptr<storage::TabletStore> store_;
   std::multimap<LogPosition, Task> after_durable_;

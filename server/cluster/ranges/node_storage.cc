@@ -1,4 +1,4 @@
-#include "server/cluster/ranges/shard_storage.h"
+#include "server/cluster/ranges/node_storage.h"
 
 #include "server/cluster/state/node_state.h"
 #include "storage/io/file_system.h"
@@ -7,28 +7,26 @@
 
 namespace cairn::server {
 
-ShardStorage::ShardStorage(const ShardPart& part, const ShardEnvironment& env, size_t number)
-    : ShardPart(part), env_(env), number_(number) {
+NodeStorage::NodeStorage(const DataPlanePart& part, const DataPlaneEnvironment& env) : DataPlanePart(part), env_(env) {
   const std::string& data_dir = node_.options.data_dir;
-  paths_.log = storage::join_path(data_dir, "log/" + std::to_string(number));
-  paths_.manifest = storage::join_path(data_dir, "shard-" + std::to_string(number));
-  paths_.sstables = storage::join_path(number == 0 ? data_dir : paths_.manifest, "sst");
-  paths_.snapshots = storage::join_path(number == 0 ? data_dir : paths_.manifest, "snap");
+  paths_.log = storage::join_path(data_dir, "log/0");
+  paths_.manifest = storage::join_path(data_dir, "shard-0");
+  paths_.sstables = storage::join_path(data_dir, "sst");
+  paths_.snapshots = storage::join_path(data_dir, "snap");
 }
 
-ShardStorage::~ShardStorage() = default;
-void ShardStorage::adopt(std::unique_ptr<storage::SharedLog> log) { log_ = std::move(log); }
-void ShardStorage::adopt(std::unique_ptr<storage::TabletStore> store) { store_ = std::move(store); }
-bool ShardStorage::is_home_of(RangeId range) const { return node_.shard_number(range) == number_; }
+NodeStorage::~NodeStorage() = default;
+void NodeStorage::adopt(std::unique_ptr<storage::SharedLog> log) { log_ = std::move(log); }
+void NodeStorage::adopt(std::unique_ptr<storage::TabletStore> store) { store_ = std::move(store); }
 
-Result<void> ShardStorage::create_folders() const {
+Result<void> NodeStorage::create_folders() const {
   for (const std::string& dir : {paths_.log, paths_.manifest, paths_.sstables, paths_.snapshots}) {
     CAIRN_TRY_VOID(env_.fs->create_dirs(dir));
   }
   return {};
 }
 
-void ShardStorage::when_log_durable(Task task) {
+void NodeStorage::when_log_durable(Task task) {
   const LogPosition end = log_->end();
   if (log_->durable() >= end) return env_.loop->post(std::move(task));
   after_durable_.emplace(end, std::move(task));
@@ -36,12 +34,12 @@ void ShardStorage::when_log_durable(Task task) {
 }
 
 // A node with a full disk says so itself, and still serves reads.
-bool ShardStorage::log_moves() const {
+bool NodeStorage::log_moves() const {
   return log_->durable() >= log_->end() || loop_.now() < durable_moved_ + 2 * kSecond ||
          (!log_->writing() && !log_->has_room());
 }
 
-void ShardStorage::on_log_durable(LogPosition position) {
+void NodeStorage::on_log_durable(LogPosition position) {
   if (position > seen_durable_) {
     seen_durable_ = position;
     durable_moved_ = loop_.now();

@@ -1,4 +1,4 @@
-// All that one event loop owns: a log stream, tablets, replicas, client sessions, and their traffic with other nodes.
+// All that the range loop owns: the log, tablets, replicas, client sessions, and their traffic with other nodes.
 #pragma once
 
 #include <map>
@@ -24,12 +24,11 @@
 namespace cairn::server {
 
 // It joins its parts, and hands them the events of its data transport and of its node. Thread safety: on its loop.
-class Shard final : public TransportEvents, private RangeObserver, private ConvergentHost {
+class DataPlane final : public TransportEvents, private RangeObserver, private ConvergentHost {
  public:
-  // The references outlive the shard. It lists its replicas in `all_replicas`.
-  Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node,
-        std::map<RangeId, Replica*>& all_replicas);
-  ~Shard() override { loop_.stop(); }
+  // The references outlive the data plane.
+  DataPlane(DataPlaneEnvironment env, DataPlaneHost& host, const NodeState& node);
+  ~DataPlane() override { loop_.stop(); }
 
   Result<void> open();  // Recovers the log, the tablets and the replicas.
   // Proposes, sends, syncs and answers what the last batch of events has brought. The loop calls it after each batch.
@@ -43,7 +42,7 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
   void peer_lost(NodeId peer);
 
-  CommandRouter& router() { return router_; }  // The commands of this shard's connections go here.
+  CommandRouter& router() { return router_; }  // The commands of this node's connections go here.
   RangeRouter& range_router() { return range_router_; }
   Ranges& ranges() { return ranges_; }
   ConvergentRanges& convergent() { return convergent_; }
@@ -56,20 +55,26 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   SizeLimits& size_limits() { return driver_.size_limits(); }
   AdminCommandRunner& admin_commands() { return admin_commands_; }
   FrameSender& sender() { return sender_; }
-  ShardStorage& storage() { return storage_; }
+  NodeStorage& storage() { return storage_; }
   storage::SharedLog& log() const { return storage_.log(); }
   storage::TabletStore& store() const { return storage_.store(); }
   const WriteAdmission& admission() const { return admission_; }
   TransactionCoordinator& transactions() { return transactions_; }
-  const ShardMetrics& counters() const { return counters_; }
+  const DataPlaneMetrics& counters() const { return counters_; }
+
+  const auto& replicas() const { return ranges_.all(); }
+  Replica* system_replica() const { return ranges_.find(kSystemRange); }
+  bool leads_system() const;
+  bool hears_system_leader() const;            // Whether this node leads the system range, or reaches its leader.
+  void send_to_all(const std::string& frame);  // Sends the frame to every reachable peer.
 
   uint64_t status_changes() const { return driver_.status_changes(); }
   DiskPace disk_pace() const { return disk_watch_.pace(); }
-  bool owes_peers();                            // Whether other nodes still wait for answers or frames from this shard.
+  bool owes_peers();                            // Whether other nodes still wait for answers or frames from this one.
   void hand_over(Replica& replica, NodeId to);  // Transfers the replica's leadership to that node.
 
  private:
-  // TransportEvents (shard_frames.cc)
+  // TransportEvents (data_plane_frames.cc)
   void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) override;
   void on_disconnected(NodeId peer, Channel channel, bool refused) override;
   void on_unsent(NodeId peer, Channel channel) override;
@@ -92,28 +97,27 @@ class Shard final : public TransportEvents, private RangeObserver, private Conve
   void renew(RangeId range) override;
   uint64_t import_of(KeyspaceId keyspace) override;
 
-  // shard_open.cc
+  // data_plane_open.cc
   void follow_slot_map();
   void follow_keyspaces();
   void follow_keyspace(Replica& replica);
   void follow_times(Replica& replica);
   void follow_durability(Replica& replica);
 
-  const ShardEnvironment env_;
-  ShardHost& host_;
+  const DataPlaneEnvironment env_;
+  DataPlaneHost& host_;
   const NodeState& node_;
-  std::map<RangeId, Replica*>& all_replicas_;
   Loop loop_{env_, node_.time};
-  ShardMetrics counters_;
+  DataPlaneMetrics counters_;
   FrameSender sender_{*env_.data, counters_.frames};
-  const ShardPart part_{loop_, node_, sender_, counters_};
+  const DataPlanePart part_{loop_, node_, sender_, counters_};
   // The order of the members matters: those above `ranges_` outlive the replicas, which use them.
   ReplicaRepairs repairs_{part_, storage_, ranges_, snapshots_};
   Relay relay_{part_};
   ClusterPubSub messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
   SystemRowStore shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
   TimedLogWriter disk_watch_{*env_.writer, *env_.clock};
-  ShardStorage storage_;
+  NodeStorage storage_;
   CutImages cut_images_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_};
   ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,

@@ -1,4 +1,4 @@
-// What every part of a shard is given, beside the other parts that it uses.
+// What every part of the data plane is given, beside the other parts that it uses.
 #pragma once
 
 #include "server/call/loop.h"
@@ -8,12 +8,12 @@ namespace cairn::server {
 
 struct KeyspaceMetrics;
 struct NodeState;
-struct ShardMetrics;
+struct DataPlaneMetrics;
 
-// Thread safety: the parts are on the loop of their shard.
-class ShardPart {
+// Thread safety: on the range loop.
+class DataPlanePart {
  public:
-  ShardPart(const Loop& loop, const NodeState& node, FrameSender& sender, ShardMetrics& counters)
+  DataPlanePart(const Loop& loop, const NodeState& node, FrameSender& sender, DataPlaneMetrics& counters)
       : loop_(loop), node_(node), sender_(sender), counters_(counters) {}
 
  protected:
@@ -22,7 +22,7 @@ class ShardPart {
   const Loop& loop_;
   const NodeState& node_;
   FrameSender& sender_;
-  ShardMetrics& counters_;
+  DataPlaneMetrics& counters_;
 };
 
 }  // namespace cairn::server

@@ -1,7 +1,7 @@
-// The log and the tablets of a shard: how they are opened, and how they follow changed settings.
+// The log and the tablets of a node: how they are opened, and how they follow changed settings.
 #include <fmt/format.h>
 
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_families.h"
@@ -16,8 +16,8 @@ namespace {
 constexpr uint64_t kExpiredGraceMs = 60'000;  // leaders delete what has expired within seconds
 }  // namespace
 
-Result<void> Shard::open() {
-  const ShardPaths& paths = storage_.paths();
+Result<void> DataPlane::open() {
+  const StoragePaths& paths = storage_.paths();
   storage::LogRecovery recovery;
   storage::SharedLog::Environment log_env;
   log_env.fs = env_.fs;
@@ -89,14 +89,14 @@ Result<void> Shard::open() {
   return ranges_.recover(recovery);
 }
 
-void Shard::options_changed() {
+void DataPlane::options_changed() {
   if (!storage_.is_open()) return;
   follow_keyspaces();
   store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
   store().set_delete_rate(node_.options.store.delete_bytes_per_second);
 }
 
-void Shard::directory_changed() {
+void DataPlane::directory_changed() {
   follow_slot_map();
   ranges_.stir();
   range_router_.outdate_logs();
@@ -120,7 +120,7 @@ void Shard::directory_changed() {
   driver_.touch_those_with_orders();
 }
 
-void Shard::follow_slot_map() {
+void DataPlane::follow_slot_map() {
   const Directory& directory = node_.directory;
   hub_.cluster_clients.set_map(directory.slot_map().version);
   const auto self = directory.nodes().find(node_.identity.node);
@@ -137,7 +137,7 @@ void Shard::follow_slot_map() {
   hub_.listeners.set_slots(own);
 }
 
-void Shard::follow_keyspaces() {
+void DataPlane::follow_keyspaces() {
   for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);  // first: a new strategy picks at once
   const storage::StrategyKind wanted = node_.compaction_strategy();
   storage::Tablet* system = store().find(kSystemRange);
@@ -153,11 +153,11 @@ void Shard::follow_keyspaces() {
   }
 }
 
-void Shard::follow_durability(Replica& replica) {
+void DataPlane::follow_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
 }
 
-void Shard::follow_times(Replica& replica) {
+void DataPlane::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = shared_rows_.import_watch().import_for(replica);
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
@@ -167,7 +167,7 @@ void Shard::follow_times(Replica& replica) {
 }
 
 // The store itself has the choices of `default`.
-void Shard::follow_keyspace(Replica& replica) {
+void DataPlane::follow_keyspace(Replica& replica) {
   replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
   replica.tablet().set_compression(node_.compression(replica.keyspace()));
 }

@@ -1,14 +1,14 @@
-// What a shard exchanges with other nodes.
+// What a node exchanges with other nodes.
 #include <algorithm>
 #include <utility>
 
 #include "server/call/trace/trace_recorder.h"
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/shard/data_plane.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
 
-void Shard::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
+void DataPlane::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
   if (loop_.stopped() || !storage_.has_log() || node_.given_up(from.node)) return;
   switch (const auto kind = static_cast<FrameKind>(frame_kind(frame.view()))) {
     case FrameKind::kConsensus: return on_consensus(from, frame);
@@ -39,7 +39,7 @@ void Shard::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes 
   }
 }
 
-void Shard::on_command_frame(const PeerIdentity& from, const SharedBytes& frame) {
+void DataPlane::on_command_frame(const PeerIdentity& from, const SharedBytes& frame) {
   Forwarding& forwarding = range_router_.forwarding();
   switch (static_cast<FrameKind>(frame_kind(frame.view()))) {
     case FrameKind::kKnownLog:
@@ -62,7 +62,7 @@ void Shard::on_command_frame(const PeerIdentity& from, const SharedBytes& frame)
   }
 }
 
-void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
+void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   const auto consensus = ConsensusFrame::decode(frame);
   if (!consensus) return;
   auto message = consensus::decode_message(consensus->message);
@@ -86,7 +86,7 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   replica->receive(from.node, std::move(*message));
 }
 
-void Shard::on_unsent(NodeId peer, Channel channel) {
+void DataPlane::on_unsent(NodeId peer, Channel channel) {
   const bool bypassed = sender_.is_bypassed(peer, Channel::kLarge);
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
   if (!carries_forwards(channel)) return;
@@ -100,7 +100,7 @@ void Shard::on_unsent(NodeId peer, Channel channel) {
   cuts_.calls().peer_lost(peer);
 }
 
-void Shard::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
+void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
   if (loop_.stopped()) return;
   host_.connection_lost(peer, channel);
   const auto is_lost = [&](Channel carried) {
@@ -118,12 +118,12 @@ void Shard::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
   range_router_.peer_lost(peer);
 }
 
-void Shard::on_call(std::string request, Transport::CallDone done) {
+void DataPlane::on_call(std::string request, Transport::CallDone done) {
   if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "this node is stopping"});
   host_.on_call(std::move(request), std::move(done));
 }
 
-void Shard::liveness_changed(NodeId peer, bool met) {
+void DataPlane::liveness_changed(NodeId peer, bool met) {
   relay_.reachable(peer, node_.peer(peer).reachable);
   ranges_.stir();
   convergent_.liveness_changed(peer, met);
@@ -136,14 +136,21 @@ void Shard::liveness_changed(NodeId peer, bool met) {
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
-void Shard::peer_lost(NodeId peer) {
+void DataPlane::peer_lost(NodeId peer) {
   range_router_.peer_lost(peer);
   cuts_.calls().peer_lost(peer);
   relay_.peer_lost(peer);
   snapshots_.peer_lost(peer);
 }
 
-bool Shard::owes_peers() {
+// It does not go by the directory: a node that joins reaches its peers before it has their rows.
+void DataPlane::send_to_all(const std::string& frame) {
+  for (const auto& [id, report] : node_.liveness) {
+    if (report.liveness.reachable) sender_.send(id, frame);
+  }
+}
+
+bool DataPlane::owes_peers() {
   if (range_router_.peer_commands().owes_answers() || convergent_.owes_peers()) return true;
   return std::any_of(node_.liveness.begin(), node_.liveness.end(), [this](const auto& entry) {
     const auto& [node, report] = entry;

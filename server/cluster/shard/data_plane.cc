@@ -1,4 +1,4 @@
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/shard/data_plane.h"
 
 #include <fmt/format.h>
 
@@ -9,13 +9,11 @@
 
 namespace cairn::server {
 
-Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node,
-             std::map<RangeId, Replica*>& all_replicas)
+DataPlane::DataPlane(DataPlaneEnvironment env, DataPlaneHost& host, const NodeState& node)
     : env_(std::move(env)),
       host_(host),
       node_(node),
-      all_replicas_(all_replicas),
-      storage_(part_, env_, number),
+      storage_(part_, env_),
       range_router_(part_, ranges_, convergent_, relay_, hub_,
                     [this](const CommandCall& call, Instant deadline) { return router_.resume(call, deadline); }) {
   hub_.output_ready = env_.session_output;
@@ -26,7 +24,7 @@ Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeSta
   hub_.run_after = [this](Duration delay, Task task) { loop_.run_after(delay, std::move(task)); };
 }
 
-void Shard::end_turn() {
+void DataPlane::end_turn() {
   if (ending_turn_ || loop_.stopped() || !storage_.has_log()) return;
   ending_turn_ = true;
   host_.hear_links();
@@ -49,7 +47,7 @@ void Shard::end_turn() {
   driver_.arm_deadline_timer();
 }
 
-void Shard::tick(Instant now) {
+void DataPlane::tick(Instant now) {
   disk_watch_.look(now);
   if (!storage_.log_moves()) log().flush();  // records that nobody has asked to write are no fault of the disk
   ranges_.tick();
@@ -71,14 +69,14 @@ void Shard::tick(Instant now) {
   messaging_.tick(now);
   // Once the room for deletions is used up, the log keeps nothing for followers that lag.
   purge_.tick(log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
-  purge_.shorten_followed(log().pinning_groups(host_.room_without(0) / node_.shards));
+  purge_.shorten_followed(log().pinning_groups(host_.room_without(0)));
   if (!log().has_room()) log().flush();  // looks for space again
   admission_.resume();
   driver_.expire_keys();
   size_limits().tick();
 }
 
-void Shard::stop() {
+void DataPlane::stop() {
   convergent_.stop();
   transactions_.stop();
   exports_.stop();
@@ -93,25 +91,34 @@ void Shard::stop() {
 
 // ---- replicas ----
 
-void Shard::replica_added(Replica& replica) {
-  all_replicas_[replica.range()] = &replica;
+bool DataPlane::leads_system() const {
+  const Replica* replica = system_replica();
+  return replica != nullptr && replica->leads();
+}
+
+bool DataPlane::hears_system_leader() const {
+  const Replica* replica = system_replica();
+  const NodeId leader = replica != nullptr ? replica->core().leader() : NodeId{};
+  return leader.value != 0 && node_.reaches(leader);
+}
+
+void DataPlane::replica_added(Replica& replica) {
   follow_times(replica);
   if (!is_default(replica.keyspace())) follow_keyspace(replica);
   follow_durability(replica);
   size_limits().follow(replica);
 }
 
-void Shard::replica_removed(Replica& replica) {
+void DataPlane::replica_removed(Replica& replica) {
   const RangeId range = replica.range();
   driver_.forget(replica);
-  all_replicas_.erase(range);
   repairs_.forget(range);
   shared_rows_.import_watch().forget(range);
   convergent_.forget(range);
   range_router_.replica_removed(range);
 }
 
-void Shard::snapshot_installed(Replica& replica) {
+void DataPlane::snapshot_installed(Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
   if (repairs_.mended(replica.range())) repairs_.count_mended(replica.range());
   if (replica.range() == kSystemRange) host_.system_replaced();
@@ -119,20 +126,20 @@ void Shard::snapshot_installed(Replica& replica) {
   if (!replica.shape().is_first()) ranges_.shapes_changed();
 }
 
-void Shard::hand_over(Replica& replica, NodeId to) {
+void DataPlane::hand_over(Replica& replica, NodeId to) {
   counters_.handovers.add_owned();
   replica.step(consensus::Transfer{to});
 }
 
-void Shard::pass_on(CommandCall call, RangeId range, ReplyDone done) {
+void DataPlane::pass_on(CommandCall call, RangeId range, ReplyDone done) {
   if (!range_router_.awaited(call.target)) return done(error_reply(kClientClosed));
   call.target.reply_to(range_router_.callback(std::move(done)));
   range_router_.redispatch(call, range);
 }
 
-uint64_t Shard::import_of(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
+uint64_t DataPlane::import_of(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
 
-void Shard::renew(RangeId range) {
+void DataPlane::renew(RangeId range) {
   if (ranges_.find(range)->applier().changes_tablet()) return;
   repairs_.count_mended(range);
   ranges_.destroy(range);

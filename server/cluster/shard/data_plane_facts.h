@@ -1,4 +1,4 @@
-// The figures of one shard and of one tablet, for operators.
+// The figures of the data plane and of one tablet, for operators.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/router/follower_reads.h"
-#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/state/data_plane_metrics.h"
 #include "server/session/hub.h"
 #include "storage/compaction/plan.h"
 #include "storage/log/shared_log.h"
@@ -19,9 +19,8 @@
 namespace cairn::server {
 
 // The references are to live counters. They are valid as long as the node is.
-struct ShardFacts {
-  size_t number;
-  const ShardMetrics& own;
+struct DataPlaneFacts {
+  const DataPlaneMetrics& own;
   const ForwardingMetrics& forwarding;
   const FollowerReadMetrics& follower_reads;
   const ConvergentMetrics& convergent;
