@@ -1,14 +1,14 @@
 # The part of the server that has no sockets and no threads: it runs unchanged inside the simulator.
 set(core_folders resp lua commands prometheus call session)
 if(NOT CAIRN_FUZZ)  # A fuzz target names the few files that it needs of these.
-  list(APPEND core_folders replica cluster)
+  list(APPEND core_folders replica cluster ranges routing coordination node)
 endif()
-file(GLOB node_admin CONFIGURE_DEPENDS cluster/node_*.cc cluster/footprint.cc)
-file(GLOB cuts CONFIGURE_DEPENDS cluster/cut/*.cc)
+file(GLOB node_admin CONFIGURE_DEPENDS node/node_*.cc node/footprint.cc)
+file(GLOB cuts CONFIGURE_DEPENDS coordination/cut/*.cc)
 list(FILTER cuts EXCLUDE REGEX "key_pages")  # Every key of a backup runs through this file.
 cairn_library(cairn_server_core
   DIRS ${core_folders}
-  COLD commands/info session/answers cluster/backups cluster/planner cluster/duties cluster/membership ${cuts} ${node_admin}
+  COLD commands/info session/answers cluster/backups cluster/planner node/duties node/membership ${cuts} ${node_admin}
   UNITS "commands/json commands/bloom" "commands resp lua prometheus" "session call replica"
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
   PkgConfig::SNAPPY PkgConfig::RE2 PkgConfig::UTF8PROC ${BOOST_JSON} ZOO)

@@ -8,9 +8,9 @@
 #include <ranges>
 
 #include "server/admin/admin_api.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
+#include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"

@@ -4,10 +4,10 @@
 
 #include "base/assert.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/clients/time_series_command_runner.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/acl/authorize.h"
 #include "server/commands/acl/user_table.h"
+#include "server/coordination/clients/time_series_command_runner.h"
+#include "server/node/node_admin.h"
 #include "server/session/users/access_guard.h"
 
 namespace cairn::server {

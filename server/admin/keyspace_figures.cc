@@ -6,8 +6,8 @@
 
 #include "server/admin/metrics_text.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
-#include "server/cluster/shard/data_plane_facts.h"
+#include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

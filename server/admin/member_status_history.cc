@@ -1,9 +1,9 @@
 #include "server/admin/member_status_history.h"
 
 #include "base/version.h"
-#include "server/cluster/node_admin.h"
-#include "server/cluster/shard/data_plane_facts.h"
 #include "server/net/client_server.h"
+#include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/parts/command_stats.h"
 

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/shard/data_plane_facts.h"
+#include "server/node/data_plane/data_plane_facts.h"
 
 namespace cairn::server {
 namespace {

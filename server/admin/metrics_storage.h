@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/admin/metrics_text.h"
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 

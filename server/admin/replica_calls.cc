@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

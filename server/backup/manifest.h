@@ -3,7 +3,7 @@
 
 #include "server/backup/saved_range.h"
 #include "server/cluster/backups/retention.h"
-#include "server/cluster/cut/cut.h"
+#include "server/coordination/cut/cut.h"
 
 namespace cairn::server::backup {
 

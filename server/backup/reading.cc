@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/clients/local_session.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/row_families.h"
+#include "server/coordination/clients/local_session.h"
 #include "storage/io/real_file_system.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/saved_image.h"

@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/node_admin.h"
 #include "server/daemon/credentials.h"
 #include "server/net/peer_transport.h"
+#include "server/node/node_admin.h"
 #include "server/observe/logging.h"
 
 namespace cairn::server {

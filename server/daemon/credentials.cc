@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/address.h"
+#include "server/node/node_admin.h"
 #include "server/observe/logging.h"
 #include "server/tls/peer_steps.h"
 #include "server/tls/tls_context.h"

@@ -15,8 +15,6 @@
 
 #include "server/admin/admin_api.h"
 #include "server/backup/job/backup_service.h"
-#include "server/cluster/membership/startup_responder.h"
-#include "server/cluster/node.h"
 #include "server/daemon/audit_log.h"
 #include "server/daemon/cluster_port.h"
 #include "server/daemon/credentials.h"
@@ -34,6 +32,8 @@
 #include "server/net/own_addresses.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "server/node/membership/startup_responder.h"
+#include "server/node/node.h"
 #include "server/observe/logging.h"
 #include "server/observe/process_facts.h"
 #include "server/runtime/aio_reader.h"

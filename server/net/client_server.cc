@@ -12,7 +12,7 @@
 
 #include "base/assert.h"
 #include "base/memory_budget.h"
-#include "server/cluster/clients/command_router.h"
+#include "server/coordination/clients/command_router.h"
 #include "server/net/client_socket.h"
 #include "server/net/endpoints.h"
 #include "server/observe/logging.h"

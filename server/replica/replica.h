@@ -46,7 +46,7 @@ class Replica final : private LogDriverOwner {
   LogApplier& applier() { return applier_; }
   const LogApplier& applier() const { return applier_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
-  // Its log is its own, and it leads that (server/cluster/convergent).
+  // Its log is its own, and it leads that (server/ranges/convergent).
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
   Retention retention() const { return state_.retention; }

@@ -3,12 +3,12 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/cut/key_pages.h"
-#include "server/cluster/cut/pinned_view.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/series/series.h"
+#include "server/coordination/cut/key_pages.h"
+#include "server/coordination/cut/pinned_view.h"
 #include "server/transfer/rdb_source.h"
 
 namespace cairn::server::transfer {

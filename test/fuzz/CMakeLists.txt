@@ -25,7 +25,7 @@ cairn_fuzz(sst_fuzz 20000 cairn_storage)
 cairn_fuzz(manifest_fuzz 5000 cairn_storage)
 cairn_fuzz(message_fuzz 20000 cairn_consensus)
 cairn_fuzz(yaml_fuzz 2000 cairn_config)
-set(walks cluster/clients/keyspace_walk.cc cluster/router/range_walk.cc)
+set(walks coordination/clients/keyspace_walk.cc routing/range_walk.cc)
 cairn_fuzz(resp_fuzz 8000 cairn_server_core SOURCES ${walks})
 cairn_fuzz(collections_fuzz 2000 cairn_server_core SOURCES ${walks})
 cairn_fuzz(lua_fuzz 3000 cairn_server_core)
@@ -35,8 +35,8 @@ cairn_fuzz(json_fuzz 5000 cairn_server_core)
 cairn_fuzz(acl_fuzz 3000 cairn_server_core)
 cairn_fuzz(rdb_fuzz 2000 cairn_server_core SOURCES transfer/rdb_source.cc transfer/piece.cc transfer/aof_source.cc
            transfer/propagated_forms.cc transfer/definitions.cc transfer/module_indexes.cc)
-cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wire.cc cluster/forward/relay.cc
+cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wire.cc routing/forward/relay.cc
   cluster/wire/peer_frames.cc cluster/wire/range_facts.cc cluster/wire/replica_report.cc cluster/wire/snapshot_frames.cc
-  cluster/wire/probe_frames.cc cluster/convergent/values/notes.cc cluster/convergent/values/versioned_row.cc)
+  cluster/wire/probe_frames.cc ranges/convergent/values/notes.cc ranges/convergent/values/versioned_row.cc)
 cairn_fuzz(http_fuzz 20000 cairn_server_core nlohmann_json::nlohmann_json
   SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc)

@@ -5,9 +5,6 @@
 #include <string_view>
 #include <vector>
 
-#include "server/cluster/convergent/values/notes.h"
-#include "server/cluster/convergent/values/versioned_row.h"
-#include "server/cluster/forward/relay.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/range_facts.h"
@@ -15,7 +12,10 @@
 #include "server/cluster/wire/requests.h"
 #include "server/cluster/wire/snapshot_frames.h"
 #include "server/net/peer_wire.h"
+#include "server/ranges/convergent/values/notes.h"
+#include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/commit/shape_entry.h"
+#include "server/routing/forward/relay.h"
 #include "test/fuzz/check.h"
 
 using namespace cairn;

@@ -2,7 +2,7 @@
 """The metrics count acknowledged writes and durable writes of the log, and strace agrees with them.
 
 How many writes share a durable write depends on the speed of the machine, so it is only printed here.
-test/unit/server/cluster/shard/group_commit_test.cc asserts it in virtual time.
+test/unit/server/node/data_plane/group_commit_test.cc asserts it in virtual time.
 """
 import os
 import re

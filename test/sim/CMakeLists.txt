@@ -1,4 +1,4 @@
-# The simulator links the production objects of storage, consensus, sharding and server/{resp,commands,session,replica,cluster}.
+# The simulator links the production objects of storage, consensus, sharding and the core of server.
 file(GLOB_RECURSE parts CONFIGURE_DEPENDS *.cc)
 list(FILTER parts EXCLUDE REGEX "/(main|check_lists|[a-z_]*_test)\\.cc$")
 add_library(cairn_sim_parts OBJECT ${parts} ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)

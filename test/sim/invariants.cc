@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/convergent/values/versioned_row.h"
 #include "server/commands/rows/row_format.h"
+#include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/node.h"
+#include "server/node/node.h"
 #include "server/runtime/thread_coroutines.h"
 #include "storage/io/faulty_file_system.h"
 #include "storage/io/memory_file_system.h"

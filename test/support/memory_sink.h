@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "server/call/command_sink.h"
-#include "server/cluster/clients/keyspace_walk.h"
 #include "server/commands/command.h"
+#include "server/coordination/clients/keyspace_walk.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/hub.h"
 #include "sharding/key_encoding.h"

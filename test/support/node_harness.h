@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/node.h"
+#include "server/node/node.h"
 #include "server/runtime/thread_coroutines.h"
 #include "server/session/session.h"
 #include "storage/io/memory_file_system.h"

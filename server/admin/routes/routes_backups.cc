@@ -8,8 +8,8 @@
 #include "server/admin/long_durations.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/job/backup_service.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

@@ -11,10 +11,10 @@
 #include "server/admin/member_status_history.h"
 #include "server/admin/routes/routes_history.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/node/node_admin.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
 

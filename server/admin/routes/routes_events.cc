@@ -2,8 +2,8 @@
 #include <fmt/format.h>
 
 #include "server/admin/admin_api.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/replica_report.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

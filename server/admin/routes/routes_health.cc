@@ -9,8 +9,8 @@
 #include "server/admin/catch_up_check.h"
 #include "server/admin/loop_watchdog.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/node_links.h"
+#include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 #include "server/runtime/event_loop.h"
 

@@ -2,8 +2,8 @@
 #include <algorithm>
 
 #include "server/admin/admin_api.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/planner/jobs.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

@@ -4,8 +4,8 @@
 #include <ranges>
 
 #include "server/admin/admin_api.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/requests.h"
+#include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 #include "sharding/slot.h"
 

@@ -7,8 +7,8 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/node/node_admin.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -6,8 +6,8 @@
 #include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

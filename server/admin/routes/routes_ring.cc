@@ -4,7 +4,7 @@
 
 #include "server/admin/admin_api.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 #include "sharding/hash_ring.h"
 #include "sharding/placement.h"
 

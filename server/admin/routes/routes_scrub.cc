@@ -1,7 +1,7 @@
 // Checking the SSTables of this node while it serves.
 #include "server/admin/admin_api.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

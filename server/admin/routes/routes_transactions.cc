@@ -3,7 +3,7 @@
 #include <map>
 
 #include "server/admin/data_routes.h"
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

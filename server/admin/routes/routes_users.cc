@@ -8,10 +8,10 @@
 
 #include "base/text.h"
 #include "server/admin/data_routes.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/commands/acl/acl_file.h"
 #include "server/commands/acl/secrets.h"
+#include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 #include "server/session/users/users.h"
 

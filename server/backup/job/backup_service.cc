@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/clients/command_router.h"
-#include "server/cluster/cut/consistent_cut_coordinator.h"
-#include "server/cluster/node_admin.h"
-#include "server/cluster/router/system_row_store.h"
+#include "server/coordination/clients/command_router.h"
+#include "server/coordination/cut/consistent_cut_coordinator.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/node/node_admin.h"
 #include "server/observe/logging.h"
 #include "server/resp/messages.h"
 #include "server/runtime/background_pool.h"

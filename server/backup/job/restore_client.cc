@@ -1,8 +1,8 @@
 #include "server/backup/job/restore_client.h"
 
 #include "server/client/resp_connection.h"
-#include "server/cluster/clients/local_session.h"
 #include "server/commands/import.h"
+#include "server/coordination/clients/local_session.h"
 
 namespace cairn::server::backup {
 namespace {

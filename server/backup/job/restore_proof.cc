@@ -1,8 +1,8 @@
 #include "server/backup/job/restore_proof.h"
 
-#include "server/cluster/cut/consistent_cut_coordinator.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/databases.h"
+#include "server/coordination/cut/consistent_cut_coordinator.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server::backup {
 namespace {

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "server/call/internal_commands.h"
-#include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/node/node_admin.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server::backup {

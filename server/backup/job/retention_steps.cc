@@ -3,8 +3,8 @@
 #include "base/text.h"
 #include "server/backup/catalog.h"
 #include "server/backup/job/restore_client.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/databases.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server::backup {
 namespace {

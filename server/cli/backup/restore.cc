@@ -3,8 +3,8 @@
 #include <cstdio>
 
 #include "base/text.h"
-#include "server/cluster/membership/restore.h"
 #include "server/daemon/daemon.h"
+#include "server/node/membership/restore.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server {

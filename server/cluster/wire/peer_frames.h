@@ -34,7 +34,7 @@ enum class FrameKind : uint8_t {
   kLeaving = 26,
   kNotices = 27,     // cluster_pub_sub.h
   kRangeFacts = 28,  // range_facts.h
-  kConvergent = 29,  // server/cluster/convergent/values/notes.h
+  kConvergent = 29,  // server/ranges/convergent/values/notes.h
   kForwardWrite = 30,
   kKnownLog = 31,
   kSnapshotBegin = 32,
@@ -47,7 +47,7 @@ enum class FrameKind : uint8_t {
   kProbe = 39,  // probe_frames.h
   kProbeAnswer = 40,
   kRangeSizes = 43,  // range_sizes.h
-  kCutRequest = 44,  // server/cluster/cut/consistent_cut_rpc.h
+  kCutRequest = 44,  // server/coordination/cut/consistent_cut_rpc.h
   kCutAnswer = 45,
   kEvictionRanks = 46,  // range_sizes.h
   kTracedEntry = 47,    // replica_report.h

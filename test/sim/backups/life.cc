@@ -4,8 +4,8 @@
 
 #include <list>
 
-#include "server/cluster/cut/key_pages.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/coordination/cut/key_pages.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
 #include "test/sim/backups/worker.h"

@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "server/cluster/backups/backup_catalog.h"
-#include "server/cluster/clients/local_session.h"
+#include "server/coordination/clients/local_session.h"
 #include "test/sim/crossing/cluster.h"
 #include "test/sim/crossing/command.h"
 

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <array>
 
-#include "server/cluster/router/range_router.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/replica.h"
+#include "server/routing/range_router.h"
 #include "sharding/slot.h"
 #include "test/sim/directed/long_scripts.h"
 #include "test/sim/directed/spread_cluster.h"

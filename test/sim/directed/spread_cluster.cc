@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/duties/node_health_monitor.h"
+#include "server/node/duties/node_health_monitor.h"
 #include "sharding/slot.h"
 
 namespace cairn::sim::directed {

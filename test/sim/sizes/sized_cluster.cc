@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "base/codec.h"
-#include "server/cluster/clients/local_session.h"
+#include "server/coordination/clients/local_session.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "sharding/slot.h"

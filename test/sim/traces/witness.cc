@@ -4,8 +4,8 @@
 #include <array>
 
 #include "server/call/transaction_steps.h"
-#include "server/cluster/convergent/values/notes.h"
 #include "server/cluster/wire/peer_frames.h"
+#include "server/ranges/convergent/values/notes.h"
 #include "server/replica/replica.h"
 
 namespace cairn::sim::traces {

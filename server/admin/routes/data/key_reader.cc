@@ -6,8 +6,8 @@
 #include "base/text.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/clients/admin_command_runner.h"
-#include "server/cluster/node_admin.h"
+#include "server/coordination/clients/admin_command_runner.h"
+#include "server/node/node_admin.h"
 #include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
 

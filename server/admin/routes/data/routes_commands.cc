@@ -3,8 +3,8 @@
 
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
-#include "server/cluster/clients/admin_command_runner.h"
-#include "server/cluster/node_admin.h"
+#include "server/coordination/clients/admin_command_runner.h"
+#include "server/node/node_admin.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server {

@@ -1,6 +1,6 @@
 // The secondary indexes of all keyspaces.
 #include "server/admin/data_routes.h"
-#include "server/cluster/node_admin.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

@@ -6,8 +6,8 @@
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
 #include "server/admin/routes/data/key_reader.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/generic/ordered_page.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "base/ascii.h"
 #include "server/admin/data_routes.h"
-#include "server/cluster/clients/time_series_command_runner.h"
-#include "server/cluster/node_admin.h"
+#include "server/coordination/clients/time_series_command_runner.h"
+#include "server/node/node_admin.h"
 #include "server/prometheus/remote.h"
 
 namespace cairn::server {

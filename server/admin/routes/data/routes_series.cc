@@ -2,12 +2,12 @@
 #include <algorithm>
 
 #include "server/admin/data_routes.h"
-#include "server/cluster/clients/time_series_command_runner.h"
-#include "server/cluster/node_admin.h"
 #include "server/commands/series/search/packed.h"
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/sample_page.h"
 #include "server/commands/series/search/search.h"
+#include "server/coordination/clients/time_series_command_runner.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {

@@ -1,0 +1,86 @@
+#include "server/coordination/blocking/blocked_across.h"
+
+#include "server/cluster/state/node_state.h"
+#include "server/commands/blocking/attempt.h"
+#include "server/commands/collection/wait.h"
+#include "server/commands/transaction.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
+
+namespace cairn::server {
+
+BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& transactions, const CommandCall& call,
+                             Instant deadline, bool waited)
+    : BlockedCommand(table, call, deadline),
+      transactions_(transactions),
+      words_(call.argv.begin(), call.argv.end()),
+      attempts_(waited ? 1 : 0) {
+  const Wait wait = wait_of(*call.spec, call.argv).value_or(Wait());
+  keys_.assign(wait.keys.begin(), wait.keys.end());
+  takes_ = wait.takes();
+}
+
+void BlockedAcross::attempt() {
+  if (under_way_) return;
+  if (end_) return finish_without_element();
+  under_way_ = true;
+  changed_ = false;
+  schedule(deadline_);
+  const std::string ticket = BlockingTicket{.client = {}, .waited = ++attempts_ > 1}.encode();
+  std::vector<std::string_view> argv{kAttemptCommand.name, ticket};
+  argv.insert(argv.end(), words_.begin(), words_.end());
+  transactions_.submit(
+      {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
+       .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) { answered(reply, rows); }),
+       // A client that has closed its side still gets what is there at first.
+       .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
+       .only_reads = !takes_,
+       .watches = true});
+}
+
+void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows) {
+  under_way_ = false;
+  if (reply.starts_with(verdict_text(Verdict::kReply))) return finish(reply.substr(1));
+  if (rows == nullptr || reply.starts_with('-')) return finish(reply);
+  if (end_) return finish_without_element();
+  if (std::vector<std::string_view> ids;
+      reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
+    std::ranges::copy_backward(ids, words_.end());
+  listen(*rows);
+}
+
+void BlockedAcross::listen(TransactionReadCache& rows) {
+  std::map<size_t, std::pair<std::string, std::string>> marks;  // Each share has one of its keys, and all their marks.
+  for (const std::string& name : keys_) {
+    const TransactionReadCache::Key& key = rows.want(name);
+    const std::string mark = WatchMark{key.moment}.encode();
+    append_words(marks.try_emplace(key.share, name, "").first->second.second,
+                 std::array<std::string_view, 2>{name, mark});
+  }
+  const TransactionStepSender sender = transactions_.sender_for(call_.place.keyspace);
+  for (const auto& [share, of_range] : marks) {
+    std::string client;
+    ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
+    put_varint(client, share);  // Two shares may have become one range since.
+    const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client,
+                         key = of_range.first](std::string_view reply) {
+      const auto alive = weak.lock();
+      // A reservation that no attempt will redeem goes back.
+      if (!(alive && key_changed(attempt, reply)) && reply == kKeyReserved)
+        sender.send(kListenStep, key, {client, {}, {}, {}});
+    };
+    sender.send(kListenStep, of_range.first, {client, {}, of_range.second, {}}, report);
+  }
+}
+
+bool BlockedAcross::key_changed(uint64_t attempt, std::string_view reply) {
+  if (end_ || has_left()) return false;
+  if (attempt != attempts_ || changed_) return changed_;
+  if (reply.starts_with('-')) {
+    finish(reply);
+    return false;
+  }
+  schedule(kNextTurn);
+  return changed_ = true;
+}
+
+}  // namespace cairn::server

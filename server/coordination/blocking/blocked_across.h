@@ -1,0 +1,34 @@
+// A command that is blocked on keys of several slots (docs/internals/decisions/across-ranges.md).
+#pragma once
+
+#include "server/coordination/blocking/blocked_connections.h"
+
+namespace cairn::server {
+
+class TransactionReadCache;
+class TransactionCoordinator;
+
+// Each attempt runs the form of the command that does not block, as a transaction. If it finds nothing, it asks the
+// leaders of the keys to report their next change. The first report schedules the next attempt.
+// Invariant: at most one attempt is under way, and the command does not end before that has answered.
+class BlockedAcross final : public BlockedCommand {
+ public:
+  // `waited` is true if the command was tried before, at the leader of a range, and found no element.
+  BlockedAcross(BlockedConnections& table, TransactionCoordinator& transactions, const CommandCall& call,
+                Instant deadline, bool waited = false);
+
+ private:
+  void attempt() override;
+  void answered(std::string_view reply, TransactionReadCache* rows);
+  void listen(TransactionReadCache& rows);
+  bool key_changed(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
+
+  TransactionCoordinator& transactions_;
+  std::vector<std::string> words_, keys_;
+  bool takes_ = false;
+  uint64_t attempts_;
+  bool under_way_ = false;
+  bool changed_ = false;  // A leader has reported a change since the last attempt.
+};
+
+}  // namespace cairn::server

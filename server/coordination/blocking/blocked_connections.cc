@@ -1,0 +1,85 @@
+#include "server/coordination/blocking/blocked_connections.h"
+
+#include "base/assert.h"
+
+namespace cairn::server {
+
+BlockedCommand::BlockedCommand(BlockedConnections& table, const CommandCall& call, Instant deadline)
+    : DataPlanePart(table),
+      table_(table),
+      range_router_(table.range_router_),
+      call_{call.spec, {}, call.place, call.proto, call.target},
+      deadline_(deadline) {}
+
+void BlockedCommand::schedule(Instant due) {
+  CAIRN_ASSERT(!left_);
+  table_.due_.erase({std::exchange(due_, due), arrival_});
+  if (due != kNever) table_.due_.emplace(std::pair(due, arrival_), this);
+  table_.arm();
+}
+
+// Whoever has called into the command keeps it alive.
+void BlockedCommand::leave() {
+  schedule(kNever);
+  left_ = true;
+  table_.by_session_.erase(call_.target.id);
+}
+
+void BlockedCommand::finish(std::string_view reply) {
+  leave();
+  range_router_.deliver(call_.target, reply);
+}
+
+void BlockedCommand::finish_without_element() {
+  std::string text;
+  RespWriter reply(text, call_.proto);
+  if (end_ == Unblock::kError) reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+  if (end_ == Unblock::kClosed) reply.error(kClientClosed);
+  if (text.empty()) reply.null_array();
+  finish(text);
+}
+
+void BlockedConnections::add(const std::shared_ptr<BlockedCommand>& command) {
+  const bool is_only_one = by_session_.emplace(command->call_.target.id, command).second;
+  CAIRN_ASSERT(is_only_one);
+  command->arrival_ = ++last_arrival_;
+  command->attempt();
+}
+
+// The attempt comes in the next turn, because another connection's command may be running.
+bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
+  const auto found = by_session_.find(session);
+  if (found == by_session_.end() || stopped_) return false;
+  const std::shared_ptr<BlockedCommand> command = found->second;
+  const bool waits = !command->end_;
+  if (!waits && reason != Unblock::kClosed) return false;
+  command->end_ = reason;
+  command->deadline_ = BlockedCommand::kNextTurn;
+  command->schedule(BlockedCommand::kNextTurn);
+  if (reason == Unblock::kClosed) command->connection_closed();
+  return waits;
+}
+
+void BlockedConnections::arm() {
+  if (due_.empty() || due_.begin()->first.first >= armed_) return;
+  armed_ = due_.begin()->first.first;
+  const auto run = [this, at = armed_] {
+    if (at == armed_) run_due_attempts();
+  };
+  const Instant now = loop_.now();
+  armed_ <= now ? loop_.run_later(run) : (void)loop_.run_after(armed_ - now, run);
+}
+
+void BlockedConnections::run_due_attempts() {
+  const Instant now = loop_.now();
+  while (!due_.empty() && due_.begin()->first.first <= now) {
+    const std::shared_ptr<BlockedCommand> command = due_.begin()->second->shared_from_this();
+    command->schedule(kNever);
+    if (now >= command->deadline_ && !command->end_) command->end_ = Unblock::kTimeout;
+    command->attempt();
+  }
+  armed_ = kNever;
+  arm();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,91 @@
+// The connections of this node that wait in a blocking command, such as BLPOP, XREAD BLOCK or WAIT.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "server/call/command_sink.h"
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+
+// Returns when a timeout of `ms` ends. A timeout of 0 never ends.
+inline Instant deadline_in(uint64_t ms, Instant now) {
+  return ms == 0 || ms > (kNever - now) / kMillisecond ? kNever : now + ms * kMillisecond;
+}
+
+class BlockedConnections;
+
+// The command in which one connection is blocked. Each kind of command supplies its next attempt.
+class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_this<BlockedCommand> {
+ public:
+  BlockedCommand(BlockedConnections& table, const CommandCall& call, Instant deadline);
+  virtual ~BlockedCommand() = default;
+
+ protected:
+  static constexpr Instant kNextTurn = 0;
+
+  // This runs when the command is added, when its scheduled time has come, and soon after `end_` was set.
+  virtual void attempt() = 0;
+  virtual void connection_closed() {}  // This runs at once, before the next attempt.
+
+  // Sets the time of the next attempt, in place of any earlier one. kNever cancels the attempt.
+  void schedule(Instant due);
+  void finish(std::string_view reply);
+  void finish_without_element();  // Ends the command with a reply that tells why the wait is over, such as a timeout.
+  // Wraps `callback` so that it does nothing once the command is no longer blocked.
+  auto while_blocked(auto callback) {
+    return [weak = weak_from_this(), callback = std::move(callback)](auto... arguments) {
+      const std::shared_ptr<BlockedCommand> command = weak.lock();
+      if (command && !command->has_left()) callback(arguments...);
+    };
+  }
+  void leave();  // The command ends without a reply, because another one takes its place.
+  bool has_left() const { return left_; }
+
+  BlockedConnections& table_;
+  RangeRouter& range_router_;
+  CommandCall call_;  // The client's command, stored without its arguments.
+  Instant deadline_;
+  // Why the wait has to end, once it has to. If an attempt under way pops an element, the client still gets it.
+  std::optional<Unblock> end_;
+
+ private:
+  friend class BlockedConnections;
+  uint64_t arrival_ = 0;
+  Instant due_ = kNever;
+  bool left_ = false;
+};
+
+// The table owns the blocked commands and their one timer. Attempts that are due at the same time run in the order in
+// which their commands have blocked.
+// Invariants: a connection is blocked in at most one command, and that command gets at most one reply.
+class BlockedConnections : DataPlanePart {
+ public:
+  BlockedConnections(const DataPlanePart& part, RangeRouter& range_router)
+      : DataPlanePart(part), range_router_(range_router) {}
+
+  // Blocks the command's connection. The reply may be sent before this call returns.
+  void add(const std::shared_ptr<BlockedCommand>& command);
+  // Returns false if the connection is not blocked, or its wait is over already.
+  bool unblock(uint64_t session, Unblock reason);
+  // Stops retrying blocked commands. A command with an attempt under way ends when that attempt is answered.
+  void stop() { stopped_ = true; }
+  bool stopped() const { return stopped_; }
+
+ private:
+  friend class BlockedCommand;
+  void arm();
+  void run_due_attempts();
+
+  RangeRouter& range_router_;
+  std::map<uint64_t, std::shared_ptr<BlockedCommand>> by_session_;
+  // The scheduled attempts, sorted by their time and then by the order in which the commands blocked.
+  std::map<std::pair<Instant, uint64_t>, BlockedCommand*> due_;
+  Instant armed_ = kNever;
+  uint64_t last_arrival_ = 0;
+  bool stopped_ = false;
+};
+
+}  // namespace cairn::server

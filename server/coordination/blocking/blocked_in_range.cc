@@ -1,0 +1,166 @@
+#include "server/coordination/blocking/blocked_in_range.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/transaction.h"
+#include "server/coordination/blocking/blocked_across.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+// The answer to a renewal brings the client's place in the queue, which it keeps under the next leader.
+constexpr Duration kFirstRenewal = 250 * kMillisecond;
+constexpr size_t kLossesMax = 16;
+constexpr std::string_view kLeaderNotAsked =
+    "-CLUSTERDOWN the leader of the key's range cannot be asked; the command was not applied\r\n";
+
+bool is_verdict(std::string_view reply, Verdict verdict) { return reply.starts_with(static_cast<char>(verdict)); }
+}  // namespace
+
+BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait)
+    : BlockedCommand(table, call, kNever),
+      shared_(shared),
+      words_(call.argv.begin(), call.argv.end()),
+      key_(ordering_key(call)),
+      range_(range_router_.range_at(call).value_or(kAnyRange)),
+      takes_(wait.takes()) {
+  deadline_ = deadline_in(wait.timeout_ms, loop_.now());
+  // The clock counts only milliseconds.
+  shared.last_arrival_us = std::max(shared.last_arrival_us + 1, loop_.own_clock().wall_ms() * 1000);
+  ticket_ = {.client = {node_.identity.node, node_.identity.incarnation.value, call.target.id},
+             .command = shared.last_attempt + 1,
+             .arrival_us = shared.last_arrival_us,
+             .unserved_to = committed().value};
+}
+
+storage::AppliedPosition BlockedInRange::last_applied() const {
+  Replica* replica = shared_.ranges.find(range_);
+  if (replica == nullptr) return {};
+  return {replica->applied(), replica->tablet().applied().term};
+}
+
+LogIndex BlockedInRange::committed() const {
+  return std::max(last_applied().index, range_router_.known_log(range_).value_or(KnownLog{}).commit);
+}
+
+void BlockedInRange::attempt() {
+  if (ticket_.mode != BlockingTicket::Mode::kWait) return;
+  if (end_) ticket_.mode = BlockingTicket::Mode::kLastTry;
+  if (end_ || (under_way_ <= 1 && verdict_.empty())) return send();
+  schedule(std::min(loop_.now() + kFirstRenewal, deadline_));
+}
+
+void BlockedInRange::send() {
+  if (under_way_ == 0 && range_router_.has_split(call_.place)) return hand_over();
+  if (const RangeId now = range_router_.range_at(call_.place, key_).value_or(range_);
+      now != range_ && under_way_ == 0) {
+    range_ = now;  // The new range has no receipts of the old one.
+    ticket_.unserved_to = unsure_ ? 0 : committed().value;
+  }
+  if (!unsure_ && under_way_ == 0) ticket_.unserved_to = std::max(ticket_.unserved_to, committed().value);
+  BlockingTicket ticket = ticket_;
+  ticket.attempt = ++shared_.last_attempt;
+  uint64_t& known_term = shared_.terms[range_];
+  ticket.term = known_term = std::max(known_term, last_applied().term.value);
+  const bool first = ticket.attempt == ticket.command;
+  if (first) ticket.arrival_us = 0;
+  // No leader has the term 0. With its own it tells its commit.
+  const auto log = range_router_.known_log(range_);
+  if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
+  if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = BlockingTicket::kNeverServed;
+  const Instant renewal = loop_.now() + (first ? kFirstRenewal : kRenewEvery);
+  schedule(ticket.mode == BlockingTicket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
+  ++under_way_;
+
+  const std::string encoded = ticket.encode();
+  const std::vector<std::string> words = words_;
+  std::vector<std::string_view> argv{kAttemptCommand.name, encoded};
+  argv.insert(argv.end(), words.begin(), words.end());
+  CommandCall call = call_;
+  call.spec = &kAttemptCommand;
+  call.argv = argv;
+  if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
+  range_router_.ask(call, range_,
+                    while_blocked([this, term = ticket.term, attempt = ticket.attempt](std::string_view reply) {
+                      const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
+                      harmless ? answered(attempt, verdict_text(Verdict::kAgain)) : answered(attempt, reply);
+                    }));
+}
+
+// No attempt is under way. One whose answer was lost may have taken an element, and then the command must not run
+// again.
+void BlockedInRange::hand_over() {
+  if (unsure_) return conclude();
+  if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_without_element();
+  leave();
+  const std::vector<std::string_view> argv(words_.begin(), words_.end());
+  const CommandCall call{call_.spec, argv, {call_.place.keyspace, kAcrossRanges}, call_.proto, call_.target};
+  table_.add(std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_, ticket_.waited));
+}
+
+// An element ends the command at once, for its receipt stops all other attempts. Everything else ends it only when no
+// attempt can take an element any more.
+void BlockedInRange::answered(uint64_t attempt, std::string_view reply) {
+  if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
+  take_note(attempt, reply);
+  if (--under_way_ > 0) return;
+  if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send();
+  conclude();
+}
+
+void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
+  if (is_indeterminate(outcome_of(reply))) last_before_loss_ = shared_.last_attempt;
+  const bool withdrawn = is_verdict(verdict_, Verdict::kNothing);
+  if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // Another attempt would wait for the same copies.
+    unsure_ = true;
+    verdict_ = reply;
+  } else if (is_indeterminate(outcome_of(reply))) {
+    unsure_ = takes_;
+    ++losses_;
+    verdict_.clear();
+  } else if (is_verdict(reply, Verdict::kUnknown) && !unsure_) {
+    // No answer was lost, so the other attempts tell what the leader cannot. The next one says so.
+    ++losses_;
+  } else if (outcome_of(reply) == Outcome::kRangeChanged) {
+    if (!withdrawn) verdict_.clear();
+  } else if (is_verdict(reply, Verdict::kAgain)) {
+    if (!withdrawn) verdict_.clear();
+    Decoder in(reply.substr(1));
+    if (in.at_end()) return;  // The attempt was overtaken.
+    ticket_.unserved_to = std::max(ticket_.unserved_to, in.varint());
+    ticket_.arrival_us = in.varint();
+    ticket_.waited = true;
+    losses_ = 0;
+    // The leader has queued this attempt. So it knows that no earlier one has taken an element, and lets none run.
+    if (attempt > last_before_loss_ && !CAIRN_PLANTED("doubt-outlasts-failover")) unsure_ = false;
+  } else if (is_verdict(reply, Verdict::kTerm)) {
+    shared_.terms[range_] = std::max(shared_.terms[range_], Decoder(reply.substr(1)).varint());
+    if (const auto log = range_router_.known_log(range_); log && log->term.value == 0)
+      range_router_.learn_log({range_, Term{shared_.terms[range_]}, log->commit});
+  } else if (is_verdict(reply, Verdict::kIds)) {
+    std::vector<std::string_view> ids;
+    if (!read_words(reply.substr(1), ids) || ids.size() > words_.size() || std::exchange(ticket_.waited, true)) return;
+    std::ranges::copy_backward(ids, words_.end());
+  } else if (!withdrawn) {
+    verdict_ = reply;
+  }
+}
+
+void BlockedInRange::conclude() {
+  if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
+  if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
+  if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();
+  if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return finish(kNobodyTells);
+  finish(verdict_.empty() ? kLeaderNotAsked : verdict_);
+}
+
+void BlockedInRange::connection_closed() {
+  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) != BlockingTicket::Mode::kWithdraw) send();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,72 @@
+#include "server/coordination/cache/size_balance.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kSlackShare = 32;  // Writes wait when the size may be this part of the limit above it.
+constexpr uint64_t kWeighingShare = 128, kWeighingBytesMax = 1U << 20U;
+constexpr uint64_t kLimitCounted = uint64_t{1} << 62U;  // No sum overflows below this.
+constexpr int64_t kCreditMax = 1 << 20;
+
+double evictable_bytes(const RangeSize& size, EvictionPolicy policy) {
+  const uint64_t keys = evictable_keys(size, policy);
+  return keys == 0 ? 0 : static_cast<double>(size.bytes) * static_cast<double>(keys) / static_cast<double>(size.keys);
+}
+}  // namespace
+
+uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy) {
+  if (policy == EvictionPolicy::kNoEviction || size.exhausted) return 0;
+  return is_volatile(policy) ? std::min(size.expiring, size.keys) : size.keys;
+}
+
+void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unweighed) {
+  limit_ = limit.max_bytes == 0 ? kLimitCounted : std::min(limit.max_bytes, kLimitCounted);
+  unweighed_ = unweighed;
+  const uint64_t before = std::exchange(size_, 0);
+  double own = 0, of_peers = 0;
+  keys_ = 0;
+  for (const auto& [size, leader] : ranges) {
+    keys_ += evictable_keys(size, limit.policy);
+    // A silent leader may have evicted its share. The others must not give up their keys for its old size.
+    size_ += leader == Range::Leader::kSilent ? std::min<uint64_t>(size.bytes, limit_ / ranges.size()) : size.bytes;
+    if (leader == Range::Leader::kThisNode) own += evictable_bytes(size, limit.policy);
+    if (leader == Range::Leader::kPeer) of_peers += evictable_bytes(size, limit.policy);
+  }
+  const uint64_t excess = size_ - std::min(size_, limit_);
+  full_ = excess > 0 && own + of_peers == 0;
+  own_bytes_ = static_cast<uint64_t>(own);
+  peers_can_evict_ = of_peers > 0;
+  own_excess_ = own > 0 ? excess : 0;
+  if (own_excess_ > 0 && of_peers > 0) {
+    const auto evicted = static_cast<double>(evicted_since_news_);
+    const double here = (own + evicted) * fractions_.own, there = of_peers * fractions_.of_peers;
+    const double share = here > 0 ? (static_cast<double>(excess) + evicted) * here / (here + there) : 0;
+    own_excess_ = share > evicted ? std::min(excess, static_cast<uint64_t>(share - evicted) + 1) : 0;
+  }
+  const auto fallen = static_cast<int64_t>(before - std::min(before, size_));
+  credit_ = size_ > ceiling() ? std::min(credit_ + fallen / 2, kCreditMax) : 0;
+}
+
+uint64_t SizeBalance::ceiling() const { return limit_ + limit_ / kSlackShare; }
+
+void SizeBalance::wrote(uint64_t bytes) {
+  unweighed_ += bytes;
+  credit_ -= static_cast<int64_t>(bytes);
+}
+
+void SizeBalance::let_one_write_pass() { credit_ = std::max<int64_t>(credit_, 1); }
+
+bool SizeBalance::admits() const {
+  if (full_) return unweighed_ == 0;
+  return size_ > ceiling() ? credit_ > 0 : size_ + unweighed_ <= ceiling();
+}
+
+uint64_t SizeBalance::weighing_step() const {
+  if (full_) return 1;
+  const uint64_t room = limit_ - std::min(limit_, size_);
+  return std::max(std::min(limit_ / kWeighingShare, kWeighingBytesMax), room / 4);
+}
+
+}  // namespace cairn::server

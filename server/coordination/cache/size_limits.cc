@@ -1,0 +1,154 @@
+#include "server/coordination/cache/size_limits.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/call/keyspace_choices.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/retention_rules.h"
+#include "server/commands/import.h"
+#include "server/coordination/cache/keyspace_evictor.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+
+SizeLimits::SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows)
+    : DataPlanePart(part), ranges_(ranges), router_(router), shared_rows_(shared_rows) {}
+
+SizeLimits::~SizeLimits() = default;
+
+// A later piece of an import needs the earlier ones, so nothing is evicted meanwhile. A restore is not even refused:
+// the backup of a cache under load holds a little more than its limit.
+SizeLimit SizeLimits::enforced(KeyspaceId keyspace, SizeLimit limit) const {
+  const Imports imports = node_.directory.imports();
+  const auto import = imports.find(keyspace);
+  if (import == imports.end()) return limit;
+  return {import->second.starts_with(kRestoreIdPrefix) ? 0 : limit.max_bytes, EvictionPolicy::kNoEviction};
+}
+
+void SizeLimits::follow_directory() {
+  // A snapshot of the system range empties the directory for a moment.
+  if (!node_.directory_loaded || !node_.directory.cluster()) return;
+  std::map<KeyspaceId, SizeLimit> limits;
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (record.limit != SizeLimit() && node_.level() >= kEvictionLevel) limits[id] = record.limit;
+  }
+  if (!std::exchange(follows_, true) || limits != limits_) {
+    limits_ = std::move(limits);
+    // An evictor may be on the stack, so it is destroyed in a task of its own.
+    for (auto& [id, evictor] : evictors_) {
+      if (limit_of(id).max_bytes != 0) continue;
+      evictor->stop();
+      loop_.run_later([ended = std::move(evictor)] {});
+    }
+    std::erase_if(evictors_, [](const auto& entry) { return entry.second == nullptr; });
+    uses_.set_time(loop_.now());
+    const bool tracked = std::ranges::any_of(limits_, [](const auto& one) { return tracks_uses(one.second.policy); });
+    tracked ? uses_.reserve(0) : uses_.release();
+    for (const auto& [range, replica] : ranges_.all()) follow(*replica);
+  }
+  for (const auto& [id, limit] : limits_) {
+    if (limit.max_bytes == 0) continue;
+    std::unique_ptr<KeyspaceEvictor>& evictor = evictors_[id];
+    if (!evictor)
+      evictor =
+          std::make_unique<KeyspaceEvictor>(static_cast<const DataPlanePart&>(*this), ranges_, router_, uses_, id);
+    evictor->set_limit(enforced(id, limit));
+  }
+}
+
+void SizeLimits::follow(Replica& replica) {
+  if (!follows_ || replica.range() == kSystemRange) return;
+  const CacheState state = state_of(replica.keyspace());
+  replica.cache().follow(state, uses_);
+  storage::Tablet& tablet = replica.tablet();
+  const bool begins = state.limited && !tablet.weighs().value_or(false);
+  tablet.weigh(state.limited);
+  // A follower weighs its rows too, so that it knows their size when it is elected.
+  if (begins) tablet.count([](const Result<storage::RowSum>& /*sum*/) {});
+}
+
+void SizeLimits::tick() {
+  for (const auto& [id, evictor] : evictors_) evictor->tick();
+  if (uses_.bytes() == 0) return;
+  uses_.set_time(loop_.now());
+  uint64_t keys = 0;
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (replica->is_elected() && tracks_uses(replica->retention().cache.policy))
+      keys += static_cast<uint64_t>(replica->tablet().row_sum().rows);
+  }
+  uses_.reserve(keys);
+}
+
+void SizeLimits::on_frame(NodeId from, std::string_view frame) {
+  if (const auto sizes = RangeSizesFrame::decode(frame); sizes && evictors_.contains(sizes->keyspace))
+    evictors_.at(sizes->keyspace)->take(*sizes);
+  if (const auto ranks = EvictionRanksFrame::decode(frame); ranks && evictors_.contains(ranks->keyspace))
+    evictors_.at(ranks->keyspace)->take(from, *ranks);
+}
+
+bool SizeLimits::admits(const Replica& replica) {
+  const auto evictor = evictors_.find(replica.keyspace());
+  return evictor == evictors_.end() || evictor->second->admits(replica.range());
+}
+
+void SizeLimits::wrote(const Replica& replica, size_t bytes) {
+  if (const auto evictor = evictors_.find(replica.keyspace()); evictor != evictors_.end())
+    evictor->second->wrote(replica, bytes);
+}
+
+// A connection keeps the stand-in of a vacant number until its next command with keys.
+KeyspaceId SizeLimits::resolved(KeyspaceId keyspace) const {
+  if (!is_vacant(keyspace)) return keyspace;
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (vacant_keyspace(record.number) == keyspace) return id;
+  }
+  return keyspace;
+}
+
+SizeLimit SizeLimits::limit_of(KeyspaceId keyspace) const {
+  const auto found = limits_.find(resolved(keyspace));
+  return found != limits_.end() ? found->second : SizeLimit();
+}
+
+CacheState SizeLimits::state_of(KeyspaceId keyspace) const {
+  const SizeLimit limit = limit_of(keyspace);
+  const auto evictor = evictors_.find(keyspace);
+  const bool evicts = limit.policy != EvictionPolicy::kNoEviction;
+  return {limit.policy, evicts ? limit.max_bytes : 0, limit.max_bytes != 0,
+          evictor != evictors_.end() && evictor->second->full()};
+}
+
+std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {
+  const auto evictor = evictors_.find(resolved(keyspace));
+  return evictor != evictors_.end() ? std::optional(evictor->second->size()) : std::nullopt;
+}
+
+std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit) const {
+  KeyspaceRecord record = node_.directory.keyspace(resolved(keyspace));
+  record.limit = limit;
+  return size_limit_objection(record, node_.level());
+}
+
+void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
+  const KeyspaceId id = resolved(keyspace);
+  if (is_vacant(id)) {
+    return shared_rows_.fill_vacancy(id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
+      reply.starts_with('-') ? done(reply) : change_limit(id, change, done);
+    });
+  }
+  const Request request{.kind = Request::Kind::kLimitKeyspace, .slot = id.value, .text = change.encode()};
+  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+    follow_directory();  // The next command of the connection may run before the node hears of the change.
+    if (!reply.starts_with(kCannotBe) && !reply.starts_with(kNoSuchThing))
+      return done(reply.starts_with('-') ? reply : "+OK\r\n");
+    done("-ERR CONFIG SET failed -" + std::string(reply.substr(reply.find(' '))));
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,69 @@
+// Goes round and round through the keys of the ranges that a node leads in one keyspace, and chooses the victims of
+// each sample (docs/internals/decisions/eviction.md). It is given the pages that it asks for. Pure.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "server/coordination/cache/rank_survey.h"
+#include "server/replica/evaluation/expiring_keys.h"
+
+namespace cairn::server {
+
+class VictimWalk {
+ public:
+  // The first survey passes so many rows before a key may go, or all of them if there are fewer.
+  static constexpr uint64_t kFirstSurveyRows = 65'536;
+  // After so many rows without a victim, a sample loses its worst keys whatever the survey says.
+  static constexpr uint64_t kBarrenRowsMax = 262'144;
+
+  struct Range {
+    RangeId id;
+    uint64_t rows = 0;  // The walk passes so many rows in it.
+  };
+  struct Page {
+    RangeId range;
+    std::string after;  // The last row that was looked at. Empty: the page is the first of its range.
+    uint64_t rows_max = 0;
+  };
+
+  // Returns the next page of a sample for about so many victims. None: the sample is complete. `ranges` has those with
+  // a key that may go, ordered by their ids.
+  std::optional<Page> next_page(std::span<const Range> ranges, uint64_t victims);
+  // Takes the keys of that page which the policy may evict. It had `rows` rows, and `after` is its last one, or empty
+  // at the end of the range.
+  void take_page(std::vector<Victim> keys, uint64_t rows, std::string after);
+  void skip_range();  // The page could not be read.
+
+  // A complete sample ends with one of these three. The victims are sorted, and the one to go first is the last.
+  std::vector<Victim> take_worst();  // Judges the sample by itself.
+  // Returns the keys of the sample that are among the worst `fraction` of all keys here. Requires: is_surveyed().
+  std::vector<Victim> take_among_worst(double fraction, const std::function<bool(RankSurvey::Landmark&)>& rerank);
+  void survey_sample();  // Only learns the ranks of the sample.
+
+  bool has_sample() const { return !sample_.empty(); }
+  bool is_surveyed() const { return surveyed_; }
+  void forget_survey();
+  RankSurvey& survey() { return survey_; }
+
+ private:
+  void add_to_survey();
+  std::vector<Victim> end_sample();
+
+  RangeId range_;
+  std::string after_;
+  std::vector<Victim> sample_;
+  uint64_t rows_ = 0, ends_ = 0;  // The rows and the ends of ranges that were passed for this sample.
+  uint64_t round_rows_ = 0;       // The rows of all ranges.
+  bool whole_round_ = false;      // The sample has passed all ranges.
+  uint64_t barren_rows_ = 0;      // The rows that were passed since the last victim.
+  bool surveyed_ = false;
+  RankSurvey survey_;
+};
+
+}  // namespace cairn::server

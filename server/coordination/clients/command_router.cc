@@ -1,0 +1,251 @@
+#include "server/coordination/clients/command_router.h"
+
+#include <algorithm>
+
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/wire/address.h"
+#include "server/commands/keys.h"
+#include "server/coordination/blocking/blocked_across.h"
+#include "server/coordination/blocking/replication_wait.h"
+#include "server/coordination/clients/empty_database.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/commit/ack_gate.h"
+#include "server/replica/replica.h"
+#include "server/session/session.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+namespace {
+// A command may have come before this node knew the prefix rules. Where they part its keys, the fence refuses it.
+CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
+  if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
+  std::optional<KeyspaceId> taker;
+  bool together = true;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    const KeyspaceId own = choices.keyspace_of({0, call.place.keyspace, call.place.database}, key);
+    const bool joins = taker == own && !is_ordered(own) && sharding::key_slot(key) == call.place.slot;
+    together = together && (!taker || joins);
+    taker = own;
+  });
+  if (taker && taker != call.place.keyspace && together &&
+      consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
+    call.place = {*taker, call.place.slot, call.place.database};
+  return call;
+}
+
+// A large command is in memory about four times on its way into the log.
+uint64_t large_command_bytes_max(const NodeState& node) {
+  return std::min(node.options.large_commands_bytes, node.memory->total() / 16);
+}
+}  // namespace
+
+CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ranges& ranges, RangeRouter& range_router,
+                             SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
+    : DataPlanePart(part),
+      host_(host),
+      ranges_(ranges),
+      range_router_(range_router),
+      shared_rows_(shared_rows),
+      transactions_(transactions),
+      hub_(hub),
+      hints_(ranges, node_.options.replica.hinted_members_min),
+      large_commands_(large_command_bytes_max(node_), [this](uint64_t session, size_t bytes) {
+        Session* found = hub_.find(session);
+        if (found == nullptr) return;
+        found->room_granted(bytes);
+        hub_.notify_owner(session);  // its owner reads on
+      }) {
+  hub_.unblock = [this](uint64_t session, Unblock reason) { return blocked_.unblock(session, reason); };
+  const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
+  hub_.listeners.tracking.set_bytes_max(sixteenth);
+  hub_.slow_upload_bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);
+  hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
+    for (const auto& [id, record] : node_.directory.nodes()) {
+      if (id != node_.identity.node && record.guesses_cluster_clients() && node_.peer(id).reachable)
+        sender_.send(id, ClusterClientFrame{client, library, hub_.cluster_clients.map()}.encode());
+    }
+  };
+}
+
+// ---- what the node is asked ----
+
+bool CommandRouter::whole() const { return node_.directory.whole(); }
+uint32_t CommandRouter::level() const { return node_.level(); }
+bool CommandRouter::runs_across_ranges() const {
+  return level() >= kCrossRangeLevel && !hub_.settings.cross_range_parts;
+}
+bool CommandRouter::has_sole_range(KeyspaceId keyspace) const {
+  return range_router_.has_sole_range(keyspace) && level() >= kSoleRangeLevel;
+}
+RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
+std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
+bool CommandRouter::has_replica(KeyPlace place) const { return ranges_.at(place) != nullptr; }
+
+MemoryBudget& CommandRouter::memory_budget() const { return *node_.memory; }
+
+bool CommandRouter::crowded() const {
+  const uint64_t share = node_.memory->total() / 16;
+  return counters_.replica.waiting_bytes > std::min(share, node_.options.replica.waiting_bytes_max / 2) ||
+         counters_.replica.pending_bytes > share;
+}
+
+bool CommandRouter::advertised_here(KeyPlace place, bool tls, std::string* moved_to) const {
+  const NodeRecord* owner = node_.directory.other_owner(place, node_.identity.node);
+  if (owner == nullptr || owner->map_address(tls).empty()) return true;
+  if (moved_to != nullptr) {
+    // An IPv6 address without brackets: clients take what is behind the last colon for the port.
+    const auto [host, port] = split_address(owner->map_address(tls));
+    *moved_to = host + ":" + std::to_string(port);
+  }
+  return false;
+}
+
+// ---- clients ----
+
+void CommandRouter::remove_session(uint64_t id) {
+  hub_.remove(id);
+  unblock(id, Unblock::kClosed);
+  range_router_.session_closed(id);
+  large_commands_.release(id);
+}
+
+void CommandRouter::client_closed(uint64_t session) {
+  range_router_.withdraw({}, session, false);
+  range_router_.forwarding().client_closed(session);
+}
+
+bool CommandRouter::leads_here(KeyPlace place) const {
+  const Replica* replica = ranges_.at(place);
+  return replica != nullptr && replica->leads() && !replica->convergent();
+}
+
+CommandRouter::Admission CommandRouter::admit(CommandCall& call, Way way, RespWriter& reply) {
+  const KeyspaceId keyspace = call.place.keyspace;
+  const auto refuse = [&reply](std::string_view error) {
+    reply.error(error);
+    return Admission::kRefused;
+  };
+  if (call.target.consistency != Consistency::kDefault) {
+    const std::string_view refusal = consistency_refusal(consensus::protocol_of(keyspace), call.target.consistency);
+    if (!refusal.empty()) return refuse(refusal);
+  }
+  if (is_vacant(keyspace)) return Admission::kGoesOn;
+  if (!is_default(keyspace) && range_router_.deleted(keyspace)) {
+    reply.raw(kKeyspaceDeleted);
+    return Admission::kRefused;
+  }
+  if (way == Way::kConvergent) {
+    if (const std::string refusal = range_router_.admit_convergent(call); !refusal.empty()) return refuse(refusal);
+  }
+  // A transaction begins when all earlier commands are answered, and its steps wait for their ranges by themselves.
+  bool queues = way != Way::kAcrossRanges && range_router_.forwarding().unrouted(call.target.id);
+  if (way == Way::kAllRanges) queues = queues || !range_router_.ranges_known(keyspace);
+  if (way == Way::kBlocking || way == Way::kConvergent) queues = queues || !range_router_.range_at(call);
+  // Only the RangeRouter can tell that a command leaves the followers of other ranges good for the session's reads.
+  if (queues || (way != Way::kOneRange && way != Way::kConvergent))
+    range_router_.follower_reads().passed_by(call.target.id);
+  if (!queues) return Admission::kGoesOn;
+  range_router_.forwarding().add_unrouted(call.target.id, call);
+  return Admission::kQueued;
+}
+
+bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
+                            RespWriter& reply) {
+  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
+                   where.served_at};
+  counters_.commands.add_owned();
+  const bool waits = (spec.flags & kBlocking) != 0 && wait_of(spec, argv);
+  const Way way = place.slot == kAcrossRanges                ? Way::kAcrossRanges
+                  : consensus::is_convergent(place.keyspace) ? Way::kConvergent
+                  : waits                                    ? Way::kBlocking
+                                                             : Way::kOneRange;
+  // If a range has sent the call back, later commands of its connection wait for its reply, also for one given at once.
+  const auto answered = [&](bool at_once) {
+    if (at_once && way == Way::kAcrossRanges) range_router_.forwarding().go_on_behind(call.target);
+    return at_once;
+  };
+  if (const Admission admission = admit(call, way, reply); admission != Admission::kGoesOn)
+    return answered(admission == Admission::kRefused);
+  if (is_vacant(place.keyspace)) {
+    read_empty_database(call, loop_, level(), reply);
+    return answered(true);
+  }
+  if (way == Way::kOneRange) return range_router_.execute(call, reply);
+  if (way == Way::kConvergent) return range_router_.execute_convergent(call, reply);
+  if (!waits) return answered(transactions_.execute(call, reply));
+  block(call);
+  return false;
+}
+
+bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
+  const CommandCall call = by_present_rules(waited, hub_.keyspaces);
+  if (range_router_.deleted(call.place.keyspace)) {
+    range_router_.deliver(call.target, kKeyspaceDeleted);
+    return true;
+  }
+  if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {
+    if (!range_router_.ranges_known(call.place.keyspace)) return false;
+    run_everywhere(call, deadline);
+    return true;
+  }
+  const std::optional<RangeId> range = range_router_.range_at(call);
+  if (!range) return false;
+  if (!consensus::is_convergent(call.place.keyspace) && block(call)) return true;
+  // In a stream it could wait for earlier replies, while later commands would go to other ranges.
+  range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
+                                      : range_router_.route(call.target.id, *range, call, deadline);
+  return true;
+}
+
+// ---- commands that wait: for an element, or for copies of their writes ----
+
+bool CommandRouter::block(const CommandCall& call) {
+  const auto wait = wait_of(*call.spec, call.argv);
+  if (!wait) return false;
+  if (call.place.slot == kAcrossRanges) {
+    const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());
+    blocked_.add(std::make_shared<BlockedAcross>(blocked_, transactions_, call, deadline));
+  } else {
+    blocked_.add(std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait));
+  }
+  return true;
+}
+
+bool CommandRouter::answers_early(const WrittenSlots& written) const {
+  const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
+  return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
+}
+
+int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
+  if (answers_early(written)) return 0;
+  size_t fewest = node_.directory.nodes().size();
+  for (const auto& [range, bounds] : node_.directory.ranges()) {
+    if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
+    if (bounds.accept_quorum != 0) fewest = std::min<size_t>(fewest, 2 * bounds.accept_quorum - 1);
+  }
+  return static_cast<int64_t>(fewest / 2);
+}
+
+bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) {
+  ReplicationWait::Places ranges;
+  const auto add = [&](KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+    ranges.emplace_back(KeyPlace(keyspace, static_cast<uint16_t>(span.first_slot)),
+                        sharding::key_of_bound(span.start_key).value_or(""));
+  };
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans({})) {
+    if (written.concerns(span.first_slot, span.last_slot)) add({}, span);
+  }
+  for (const KeyspaceId keyspace : written.others()) {
+    for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) add(keyspace, span);
+  }
+  CopyRequest wanted = request;
+  wanted.early = answers_early(written);
+  if (!ranges.empty())
+    blocked_.add(
+        std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));
+  return !ranges.empty();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,247 @@
+// Commands on all keys, which many ranges answer together, and requests to group 0.
+#include <algorithm>
+#include <memory>
+
+#include "base/plant.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/databases.h"
+#include "server/commands/generic/scan.h"
+#include "server/commands/import.h"
+#include "server/commands/series/search/search_commands.h"
+#include "server/coordination/clients/command_router.h"
+#include "server/coordination/clients/empty_database.h"
+#include "server/coordination/clients/keyspace_walk.h"
+#include "server/coordination/clients/ordered_walk.h"
+#include "server/coordination/shared/leased_import.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+#include "server/routing/range_broadcast.h"
+#include "server/session/session.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
+  KeyspaceWalk::Slots slots;
+  for (const auto& [id, range] : directory.ranges()) {
+    if (is_default(range.keyspace_id) && directory.owner(id) == node)
+      slots.emplace_back(range.first_slot, range.last_slot);
+  }
+  std::sort(slots.begin(), slots.end());
+  return slots;
+}
+
+bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
+  return std::ranges::any_of(directory.with_orders(), [&](RangeId id) {
+    const sharding::RangeDescriptor& row = *directory.find_range(id);
+    return row.keyspace_id == keyspace && row.order.merges();
+  });
+}
+}  // namespace
+
+void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
+  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
+  std::string bytes;
+  RespWriter reply(bytes, proto);
+  const Admission admission = admit(call, Way::kAllRanges, reply);
+  if (admission == Admission::kQueued) return;
+  if (admission == Admission::kGoesOn) {
+    if (!is_vacant(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
+      return run_everywhere(call, kNever);
+    bytes = reply_without_keys(spec, proto);
+  }
+  loop_.run_later([this, target = call.target, bytes = std::move(bytes)] { range_router_.deliver(target, bytes); });
+}
+
+// Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.
+bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
+  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(session)) return false;
+  uint64_t cursor = 0;
+  (void)parse_scan_cursor(argv[1], cursor);
+  place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
+  Replica* replica = ranges_.at(place);
+  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
+  if (replica == nullptr || !replica->leads() || replica->convergent() || asks_for_share(call)) return false;
+  return replica->read_at_once(call, reply);
+}
+
+bool CommandRouter::asks_for_share(const CommandCall& call) const {
+  if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
+      call.spec->form == CommandForm::kClusterScan)
+    return false;
+  const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
+  return session != nullptr && session->of_cluster_client();
+}
+
+// Each page is its own turn of the loop. They need no place among the commands of the connection: it sends nothing more
+// before it has the reply.
+void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
+  const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
+    loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
+      std::vector<std::string_view> argv;
+      range_router_.ask(command.call(argv), [this, client, next](std::string_view reply) {
+        if (range_router_.awaited(client)) next(reply);
+      });
+    });
+  };
+  if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval)
+    return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get())
+        ->start(call.argv, ranges_.map());
+  KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
+  if (asks_for_share(call)) slots = advertised_slots(node_.directory, node_.identity.node);
+  std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get())
+      ->start(call.argv, std::move(slots));
+}
+
+void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
+  run_walk({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
+}
+
+void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
+  if (is_series_search(*call.spec)) return series_.execute(call);
+  if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
+  if (call.spec->place == CommandPlace::kWalk)
+    return run_walk(call,
+                    [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
+  const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
+  const bool flushes = (call.spec->flags & kFlushes) != 0;
+  const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
+  if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
+  ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
+}
+
+std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) const {
+  std::vector<KeyspaceId> keyspaces{call.place.keyspace};
+  if (call.spec->form == CommandForm::kAllKeyspaces) {
+    for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
+  }
+  return keyspaces;
+}
+
+void CommandRouter::flush_after_backup(const CommandCall& call) {
+  const auto needs_backup = [this, call] {
+    return std::ranges::any_of(keyspaces_of(call), [this](KeyspaceId id) { return flush_guard_.guards(id); });
+  };
+  const auto is_wanted = [this, id = call.target.id] {
+    return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
+  };
+  flush_guard_.await_backup(
+      {std::string(call.spec->name), needs_backup, is_wanted}, [this, call](std::string_view reply) {
+        if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
+        // An import or a restore may have begun meanwhile.
+        const std::vector<KeyspaceId> keyspaces = keyspaces_of(call);
+        if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
+          return range_router_.deliver(call.target, error_reply(kFollowsImport));
+        ask_keyspaces(call, keyspaces, kNever, false);
+      });
+}
+
+// DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
+// gone already. `import` is the number of the import or restore whose flush this is, or 0.
+void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                                  uint64_t import) {
+  const KeyspaceId keyspace = keyspaces.back();
+  if (call.spec->evaluate == nullptr || !has_merge_under_way(node_.directory, keyspace))
+    return ask_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
+  // A flush cannot go on if it has emptied only one of two ranges that merge. So it waits for the merges that it knows.
+  const auto is_given_up = [this, target = call.target, grace_end = loop_.now() + kClosedClientGrace] {
+    const bool closed = target.kind == ReplyTarget::Kind::kSession && range_router_.forwarding().closed(target.id);
+    return !range_router_.awaited(target) || (closed && loop_.now() >= grace_end);
+  };
+  const auto is_over = [=, this] { return is_given_up() || !has_merge_under_way(node_.directory, keyspace); };
+  loop_.run_later([=, this] {
+    loop_.poll_until(loop_.now() + node_.options.wait_for_leader, is_over, [=, this] {
+      if (!is_given_up()) return ask_last_keyspace(call, keyspaces, kNever, flushed, import);
+      range_router_.deliver(call.target, error_of_parts(error_reply(kClientClosed), flushed));
+    });
+  });
+}
+
+void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                      bool flushed, uint64_t import) {
+  const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
+  const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
+  // The system range knows no fence, so this node checks it before it has indexes dropped.
+  const auto has_right = [=, this] { return import == 0 || leased_import(keyspace, hub_) == import; };
+  // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
+  if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
+    if (!has_right())
+      return loop_.run_later(
+          [this, target = call.target] { range_router_.deliver(target, error_reply(kOtherImport)); });
+    return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
+      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true, import);
+      range_router_.deliver(call.target, error_of_parts(error, flushed));
+    });
+  }
+  keyspaces.pop_back();
+  RangeBroadcast all{call, deadline, {}, {}};
+  // The other keyspaces of a FLUSHALL may not know the consistency.
+  Consistency& consistency = all.call.target.consistency;
+  if (consistency == Consistency::kSession ||
+      !consistency_refusal(consensus::protocol_of(keyspace), consistency).empty())
+    consistency = Consistency::kDefault;
+  all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
+    const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
+    const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
+    if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
+    if (import != 0) return {&kFlushGenerationCommand, {std::to_string(span.generation), std::to_string(import)}};
+    if (span.generation > 1)
+      return {counts ? &kCountGenerationCommand : &kFlushGenerationCommand, {std::to_string(span.generation)}};
+    if (!counts) return {call.spec};
+    return {is_default(keyspace) && has_databases(*this) ? &kCountDatabaseCommand : &kCountKeysCommand};
+  };
+  all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
+    const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
+    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && has_right())
+      indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
+    if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
+      return ask_keyspaces(call, keyspaces, kNever, some, import);
+    if (!error.empty())
+      return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
+    int64_t sum = 0;
+    for (std::string_view reply : replies) sum += take_head(reply).number;
+    range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
+  };
+  ask_all(loop_, ranges_, range_router_, std::move(all));
+}
+
+// ---- requests to group 0 ----
+
+void CommandRouter::request(const Request& request, Done done) {
+  if (level() < kOrdersLevel) {
+    return loop_.run_later([done = std::move(done)] {
+      done("-ERR the cluster is being upgraded; try again when its level has risen\r\n");
+    });
+  }
+  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+    const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
+    std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+    if (refused) text.replace(1, text.find(' ') - 1, "ERR");
+    loop_.run_later([done, text] { done(text); });
+  });
+}
+
+void CommandRouter::decommission(NodeId node, Done done) {
+  request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
+}
+
+// From the node that leads most.
+void CommandRouter::lead_one_more(Done done) {
+  const NodeId self = node_.identity.node;
+  std::map<NodeId, size_t> led;
+  for (const auto& [id, row] : node_.directory.ranges()) ++led[row.preferred];
+  const sharding::RangeDescriptor* best = nullptr;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    if (row.preferred == self || row.replica_on(self).value == 0 || node_.directory.with_orders().contains(id))
+      continue;
+    if (best == nullptr || led[row.preferred] > led[best->preferred]) best = &row;
+  }
+  if (best != nullptr)
+    return request({.kind = Request::Kind::kTransfer, .range = best->id, .node = self}, std::move(done));
+  loop_.run_later([done = std::move(done)] { done("-ERR this node leads every range that it has a copy of\r\n"); });
+}
+
+}  // namespace cairn::server

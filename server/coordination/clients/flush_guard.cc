@@ -1,0 +1,89 @@
+#include "server/coordination/clients/flush_guard.h"
+
+#include <fmt/format.h>
+
+#include "base/plant.h"
+#include "server/call/peers.h"
+#include "server/cluster/state/node_state.h"
+#include "server/resp/messages.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kFlushMayRun = "+OK\r\n";
+constexpr std::string_view kClientHasLeft = "its client has closed the connection";
+
+std::string nothing_removed(const FlushGuard::Flush& flush, std::string_view why) {
+  return error_reply(fmt::format("ERR nothing was removed: {} needs a backup first, and {}", flush.what, why));
+}
+}  // namespace
+
+const BackupCatalog& FlushGuard::catalog() const {
+  const Directory::Shared& row = node_.directory.shared(static_cast<char>(ClusterWideValues::Name::kBackups));
+  if (std::exchange(catalog_hash_, row.hash) != row.hash) catalog_ = BackupCatalog::decode(row.bytes);
+  return catalog_;
+}
+
+bool FlushGuard::may_hold_back() const {
+  const bool has_store = hub_.saves != nullptr && hub_.saves->has_store();
+  return catalog().flush_store() != nullptr || (has_store && node_.directory.level() >= kUndoLevel);
+}
+
+bool FlushGuard::guards(KeyspaceId keyspace) const {
+  if (catalog().flush_store() == nullptr || keyspace == kCursorKeyspace) return false;
+  return !node_.directory.keyspaces().contains(keyspace) || !is_cache(node_.directory.keyspace(keyspace).limit);
+}
+
+void FlushGuard::await_backup(Flush flush, ReplyDone done) {
+  if (waiting_ == kWaitingMax) {
+    return loop_.run_later([done = std::move(done)] {
+      done(error_reply(fmt::format("BUSY nothing was removed: {} flushes wait at this node", kWaitingMax)));
+    });
+  }
+  ++waiting_;
+  const ReplyDone end = [this, done = std::move(done)](std::string_view reply) {
+    --waiting_;
+    done(reply);
+  };
+  hub_.shared->learn_keyspaces([this, flush = std::move(flush), end](std::string_view reply) {
+    if (reply.starts_with('-')) return end(reply);
+    if (catalog().flush_store() == nullptr || !flush.needs_backup()) return end(kFlushMayRun);
+    flush.is_wanted() ? order_backup(flush, end) : end(nothing_removed(flush, kClientHasLeft));
+  });
+}
+
+void FlushGuard::order_backup(const Flush& flush, const ReplyDone& done) {
+  const auto serial = std::make_shared<uint64_t>();
+  const auto change = [this, serial, what = flush.what](std::string_view present) -> Result<std::string> {
+    BackupCatalog next = BackupCatalog::decode(present);
+    *serial = next.order_before_flush(what, loop_.wall_ms());
+    return next.encode();
+  };
+  hub_.shared->change(ClusterWideValues::Name::kBackups, change, [=, this](std::string_view reply) {
+    if (reply.starts_with('-'))
+      return done(nothing_removed(flush, fmt::format("none can begin: {}", first_line_of(reply))));
+    *serial == 0 ? done(kFlushMayRun) : await_end(*serial, flush, done);
+  });
+}
+
+void FlushGuard::await_end(uint64_t serial, const Flush& flush, const ReplyDone& done) {
+  flush.waits_for(serial);
+  const auto has_only_cut = [this, serial] {
+    return CAIRN_PLANTED("flush-after-the-cut") && catalog().job && catalog().job->serial == serial &&
+           catalog().job->cut != 0;
+  };
+  const auto heard_at = std::make_shared<Instant>(loop_.now());
+  const auto is_over = [=, this] {
+    if (hub_.shared->currency() == ClusterWideValues::Currency::kCurrent) *heard_at = loop_.now();
+    return catalog().has_ended(serial) || has_only_cut() || !flush.is_wanted() || loop_.now() > *heard_at + kSilenceMax;
+  };
+  loop_.poll_until(kNever, is_over, [=, this] {
+    const BackupCatalog::Ended* ended = catalog().find_ended(serial);
+    if (!flush.is_wanted()) return done(nothing_removed(flush, kClientHasLeft));
+    if ((ended != nullptr && ended->good) || has_only_cut()) return done(kFlushMayRun);
+    done(nothing_removed(flush, ended != nullptr
+                                    ? fmt::format("the job backup-{} has failed: {}", serial, ended->text)
+                                    : fmt::format("this node cannot tell how the job backup-{} ends", serial)));
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,80 @@
+#include "server/coordination/clients/local_session.h"
+
+#include "base/assert.h"
+#include "server/commands/acl/user.h"
+#include "server/coordination/clients/command_router.h"
+#include "server/session/session.h"
+
+namespace cairn::server {
+
+LocalSession::LocalSession(CommandRouter& router) : router_(router) {}
+
+LocalSession::~LocalSession() {
+  // A data plane that is being destroyed takes its sessions out of the hub first, for its router can withdraw nothing
+  // more.
+  if (!session_ || router_.hub().find(session_->id()) == nullptr) return;
+  session_->on_close();
+  router_.remove_session(session_->id());
+}
+
+Session& LocalSession::open(SessionOptions options) {
+  CAIRN_ASSERT(!session_);
+  session_ = std::make_unique<Session>(router_.new_session_id(), router_, std::move(options));
+  router_.add_session(*session_);
+  router_.hub().set_local_owner(session_->id(), [this] { schedule_turn(); });
+  return *session_;
+}
+
+void LocalSession::grant_all_rights() {
+  ClientState client = session_->client();
+  client.login = {};
+  client.login.user = std::make_shared<const acl::User>(acl::User::initial_default());
+  client.authenticated = client.of_node = true;
+  session_->take_over(std::move(client), {});
+}
+
+void LocalSession::run(std::string_view commands, Done done, size_t kept_max) {
+  CAIRN_ASSERT(session_ && !done_);
+  done_ = std::move(done);
+  kept_max_ = kept_max;
+  session_->on_input(commands);
+  schedule_turn();
+}
+
+void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void(Result<std::string>)> done) {
+  if (!session_) {
+    SessionOptions options{.limits = {}, .peer_address = "restore:0", .local_address = "restore:0"};
+    options.limits.parser.command_bytes_max = options.limits.parser.value_bytes_max = kRestoreCommandBytesMax;
+    open(std::move(options));
+  }
+  grant_all_rights();
+  ClientState client = session_->client();
+  client.import = batch.import;
+  client.writes = batch.writes;
+  session_->take_over(std::move(client), {});
+  run(batch.commands, [this, done = std::move(done)](std::string replies, bool /*answered*/) {
+    if (session_->wants_close()) return done(Error{ErrorCode::kUnavailable, "the session of the restore was closed"});
+    done(std::move(replies));
+  });
+}
+
+// The session reports its output from deep inside a delivery or another client's command, so the work has to wait.
+void LocalSession::schedule_turn() {
+  if (!std::exchange(turn_scheduled_, true)) router_.hub().run_after(0, life_.guard([this] { take_turn(); }));
+}
+
+void LocalSession::take_turn() {
+  turn_scheduled_ = false;
+  if (!done_) return;
+  if (session_->yields()) session_->go_on();
+  OutputBuffer& output = session_->output();
+  for (; !output.empty(); output.consume(output.front().size()))
+    replies_ += output.front().substr(0, kept_max_ - replies_.size());
+  session_->on_output_sent();
+  const bool answered = session_->idle() && session_->input_bytes() == 0 && !replies_.empty();
+  if (answered || session_->wants_close()) return std::exchange(done_, {})(std::exchange(replies_, {}), answered);
+  // The session does not report what the calls above have brought about.
+  if (session_->yields() || !output.empty()) schedule_turn();
+}
+
+}  // namespace cairn::server

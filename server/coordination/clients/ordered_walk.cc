@@ -1,0 +1,168 @@
+#include "server/coordination/clients/ordered_walk.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/call/outcome.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kOrderedItemBytes = 80;  // what a key takes here beside its bytes
+
+bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
+}  // namespace
+
+void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
+  map_ = &map;
+  set_out(argv);
+  all_ = left_;
+  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
+  loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
+}
+
+void OrderedWalk::set_out(Argv argv) {
+  ScanOptions options;
+  switch (form_) {
+    case CommandForm::kKeys:
+      pattern_ = argv[1];
+      left_.start = pattern_.substr(0, pattern_.find_first_of("*?[\\"));
+      if (const size_t last = left_.start.find_last_not_of('\xFF'); last != std::string::npos)
+        left_.end = left_.start.substr(0, last) + static_cast<char>(left_.start[last] + 1);
+      break;
+    case CommandForm::kRandomKey:
+      if (const auto spans = map_->spans(place_.keyspace); !spans.empty())
+        left_.start = sharding::key_of_bound(spans[loop_.random() % spans.size()].start_key).value_or("");
+      from_first_ = left_.start.empty();
+      break;
+    case CommandForm::kScan:
+      (void)parse_scan_cursor(argv[1], cursor_);
+      (void)parse_scan_options(argv.subspan(2), true, options);
+      left_.limit = options.count;
+      filter_by(options);
+      break;
+    default:  // CAIRN.RANGE
+      (void)parse_key_interval(argv, left_);
+      if (is_compound(place_.keyspace)) tag_ = tag_of_bounds(argv[1], argv[2]);
+  }
+}
+
+// The first argument is the key, or what stands for it.
+void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
+  const std::vector<std::string_view> argv(words.begin(), words.end());
+  send(argv, {place_.keyspace, sharding::key_slot(words[1])},
+       [this, next](std::string_view reply) { (this->*next)(reply); });
+}
+
+void OrderedWalk::resumed(std::string_view position) {
+  left_.start = position;
+  ask();
+}
+
+void OrderedWalk::rewind() {
+  items_ = std::vector<Item>();
+  left_ = all_;
+  passed_ = complete_ = bytes_ = 0;
+  ended_ = false;
+}
+
+void OrderedWalk::ask() {
+  std::string place = tag_.empty() ? left_.start : tag_;
+  if (tag_.empty() && left_.reverse) {
+    const auto* last = map_->span_below(place_.keyspace, left_.end ? sharding::key_bound(place_.keyspace, *left_.end)
+                                                                   : sharding::ordered_end(place_.keyspace));
+    if (last != nullptr) place = sharding::key_of_bound(last->start_key).value_or("");
+  }
+  // Pages grow while keys are passed over, or a small LIMIT would take a page for each key that has expired.
+  KeyInterval asked = left_;
+  asked.limit = std::max(left_.limit, passed_);
+  send_words(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::page);
+}
+
+void OrderedWalk::page(std::string_view reply) {
+  (void)take_head(reply);
+  const ReplyHead looked_at = take_head(reply), next = take_head(reply), items = take_head(reply);
+  const size_t before = items_.size();
+  if (items.type == 0 || !take_items(reply, items.children)) return fail(kBadPage);
+  const auto seen = static_cast<uint64_t>(looked_at.number);
+  const uint64_t taken = items_.size() - before;
+  if (form_ == CommandForm::kKeyInterval) passed_ += seen - std::min(seen, taken);
+  left_.limit -= std::min(left_.limit, form_ == CommandForm::kScan ? seen : taken);
+  ended_ = !is_text(next);
+  if (!ended_ && left_.reverse) left_.end = next.text;
+  if (!ended_ && !left_.reverse) left_.start = next.text;
+  ask_long_values();
+}
+
+bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
+  for (uint64_t left = std::min(left_.limit, left_.values ? count / 2 : count); left > 0; --left) {
+    const ReplyHead key = take_head(items), value = left_.values ? take_head(items) : ReplyHead();
+    if (key.type == 0 || (left_.values && value.type == 0)) return false;
+    Item& item = items_.emplace_back(std::string(key.text));
+    if (left_.values && is_text(value)) item.value = value.text;
+    item.long_value = left_.values && value.type == ':';
+    has_long_values_ = has_long_values_ || item.long_value;
+    bytes_ += kOrderedItemBytes + key.bytes + value.bytes;
+  }
+  return true;
+}
+
+void OrderedWalk::ask_long_values() {
+  if (bytes_ > kReplyMax)
+    return fail(
+        "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
+  const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
+  if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
+  while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
+  if (complete_ == items_.size()) return more();
+  send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
+}
+
+// The key may have changed since its page was read.
+void OrderedWalk::long_value(std::string_view reply) {
+  Item& item = items_[complete_++];
+  bytes_ += reply.size();
+  if (const ReplyHead value = take_head(reply); is_text(value)) item.value = value.text;
+  ask_long_values();
+}
+
+void OrderedWalk::more() {
+  if (form_ == CommandForm::kRandomKey) {
+    if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
+    if (ended_) left_.start.clear();
+    return ask();
+  }
+  cursor_ = 0;
+  if (ended_) return finish();
+  if (form_ != CommandForm::kScan) return left_.empty() ? finish() : ask();
+  if (scan_goes_on(left_.limit, bytes_)) return ask();
+  keep_position(static_cast<uint16_t>(loop_.random() % sharding::kSlots), left_.start, [this](uint64_t cursor) {
+    cursor_ = cursor;
+    finish();
+  });
+}
+
+void OrderedWalk::finish() {
+  std::string bytes;
+  RespWriter reply(bytes, proto_);
+  if (form_ == CommandForm::kRandomKey) {
+    items_.empty() ? reply.null() : reply.bulk(items_[loop_.random() % items_.size()].key);
+    return done_(bytes);
+  }
+  if (form_ == CommandForm::kScan) {
+    reply.array(2);
+    reply.bulk(std::to_string(cursor_));
+  }
+  reply.array(items_.size() * (left_.values ? 2 : 1));
+  bytes.reserve(bytes.size() + bytes_);
+  for (Item& item : items_) {
+    reply.bulk(item.key);
+    if (left_.values) item.value ? reply.bulk(*item.value) : reply.null();
+    item.value.reset();
+  }
+  items_ = std::vector<Item>();
+  done_(bytes);
+}
+
+}  // namespace cairn::server

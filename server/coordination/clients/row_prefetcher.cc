@@ -1,0 +1,47 @@
+#include "server/coordination/clients/row_prefetcher.h"
+
+#include "server/commands/collection/members.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kHintedBytesMax = 256;  // of a key and of a member: a longer one takes more time to copy than to fetch
+}  // namespace
+
+storage::Tablet* RowPrefetcher::tablet_at(KeyPlace place, bool on_followers) const {
+  Replica* replica = ranges_.at(place);
+  return replica != nullptr && (on_followers || replica->is_elected()) ? &replica->tablet() : nullptr;
+}
+
+void RowPrefetcher::expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) {
+  hashes_.clear();
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const storage::Tablet* tablet = tablet_at({keyspace, slots[i]}, on_followers);
+    if (tablet == nullptr) continue;
+    meta_key_.clear();
+    sharding::append_meta_key(meta_key_, keyspace, slots[i], keys[i]);
+    tablet->expect(hashes_.emplace_back(tablet, hash64(meta_key_)).second, storage::Tablet::Hint::kPlace);
+  }
+  for (const auto& [tablet, hash] : hashes_) tablet->expect(hash, storage::Tablet::Hint::kRow);
+}
+
+void RowPrefetcher::expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) {
+  storage::Tablet* tablet = tablet_at(place, on_followers);
+  if (tablet == nullptr || key.size() > kHintedBytesMax) return;
+  meta_key_.clear();
+  sharding::append_meta_key(meta_key_, place.keyspace, place.slot, key);
+  const storage::Lookup found = tablet->get(meta_key_);
+  MetaRow meta;
+  if (!decode_meta_row(found.value, meta) || !meta.is_collection() || meta.count < members_min_) return;
+  if (row_keys_.size() < members.size()) row_keys_.resize(members.size());
+  size_t rows = 0;
+  for (const std::string_view member : members) {
+    if (member.size() <= kHintedBytesMax) set_member_row_key(row_keys_[rows++], meta_key_, meta.version, member);
+  }
+  tablet->expect_rows(std::span(row_keys_).first(rows));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,336 @@
+#include "server/coordination/cut/consistent_cut_coordinator.h"
+
+#include <fmt/format.h>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/cut_steps.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/key_access.h"
+#include "server/coordination/cut/key_pages.h"
+#include "server/ranges/ranges.h"
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCutPatience = 15 * kSecond;
+constexpr Duration kFirstHold = 200 * kMillisecond;  // It doubles whenever a leader has needed longer.
+constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
+constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
+
+std::string refusal_text(RangeId range, std::string_view reply) {
+  const std::string_view what = reply == kKeysTaken   ? "is held by a transaction"
+                                : reply == kLocksLost ? "could not hold its writes"
+                                : reply == kReshaped  ? "has split or merged"
+                                                      : "has no leader";
+  return fmt::format("range {} {}", range.value, what);
+}
+
+// The holders of a convergent range have a node of every write quorum, in every site.
+bool meets_quorums(const CutPart& part, const Directory& directory) {
+  const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
+  std::map<std::string_view, std::pair<size_t, size_t>> sites;  // the members, and those that are missing
+  for (const auto& [node, replica] : part.range.members) {
+    const bool by_site = chosen.protocol == consensus::Protocol::kSites && directory.nodes().contains(node);
+    auto& [members, missing] = sites[by_site ? std::string_view(directory.nodes().at(node).zone) : ""];
+    ++members;
+    missing += std::ranges::count(part.holders, node) == 0 ? 1 : 0;
+  }
+  return std::ranges::all_of(sites, [&](const auto& site) {
+    const auto [members, missing] = site.second;
+    return missing < (chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : members / 2 + 1);
+  });
+}
+}  // namespace
+
+// Drains, marks and releases all ranges once. What it waits for keeps it alive.
+class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<Attempt> {
+ public:
+  struct Plan {
+    std::function<void(Result<Cut>)> done;
+    Instant deadline = 0;
+    Duration hold = kFirstHold, pause = kFirstPause;
+  };
+
+  static void begin_after(Duration delay, ConsistentCutCoordinator& cuts, Plan plan) {
+    cuts.loop_.run_after(delay, [&cuts, plan = std::move(plan)] { std::make_shared<Attempt>(cuts, plan)->drain(); });
+  }
+  Attempt(ConsistentCutCoordinator& cuts, Plan plan) : cuts_(cuts), loop_(cuts.loop_), plan_(std::move(plan)) {
+    cut_.id = loop_.random();
+  }
+
+ private:
+  using Step = void (Attempt::*)();
+
+  // The callback does nothing once the phase is over.
+  auto in_phase(auto callback) {
+    return [self = shared_from_this(), phase = phase_, callback](auto... arguments) {
+      if (self->phase_ == phase) callback(std::move(arguments)...);
+    };
+  }
+  void begin_phase(size_t answers, Step next) {
+    ++phase_;
+    awaited_ = answers + 1;  // and the call of answered() behind the last question
+    next_ = next;
+  }
+  void answered() {
+    CAIRN_ASSERT(awaited_ > 0);
+    if (--awaited_ == 0 && !failed_) (this->*next_)();
+  }
+  void give_up_after(Duration time, Task task) {
+    loop_.cancel(timer_);
+    timer_ = loop_.run_after(time, std::move(task));
+  }
+  Duration time_left() const { return plan_.deadline - std::min(plan_.deadline, loop_.now()) + plan_.hold; }
+
+  void send(const CommandSpec& spec, RangeId range, std::string_view token, Duration patience, ReplyDone done) {
+    const std::string id = cut_step_id(cuts_.node_.identity.node, cut_.id);
+    std::string hold;
+    put_varint(hold, plan_.hold);
+    const std::string_view argv[] = {spec.name, {}, id, token, hold};
+    cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
+  }
+
+  void drain() {
+    const NodeState& node = cuts_.node_;
+    if (node.level() != 0 && node.level() < kTransferLevel)
+      return plan_.done(Error{ErrorCode::kUnsupported, needs_level("one moment of the whole cluster").substr(4)});
+    if (node.level() == 0 || !cuts_.router_.ranges_known()) return fail("this node does not know the ranges yet");
+    cut_.parts.emplace_back();
+    for (const auto& [keyspace, record] : node.directory.keyspaces()) {
+      if (consensus::is_convergent(keyspace)) continue;
+      for (const auto& span : cuts_.ranges_.map().spans(keyspace)) cut_.parts.emplace_back().range.id = span.range;
+    }
+    tokens_.resize(cut_.parts.size());
+    begin_phase(tokens_.size(), &Attempt::mark);
+    give_up_after(time_left(), in_phase([this] { fail("a range has no leader"); }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i)
+      drain_range(cut_.parts[i].range.id, loop_.now() + plan_.hold);
+    answered();
+  }
+
+  void drain_range(RangeId range, Instant until) {
+    send(kDrainStep, range, {}, std::min(time_left(), kSecond), in_phase([=, this](std::string_view reply) {
+           if (reply == kStepDone) return answered();
+           if (reply != kKeysTaken || loop_.now() >= until) return fail(refusal_text(range, reply));
+           loop_.run_after(kDrainAgainAfter, in_phase([=, this] { drain_range(range, until); }));
+         }));
+  }
+
+  void mark() {
+    begin_phase(tokens_.size(), &Attempt::confirm);
+    give_up_after(plan_.hold, in_phase([this] {
+                    plan_.hold = std::min(2 * plan_.hold, kLockLease);
+                    fail("a leader has not answered in time");
+                  }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
+      CutPart& part = cut_.parts[i];
+      send(kMarkStep, part.range.id, {}, plan_.hold, in_phase([this, i, &part](std::string_view reply) {
+             auto answer = MarkAnswer::decode(reply);
+             if (!answer) return fail(refusal_text(part.range.id, reply));
+             tokens_[i] = std::move(answer->token);
+             part = {std::move(answer->range), answer->index, std::move(answer->nodes)};
+             answered();
+           }));
+    }
+    answered();
+  }
+
+  // Now is the moment, if every range turns out to have held its writes until it hears this.
+  void confirm() {
+    cut_.wall_ms = loop_.wall_ms();
+    begin_phase(tokens_.size(), &Attempt::await_directory);
+    give_up_after(time_left(), in_phase([this] { fail("the marks were not committed in time"); }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
+      const RangeId range = cut_.parts[i].range.id;
+      send(kUnmarkStep, range, tokens_[i], plan_.hold, in_phase([this, range](std::string_view reply) {
+             reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed") ? answered() : fail(refusal_text(range, reply));
+           }));
+    }
+    answered();
+  }
+
+  void await_directory() {
+    tokens_.clear();
+    begin_phase(0, nullptr);
+    loop_.cancel(timer_);
+    cuts_.open(cut_.id, cut_.parts.front(), in_phase([this](const Result<Image>& image) {
+                 directory_ = cuts_.directory(cut_);
+                 if (!image || !directory_) return fail("this node lags behind group 0");
+                 covers_keyspaces() ? copy_convergent() : fail("ranges or keyspaces have changed");
+               }));
+  }
+
+  // The ranges were chosen by older knowledge. What counts is what their leaders and group 0 were at the marks.
+  bool covers_keyspaces() {
+    const auto& keyspaces = directory_->keyspaces();
+    std::erase_if(cut_.parts, [&](const CutPart& part) { return !keyspaces.contains(part.range.keyspace_id); });
+    std::map<RangeId, sharding::RangeDescriptor> ranges;
+    for (const CutPart& part : std::span(cut_.parts).subspan(1)) ranges[part.range.id] = part.range;
+    const sharding::RangeMap map(ranges);
+    return std::ranges::all_of(ranges, [&](const auto& range) { return map.has(range.first); }) &&
+           std::ranges::all_of(keyspaces, [&](const auto& keyspace) {
+             return (consensus::is_convergent(keyspace.first) ? directory_->range_map() : map).covers(keyspace.first);
+           });
+  }
+
+  void copy_convergent() {
+    begin_phase(0, &Attempt::finish);
+    for (const auto& [keyspace, record] : directory_->keyspaces()) {
+      if (!consensus::is_convergent(keyspace)) continue;
+      for (const auto& span : directory_->range_map().spans(keyspace)) {
+        const CutPart part = cut_.parts.emplace_back(CutPart{*directory_->find_range(span.range), {}, {}});
+        for (const auto* members : {&part.range.members, &part.range.joining}) {
+          for (const auto& [node, replica] : *members) copy(node, cut_.parts.size() - 1);
+        }
+      }
+    }
+    answered();
+  }
+
+  void copy(NodeId node, size_t part) {
+    ++awaited_;
+    cuts_.calls_.ask(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}},
+                     in_phase([=, this](const Result<std::string>& answer) {
+                       std::vector<NodeId>& holders = cut_.parts[part].holders;
+                       if (answer && std::ranges::count(holders, node) == 0) holders.push_back(node);
+                       answered();
+                     }));
+  }
+
+  void finish() {
+    for (const CutPart& part : cut_.parts) {
+      if (part.convergent() && !meets_quorums(part, *directory_))
+        return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
+    }
+    cuts_.keep(cut_.id);
+    plan_.done(std::move(cut_));
+  }
+
+  void fail(const std::string& why) {
+    CAIRN_ASSERT_MSG(!failed_, "an attempt would be followed by two others");
+    failed_ = true;
+    ++phase_;
+    loop_.cancel(timer_);
+    for (size_t i = 0; i < tokens_.size(); ++i)
+      send(kUnmarkStep, cut_.parts[i].range.id, {}, plan_.hold, [](std::string_view /*reply*/) {});
+    if (!cut_.parts.empty()) cuts_.release(cut_.id);
+    if (loop_.now() >= plan_.deadline)
+      return plan_.done(Error{ErrorCode::kUnavailable, "no moment of the whole cluster could be taken: " + why});
+    const Duration pause = std::exchange(plan_.pause, std::min(2 * plan_.pause, kLongestPause));
+    begin_after(pause + loop_.random() % pause, cuts_, std::move(plan_));
+  }
+
+  ConsistentCutCoordinator& cuts_;
+  const Loop& loop_;
+  Plan plan_;
+  Cut cut_;
+  std::vector<std::string> tokens_;  // one for each part that may be drained or locked
+  std::shared_ptr<const Directory> directory_;
+  size_t phase_ = 0, awaited_ = 0;
+  Step next_ = nullptr;
+  TimerId timer_ = 0;
+  bool failed_ = false;
+};
+
+void ConsistentCutCoordinator::take(std::function<void(Result<Cut>)> done) {
+  Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
+}
+
+// The census of a cut. The holders read their own rows, and only tallies travel; convergent rows are merged here.
+// The callbacks of its open requests own it.
+class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Count> {
+ public:
+  Count(ConsistentCutCoordinator& cuts, Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done)
+      : cuts_(cuts),
+        cut_(std::move(cut)),
+        page_requests_(cut_.parts.size(), census_request(now_ms)),
+        done_(std::move(done)) {}
+
+  void begin() {
+    constexpr size_t kPartsAtOnce = 4;
+    while (begun_ < std::min(kPartsAtOnce, cut_.parts.size())) read(begun_++);
+  }
+
+ private:
+  void read(size_t part) {
+    if (cuts_.loop_.now() >= keep_at_) {
+      keep_at_ = cuts_.loop_.now() + kCutLease / 6;
+      cuts_.keep(cut_.id);
+    }
+    cut_.parts[part].convergent() ? read_copies(part) : read_page(part);
+  }
+
+  CutRequest request(size_t part, CutRequest::Kind kind, std::string body) const {
+    return {kind, {cut_.id, 0, {cut_.parts[part]}}, std::move(body)};
+  }
+
+  // Another holder goes on where one has failed.
+  void read_page(size_t part) {
+    const auto answered = [self = shared_from_this(), part](const Result<std::string>& answer) {
+      const auto page = answer ? KeyPage::decode(*answer) : std::nullopt;
+      if (const auto census = page ? Census::decode(page->bytes) : std::nullopt)
+        return self->add(part, *census, page->place);
+      std::vector<NodeId>& holders = self->cut_.parts[part].holders;
+      if (holders.size() == 1) return self->fail(part, answer ? "a page is malformed" : answer.error().message);
+      holders.erase(holders.begin());
+      self->read(part);
+    };
+    cuts_.calls().ask(cut_.parts[part].holders.front(),
+                      request(part, CutRequest::Kind::kPage, page_requests_[part].encode()), answered);
+  }
+
+  void read_copies(size_t part) {
+    const auto copies = std::make_shared<std::vector<std::string>>();
+    const auto answered = [self = shared_from_this(), part, copies](Result<std::string> rows) {
+      if (!rows) return self->fail(part, rows.error().message);
+      copies->push_back(std::move(*rows));
+      if (copies->size() == self->cut_.parts[part].holders.size()) self->merge(part, std::move(*copies));
+    };
+    for (const NodeId holder : cut_.parts[part].holders)
+      cuts_.calls().ask(holder, request(part, CutRequest::Kind::kRows, page_requests_[part].place), answered);
+  }
+
+  void merge(size_t part, std::vector<std::string> copies) {
+    const auto page = std::make_shared<Result<KeyPage>>();
+    cuts_.loop_.run_long_command(
+        [page, copies = std::move(copies), range = cut_.parts[part].range, page_request = page_requests_[part]] {
+          *page = merge_key_page(copies, range, page_request);
+        },
+        [self = shared_from_this(), part, page] {
+          *page ? self->add(part, (*page)->census, (*page)->place) : self->fail(part, page->error().message);
+        });
+  }
+
+  void add(size_t part, const Census& census, const std::string& next_place) {
+    if (!done_) return;
+    census_.add(census);
+    page_requests_[part].place = next_place;
+    if (!next_place.empty()) return read(part);
+    CAIRN_ASSERT(ended_ < begun_);
+    if (++ended_ == cut_.parts.size()) return std::exchange(done_, {})(std::move(census_));
+    if (begun_ < cut_.parts.size()) read(begun_++);
+  }
+
+  void fail(size_t part, std::string_view why) {
+    if (!done_) return;
+    std::exchange(done_, {})(Error{ErrorCode::kUnavailable,
+                                   fmt::format("range {} cannot be read: {}", cut_.parts[part].range.id.value, why)});
+  }
+
+  ConsistentCutCoordinator& cuts_;
+  Cut cut_;
+  std::vector<ExportPageRequest> page_requests_;  // for the next page of each part
+  std::function<void(Result<Census>)> done_;      // null: it has been called
+  size_t begun_ = 0, ended_ = 0;                  // numbers of parts
+  Instant keep_at_ = 0;
+  Census census_;
+};
+
+void ConsistentCutCoordinator::count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done) {
+  CAIRN_ASSERT(!cut.parts.empty());
+  std::make_shared<Count>(*this, std::move(cut), now_ms, std::move(done))->begin();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,39 @@
+#include "server/coordination/cut/cut.h"
+
+#include "base/codec.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint8_t kCutFormat = 1;
+}
+
+std::string Cut::encode() const {
+  std::string out;
+  put_u8(out, kCutFormat);
+  put_u64(out, id);
+  put_varint(out, wall_ms);
+  for (const CutPart& part : parts) {
+    std::string range;
+    sharding::encode(range, part.range);
+    put_bytes(out, range);
+    put_varint(out, part.mark.value);
+    put_varint(out, part.holders.size());
+    for (const NodeId node : part.holders) put_varint(out, node.value);
+  }
+  return out;
+}
+
+std::optional<Cut> Cut::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  if (in.u8() != kCutFormat) return std::nullopt;
+  Cut cut{in.u64(), in.varint(), {}};
+  while (!in.at_end()) {
+    auto range = sharding::decode_range_descriptor(in.bytes());
+    if (!range) return std::nullopt;
+    CutPart& part = cut.parts.emplace_back(CutPart{std::move(*range), in.number<LogIndexTag>(), {}});
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) part.holders.push_back(in.number<NodeIdTag>());
+  }
+  return in.ok() ? std::optional(std::move(cut)) : std::nullopt;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,92 @@
+#include "server/coordination/cut/cut_images.h"
+
+#include <fmt/format.h>
+
+#include "base/plant.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/convergent/convergent_ranges.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kImageAwaited = 5 * kSecond;
+}
+
+void CutImages::marked(Replica& replica, uint64_t cut) {
+  if (!CAIRN_PLANTED("late-checkpoint") || replica.range() == kSystemRange)
+    return hold(replica, cut, replica.applied());
+  loop_.run_after(10 * kMillisecond, [this, range = replica.range(), cut, mark = replica.applied()] {
+    if (Replica* later = ranges_.find(range)) hold(*later, cut, mark);
+  });
+}
+
+void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
+  Held& held = held_[cut];
+  held.lease_end = loop_.now() + kCutLease;
+  const std::shared_ptr<Part> part = held.parts[{replica.range(), mark}] = std::make_shared<Part>();
+  if (replica.range() == kSystemRange && node_.directory_loaded)
+    part->directory = std::make_shared<const Directory>(node_.directory);
+  replica.tablet().image([part](Result<Image> image) { part->image = std::move(image); });
+}
+
+// A replica answers a long write before it has applied all of it. A full node would soon drop its copy, so it offers
+// none, and the cut does without it.
+void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
+  const auto ready = [this, convergent] {
+    const Replica* replica = ranges_.find(convergent);
+    return replica != nullptr && convergent_.coordinates(convergent) && replica->leads() && replica->applier().idle() &&
+           replica->applier().sound();
+  };
+  loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
+    if (ready() && !node_.full.own) hold(*ranges_.find(convergent), cut, {});
+    open(cut, convergent, {}, done);
+  });
+}
+
+void CutImages::keep(uint64_t cut) {
+  if (const auto found = held_.find(cut); found != held_.end()) found->second.lease_end = loop_.now() + kCutLease;
+}
+
+void CutImages::tick(bool has_room) {
+  if (!held_.empty() && (!has_room || node_.full.own)) {
+    loop_.note(LogLevel::kWarn, "the disk is full, so this node drops what it keeps for exports and backups");
+    held_.clear();
+  }
+  std::erase_if(held_, [&](const auto& cut) { return loop_.now() >= cut.second.lease_end; });
+}
+
+const CutImages::Part* CutImages::find(uint64_t cut, RangeId range, LogIndex mark) const {
+  const auto held = held_.find(cut);
+  if (held == held_.end()) return nullptr;
+  const auto part = held->second.parts.find({range, mark});
+  return part != held->second.parts.end() ? part->second.get() : nullptr;
+}
+
+void CutImages::open(uint64_t cut, RangeId range, LogIndex mark, Opened done) {
+  const auto settled = [=, this] {
+    const Part* part = find(cut, range, mark);
+    const Replica* replica = ranges_.find(range);
+    return part != nullptr ? part->image.has_value()
+                           : replica == nullptr || node_.full.own || replica->applied() >= mark;
+  };
+  loop_.run_later([=, this, done = std::move(done)] {
+    loop_.poll_until(loop_.now() + kImageAwaited, settled, [=, this] {
+      const Part* part = find(cut, range, mark);
+      if (part != nullptr && part->image) return done(*part->image);
+      if (part == nullptr && node_.full.own)
+        return done(Error{ErrorCode::kNotFound, fmt::format("the disk of node {} is full", node_.identity.node.value)});
+      done(Error{part != nullptr ? ErrorCode::kUnavailable : ErrorCode::kNotFound,
+                 fmt::format("node {} {} range {} as of that moment", node_.identity.node.value,
+                             part != nullptr ? "has not yet written out" : "does not have", range.value)});
+    });
+  });
+}
+
+std::shared_ptr<const Directory> CutImages::directory(uint64_t cut, LogIndex mark) const {
+  const Part* part = find(cut, kSystemRange, mark);
+  return part != nullptr ? part->directory : nullptr;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,97 @@
+#include "server/coordination/cut/export_precheck.h"
+
+#include <fmt/format.h>
+
+#include "server/call/peers.h"
+#include "server/cluster/state/directory.h"
+#include "server/commands/databases.h"
+#include "server/commands/dump/dump.h"
+#include "server/commands/dump/rdb.h"
+#include "server/commands/scripting/function_libraries.h"
+
+namespace cairn::server {
+namespace {
+using OddKind = KeyPage::Odd::Kind;
+
+std::string counted(uint64_t count, std::string_view one, std::string_view many, std::string_view first) {
+  return count == 1 ? fmt::format("1 {} ({})", one, first) : fmt::format("{} {} (such as {})", count, many, first);
+}
+}  // namespace
+
+void ExportPrecheck::add(const sharding::RangeDescriptor& range, const KeyPage& page) {
+  keys_ += page.keys;
+  if (page.keys > 0) highest_number_ = std::max<uint64_t>(highest_number_, range.number);
+  for (const KeyPage::Odd& key : page.odd) {
+    Tally& tally = odd_[key.kind];
+    if (tally.count++ == 0) tally.first = fmt::format("{} in database {}", sharding::quoted(key.name), key.database);
+  }
+}
+
+uint64_t ExportPrecheck::keys_left_out() const {
+  const auto count = [&](OddKind kind) { return odd_.contains(kind) ? odd_.at(kind).count : 0; };
+  return count(OddKind::kSeries) + count(OddKind::kBloomFilter) + (dialect_.documents ? 0 : count(OddKind::kDocument));
+}
+
+ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const {
+  Losses lost;
+  for (const auto& [kind, tally] : odd_) {
+    if (kind == OddKind::kSeries)
+      lost.unwritten.push_back(counted(tally.count, "time series", "time series", tally.first));
+    if (kind == OddKind::kDocument && !dialect_.documents)
+      lost.unsupported.push_back(counted(tally.count, "JSON document", "JSON documents", tally.first));
+    if (kind == OddKind::kBloomFilter)
+      lost.unwritten.push_back(counted(tally.count, "Bloom filter", "Bloom filters", tally.first));
+    if (kind == OddKind::kSiblings)
+      lost.unsupported.push_back("the older siblings of " + counted(tally.count, "string", "strings", tally.first));
+    if (kind == OddKind::kExpiringFields && dialect_.field_expiries == rdb::Dialect::FieldExpiries::kNone)
+      lost.unsupported.push_back("the expiries of fields in " + counted(tally.count, "hash", "hashes", tally.first));
+  }
+  Tally indexes;
+  for (const auto& [keyspace, known] : directory.all_indexes()) {
+    for (const IndexRecord::Index& index : known.record.indexes) {
+      if (index.definition.of_labels() || indexes.count++ > 0) continue;
+      indexes.first = fmt::format("{} in database {}", sharding::quoted(index.definition.name),
+                                  directory.keyspace(keyspace).number);
+    }
+  }
+  if (indexes.count > 0) lost.unwritten.push_back(counted(indexes.count, "index", "indexes", indexes.first));
+  return lost;
+}
+
+std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const {
+  std::vector<std::string> lines;
+  for (const auto& [id, keyspace] : directory.keyspaces()) {
+    if (consensus::is_convergent(id)) {
+      lines.push_back(fmt::format("database {} is not of one moment, because keyspace {} has no single leader",
+                                  keyspace.number, keyspace.name));
+    }
+    for (const PrefixRule& rule : keyspace.rules) {
+      if (!rule.active()) continue;
+      lines.push_back(fmt::format("keys that begin with {} are in database {}, because Redis has no prefix rules",
+                                  sharding::quoted(rule.prefix), keyspace.number));
+    }
+  }
+  if (dialect_.documents && odd_.contains(OddKind::kDocument))
+    lines.emplace_back("the server that loads the file needs a module for JSON");
+  if (highest_number_ >= kDatabases)
+    lines.push_back(fmt::format("the server that loads the file needs `databases {}`", highest_number_ + 1));
+  return lines;
+}
+
+std::string ExportPrecheck::head(const Directory& directory, uint64_t wall_ms,
+                                 std::span<const std::string> remarks) const {
+  std::string out = dialect_.head(odd_.contains(OddKind::kExpiringFields));
+  const auto note = [&](std::string_view name, std::string_view text) {
+    rdb::put_string(out += static_cast<char>(rdb::kNoteRecord), name);
+    rdb::put_string(out, text);
+  };
+  note("ctime", std::to_string(wall_ms / 1000));
+  for (const std::string& remark : remarks) note("%cairn", remark);
+  const auto libraries =
+      FunctionLibraries::decode(directory.shared(static_cast<char>(ClusterWideValues::Name::kLibraries)).bytes);
+  for (const auto& [name, library] : libraries.all())
+    rdb::put_string(out += static_cast<char>(rdb::kLibrary), library.text);
+  return out;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,46 @@
+// Sums up the first pass of an export through a snapshot of the cluster: how many keys there are, and what an RDB file
+// cannot hold. The head of the file depends on that, so it must be known before the first byte. Pure.
+#pragma once
+
+#include <map>
+
+#include "server/coordination/cut/key_pages.h"
+
+namespace cairn::server {
+
+class Directory;
+namespace rdb {
+struct Dialect;
+}
+
+class ExportPrecheck {
+ public:
+  explicit ExportPrecheck(const rdb::Dialect& dialect) : dialect_(dialect) {}
+
+  void add(const sharding::RangeDescriptor& range, const KeyPage& page);
+  uint64_t keys() const { return keys_; }
+  uint64_t keys_left_out() const;
+
+  // One printable line for each kind of data that the file would lose.
+  struct Losses {
+    std::vector<std::string> unwritten;    // Cairn writes these into no file, though some servers can hold them.
+    std::vector<std::string> unsupported;  // The server of this dialect cannot hold these.
+  };
+  Losses losses(const Directory& directory) const;
+  // Returns one printable line for each thing that whoever loads the file should know.
+  std::vector<std::string> notes(const Directory& directory) const;
+  // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.
+  std::string head(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
+
+ private:
+  struct Tally {
+    uint64_t count = 0;
+    std::string first;  // Names the first key or index that was counted, as an example.
+  };
+
+  const rdb::Dialect& dialect_;
+  uint64_t keys_ = 0, highest_number_ = 0;
+  std::map<KeyPage::Odd::Kind, Tally> odd_;
+};
+
+}  // namespace cairn::server

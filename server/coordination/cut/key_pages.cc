@@ -1,0 +1,416 @@
+#include "server/coordination/cut/key_pages.h"
+
+#include <fmt/format.h>
+
+#include <set>
+
+#include "consensus/protocol.h"
+#include "server/call/outcome.h"
+#include "server/commands/collection/call.h"
+#include "server/commands/databases.h"
+#include "server/commands/dump/dump.h"
+#include "server/commands/dump/rdb.h"
+#include "server/commands/field_expiries.h"
+#include "server/commands/series/payload.h"
+#include "server/commands/series/series.h"
+#include "server/coordination/cut/pinned_view.h"
+#include "server/ranges/convergent/values/key_commands.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+
+namespace cairn::server {
+namespace {
+using Odd = KeyPage::Odd;
+using KeyClass = Census::KeyClass;
+
+constexpr uint64_t kVersionedPageBytes = 512U << 10;
+constexpr uint64_t kSurveyedPages = 8;
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;  // of an encoded ExportPageRequest
+
+Error unreadable(const sharding::RangeDescriptor& range, std::string_view key) {
+  return {ErrorCode::kCorruption,
+          fmt::format("the rows of key {} in range {} cannot be read", sharding::quoted(key), range.id.value)};
+}
+
+Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range,
+                             const ExportPageRequest& page_request, uint64_t database, const std::string& key) {
+  if (!page_request.skips_unreadable) return unreadable(range, key);
+  page.odd.push_back({Odd::Kind::kUnreadable, database, key});
+  page.census.add_unreadable(database, key);
+  return {};
+}
+
+// The meta rows of a database from `first` on.
+storage::RowPage meta_rows(const sharding::RangeDescriptor& range, KeyspaceId id, std::string_view first,
+                           uint64_t bytes) {
+  storage::RowPage page{.prefix = {}, .start_after = std::string(first), .start_included = true, .bytes_max = bytes};
+  sharding::append_keyspace_prefix(page.prefix, id);
+  page.skip = &sharding::meta_row_behind;
+  page.written_from_ms = storage::kNoBlocks;
+  if (has_databases(range)) return page;
+  page.start_after = std::max(page.start_after, range.start_key);
+  page.bound = range.end_key;
+  return page;
+}
+
+// Returns where the next rows begin; empty: there are none.
+std::string collect(storage::PinnedRows& rows, const storage::RowPage& page, PageRows& found) {
+  uint64_t bytes = 0;
+  rows.scan(page, [&](std::string_view key, std::string_view value) {
+    bytes += key.size() + value.size();
+    found.emplace_back(key, value);
+    return true;
+  });
+  return page.full(found.size(), bytes) ? found.back().first + '\0' : "";
+}
+
+// A database is named only if a key follows, for Redis refuses a number that it lacks.
+std::string& in_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t database) {
+  if (std::exchange(named, database) != database)
+    rdb::put_length(page.bytes += static_cast<char>(rdb::kDatabaseRecord), database);
+  return page.bytes;
+}
+
+// Bytes that have left in a page cannot be taken back. So where unreadable keys are skipped, a key that fills several
+// pages is read twice: first in a trial whose bytes are dropped.
+class PageReader {
+ public:
+  PageReader(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const ExportPageRequest& page_request,
+             const rdb::Dialect& dialect)
+      : rows_(rows),
+        range_(range),
+        page_request_(page_request),
+        form_{dialect, page_request.bytes, true},
+        view_(rows, page_request.now_ms) {
+    view_.range = &range;
+    view_.set_retention({page_request.retention_ms});
+    Decoder in(page_request.place);
+    if (page_request.place.empty()) return;
+    database_ = in.u8();
+    row_ = in.bytes();
+    inside_ = {static_cast<rdb::DumpPlace::Stage>(in.u8()), in.varint(), in.varint(), in.varint(),
+               std::string(in.bytes())};
+    if (!has_long_places()) return;
+    trial_ = static_cast<Trial>(in.u8());
+    key_checksum_ = in.u64();
+  }
+
+  Result<KeyPage> read() {
+    const uint8_t databases = has_databases(range_) ? kDatabases : 1;
+    if (database_ >= databases) return unreadable(range_, {});
+    if (has_databases(range_)) (void)enter_database(ctx_, database_);
+    // A page that begins inside a key ends with it.
+    const uint64_t bytes = is_inside()            ? 1
+                           : page_request_.survey ? kSurveyedPages * page_request_.bytes
+                                                  : page_request_.bytes;
+    PageRows metas;
+    const std::string behind = collect(rows_, meta_rows(range_, ctx_.keyspace, row_, bytes), metas);
+    const Result<bool> all = add_keys(metas);
+    if (rows_.error()) return *rows_.error();
+    if (!all) return all.error();
+    if (*all) row_ = behind;
+    if (row_.empty()) ++database_;
+    if (database_ < databases) page_.place = place();
+    page_.inside_key = is_inside() && trial_ != Trial::kRunning;
+    if (!page_request_.counts) page_.checksum = rdb::checksum(page_.bytes, page_request_.checksum);
+    return std::move(page_);
+  }
+
+ private:
+  enum class Trial : uint8_t { kNone, kRunning, kPassed };  // of the key at `row_`
+
+  bool is_inside() const { return inside_.stage != rdb::DumpPlace::Stage::kStart; }
+  bool has_long_places() const { return page_request_.skips_unreadable || page_request_.counts; }
+
+  std::string place() const {
+    std::string out;
+    put_u8(out, database_);
+    put_bytes(out, row_);
+    put_u8(out, static_cast<uint8_t>(inside_.stage));
+    for (const uint64_t number : {inside_.number, inside_.ms, inside_.sequence}) put_varint(out, number);
+    put_bytes(out, inside_.name);
+    if (!has_long_places()) return out;
+    put_u8(out, static_cast<uint8_t>(trial_));
+    put_u64(out, key_checksum_);
+    return out;
+  }
+
+  // A backup counts its keys, and has a record for all but series. An export has only what its server can load.
+  bool is_in_file(ValueType type) const {
+    if (type == ValueType::kJson) return page_request_.counts || form_.dialect.documents;
+    return type == ValueType::kBloom ? page_request_.counts : type != ValueType::kSeries;
+  }
+
+  // False: the page is full.
+  Result<bool> add_keys(const PageRows& metas) {
+    std::string name;
+    for (const auto& [row, value] : metas) {
+      if (!sharding::user_key_of_meta_row(row, name)) continue;
+      MetaRow meta;
+      const bool decoded = decode_meta_row(value, meta);
+      if (decoded && meta.is_due(page_request_.now_ms)) continue;
+      row_ = row;
+      if (made_bytes_ >= page_request_.bytes) return false;
+      view_.know(row, value);
+      CAIRN_TRY(const bool goes_on, decoded ? add_key(name, meta) : skip_key(name));
+      if (!goes_on) return false;
+    }
+    return true;
+  }
+
+  // False: the page ends inside this key, or in front of it.
+  Result<bool> add_key(const std::string& name, const MetaRow& meta) {
+    // The first pages of a long stream only count its nodes, and have no byte of its record.
+    const bool begun = is_inside() && inside_.stage != rdb::DumpPlace::Stage::kCounting;
+    const bool is_series = meta.type() == ValueType::kSeries;
+    const bool has_record = is_in_file(meta.type()) && !page_request_.survey && !page_request_.only_counts;
+    Call call(ctx_, {});
+    record_.clear();
+    const bool complete = make_record(call, name, meta);
+    view_.drop_kept();
+    made_bytes_ += record_.size();
+    const bool has_left = has_record && begun && trial_ != Trial::kRunning;
+    if (!call.ok()) return has_left ? unreadable(range_, name) : skip_key(name);
+    if (has_record && page_request_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
+    if (trial_ == Trial::kRunning) {
+      if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
+      return false;
+    }
+    if (has_record && !record_.empty()) (begun ? page_.bytes : in_database(page_, named_, number_of(ctx_))) += record_;
+    if (page_request_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
+    if (!complete) return false;
+    // A hash whose fields are all due has no record.
+    if (page_request_.counts && (begun || !record_.empty())) {
+      const KeyClass key_class = is_series             ? KeyClass::kSeries
+                                 : meta.expire_ms != 0 ? KeyClass::kExpiring
+                                                       : KeyClass::kLasting;
+      page_.census.add_key({number_of(ctx_), key_class}, key_checksum_);
+    }
+    if (is_series) page_.odd.push_back({Odd::Kind::kSeries, number_of(ctx_), name});
+    ++page_.keys;
+    leave_key();
+    return true;
+  }
+
+  Result<bool> skip_key(const std::string& name) {
+    CAIRN_TRY_VOID(skip_unreadable(page_, range_, page_request_, number_of(ctx_), name));
+    leave_key();
+    return true;
+  }
+
+  void leave_key() {
+    inside_ = {};
+    trial_ = Trial::kNone;
+    key_checksum_ = 0;
+  }
+
+  // Makes the next part of the key's record, if the request needs it. False: more parts follow.
+  bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
+    if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
+    if (!page_request_.survey) return !is_in_file(meta.type()) || rdb::dump_value(call, name, form_, inside_, record_);
+    if (meta.type() == ValueType::kJson) page_.odd.push_back({Odd::Kind::kDocument, number_of(ctx_), name});
+    if (meta.type() == ValueType::kBloom) page_.odd.push_back({Odd::Kind::kBloomFilter, number_of(ctx_), name});
+    if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
+      const auto ahead = FieldExpiries(ctx_, key).look_ahead();
+      if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});
+    }
+    return true;
+  }
+
+  // No file has this record. It only gives the series its digest.
+  bool make_series_record(Call& call, const std::string& name, const MetaRow& meta) {
+    series::Series series(call, name, series::Series::Reach::kOther);
+    if (!series.found()) {
+      call.refuse(kCorruptRow);
+      return true;
+    }
+    if (!is_inside()) {
+      rdb::put_record_head(record_, rdb::Type::kSeries, name, meta.expire_ms);
+      series::dump_head(series.head().options, series.settings(), record_);
+    }
+    const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, page_request_.bytes, record_);
+    inside_ = {.stage = rdb::DumpPlace::Stage::kItems, .ms = next_ms.value_or(0)};
+    return !next_ms;
+  }
+
+  storage::PinnedRows& rows_;
+  const sharding::RangeDescriptor& range_;
+  const ExportPageRequest& page_request_;
+  const rdb::DumpForm form_;
+  PinnedView view_;
+  std::string unused_;
+  RespWriter reply_{unused_, 2};
+  EvalContext ctx_{view_, reply_, range_.keyspace_id};
+  uint8_t database_ = 0;
+  std::string row_;  // the next meta row, or one below it
+  rdb::DumpPlace inside_;
+  Trial trial_ = Trial::kNone;
+  uint64_t key_checksum_ = 0;  // of the key's record so far
+  std::string record_;         // the part of it that was made last
+  uint64_t made_bytes_ = 0;    // for this page, also those that were dropped
+  std::optional<uint64_t> named_;
+  KeyPage page_;
+};
+
+std::string ask_versioned(std::string_view command, std::string_view key, std::string_view row, uint64_t now_ms) {
+  std::string bytes;
+  RespWriter reply(bytes, 2);
+  const std::string_view argv[] = {command, key};
+  (void)run_on_key(*find_command(command), argv, row, {.now_ms = now_ms}, reply);
+  return bytes;
+}
+
+// True: it had older ones of other texts.
+bool keep_newest_sibling(consensus::Versioned& state) {
+  const auto is_text = [](const consensus::Part& part) { return part.kind == consensus::Part::Kind::kText; };
+  const auto newest = std::find_if(state.parts.rbegin(), state.parts.rend(), is_text);
+  if (newest == state.parts.rend() || type_of(state) != ValueType::kString) return false;
+  const std::string text = newest->value;
+  return std::erase_if(state.parts, [&](const consensus::Part& part) { return is_text(part) && part.value != text; }) >
+         0;
+}
+
+// The record of a key as its clients see it; empty: they see none. Without a value the row is malformed.
+std::optional<std::string> versioned_record(std::string_view key, std::string row, uint64_t now_ms, bool& siblings) {
+  std::string record;
+  consensus::Stamp stamp;
+  if (std::string_view text; is_replaced_row(row, stamp, text)) {
+    rdb::put_record_head(record, rdb::Type::kString, key, 0);
+    rdb::put_string(record, text);
+    return record;
+  }
+  auto state = decode_row(row);
+  if (!state) return std::nullopt;
+  siblings = keep_newest_sibling(*state);
+  if (siblings) row = encode_row(*state);
+  const std::string dumped = ask_versioned("DUMP", key, row, now_ms),
+                    expiry = ask_versioned("PEXPIRETIME", key, row, now_ms);
+  if (dumped.starts_with('-')) return std::nullopt;
+  std::string_view payload = dumped, number = expiry;
+  payload = take_head(payload).text;
+  if (payload.size() <= rdb::kFooterBytes) return record;
+  const auto expire_ms = static_cast<uint64_t>(std::max<int64_t>(take_head(number).number, 0));
+  rdb::put_record_head(record, static_cast<rdb::Type>(payload[0]), key, expire_ms);
+  return record += payload.substr(1, payload.size() - 1 - rdb::kFooterBytes);
+}
+}  // namespace
+
+Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
+                              const ExportPageRequest& page_request) {
+  const rdb::Dialect* dialect = rdb::find_dialect(page_request.dialect);
+  if (dialect == nullptr) return Error{ErrorCode::kUnsupported, "a node writes no file for " + page_request.dialect};
+  return PageReader(rows, range, page_request, *dialect).read();
+}
+
+Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
+                                        std::string_view place) {
+  PageRows found;
+  std::string out;
+  put_bytes(out, collect(rows, meta_rows(range, range.keyspace_id, place, kVersionedPageBytes), found));
+  if (rows.error()) return *rows.error();
+  for (const auto& [key, value] : found) {
+    put_bytes(out, key);
+    put_bytes(out, value);
+  }
+  return out;
+}
+
+Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
+                               const ExportPageRequest& page_request) {
+  KeyPage page;
+  std::map<std::string_view, std::string> merged;
+  std::set<std::string_view> malformed;
+  for (const std::string& encoded : versioned_rows) {
+    Decoder in(encoded);
+    if (const std::string_view behind = in.bytes(); !behind.empty() && (page.place.empty() || behind < page.place))
+      page.place = behind;
+    while (!in.at_end()) {
+      const std::string_view key = in.bytes();
+      MergedRow both = merge_rows(merged[key], in.bytes());
+      if (!in.ok()) return unreadable(range, key);
+      if (both.malformed) malformed.insert(key);
+      if (both.changed) merged[key] = std::move(both.row);
+    }
+  }
+  std::optional<uint64_t> named;
+  std::string name;
+  for (auto& [key, row] : merged) {
+    if (!page.place.empty() && key >= page.place) break;  // A replica has not been read so far.
+    if ((row.empty() && !malformed.contains(key)) || !sharding::user_key_of_meta_row(key, name)) continue;
+    bool siblings = false;
+    const auto record =
+        malformed.contains(key) ? std::nullopt : versioned_record(name, std::move(row), page_request.now_ms, siblings);
+    if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, page_request, range.number, name));
+    if (!record || record->empty()) continue;
+    ++page.keys;
+    const bool expires = record->starts_with(static_cast<char>(rdb::kExpiryRecord));
+    if (page_request.counts)
+      page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting}, rdb::checksum(*record));
+    if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
+    if (!page_request.survey && !page_request.only_counts) in_database(page, named, range.number) += *record;
+  }
+  if (!page_request.counts) page.checksum = rdb::checksum(page.bytes, page_request.checksum);
+  return page;
+}
+
+Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
+                                const ExportPageRequest& page_request) {
+  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*copies.front(), range, page_request);
+  std::vector<std::string> rows;
+  for (storage::PinnedRows* copy : copies) {
+    CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range, page_request.place));
+  }
+  return merge_key_page(rows, range, page_request);
+}
+
+// The dialect is part of the format of backups, because digests depend on it.
+ExportPageRequest census_request(uint64_t now_ms) {
+  constexpr uint64_t kCensusPageBytes = 1U << 20;
+  return {.dialect = "redis-7.4",
+          .now_ms = now_ms,
+          .bytes = kCensusPageBytes,
+          .skips_unreadable = true,
+          .counts = true,
+          .only_counts = true};
+}
+
+std::string ExportPageRequest::encode() const {
+  std::string out;
+  put_bytes(out, dialect);
+  const uint64_t flags =
+      (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) | (only_counts ? kCensusFlag : 0);
+  for (const uint64_t number : {flags, now_ms, bytes, checksum}) put_varint(out, number);
+  return out += place;
+}
+
+std::optional<ExportPageRequest> ExportPageRequest::decode(std::string_view encoded) {
+  Decoder in(encoded);
+  const std::string_view dialect = in.bytes();
+  const uint64_t flags = in.varint();
+  ExportPageRequest page_request{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
+                                 in.varint(),          std::string(in.rest())};
+  page_request.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
+  page_request.counts = page_request.only_counts = (flags & kCensusFlag) != 0;
+  return in.ok() && page_request.bytes > 0 ? std::optional(std::move(page_request)) : std::nullopt;
+}
+
+std::string KeyPage::encode() const {
+  std::string out;
+  put_bytes(out, bytes);
+  put_bytes(out, place);
+  for (const uint64_t number : {uint64_t{inside_key}, keys, checksum}) put_varint(out, number);
+  for (const Odd& key : odd) {
+    put_u8(out, static_cast<uint8_t>(key.kind));
+    put_varint(out, key.database);
+    put_bytes(out, key.name);
+  }
+  return out;
+}
+
+std::optional<KeyPage> KeyPage::decode(std::string_view encoded) {
+  Decoder in(encoded);
+  KeyPage page{std::string(in.bytes()), std::string(in.bytes()), in.varint() != 0, in.varint(), in.varint(), {}};
+  while (!in.at_end()) page.odd.push_back({static_cast<Odd::Kind>(in.u8()), in.varint(), std::string(in.bytes())});
+  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
+}
+
+}  // namespace cairn::server

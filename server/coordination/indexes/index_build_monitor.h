@@ -1,0 +1,27 @@
+// On the leader of group 0, this class polls the indexes that are being built, and records their progress.
+#pragma once
+
+#include "server/coordination/indexes/index_status.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+
+// Thread safety: on the range loop.
+class IndexBuildMonitor : DataPlanePart {
+ public:
+  IndexBuildMonitor(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows)
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), shared_rows_(shared_rows) {}
+  void tick();
+
+ private:
+  void look_at(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent);
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SystemRowStore& shared_rows_;
+  // When each index is polled next. kNever: a poll is under way.
+  std::map<std::pair<KeyspaceId, uint32_t>, Instant> next_look_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,148 @@
+#include "server/coordination/indexes/index_maintenance.h"
+
+#include "base/assert.h"
+#include "server/call/command_sink.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/commands/index/global_index_writer.h"
+#include "server/commands/index/maintenance_step.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};                // of drains, and of passes
+constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
+constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
+constexpr Duration kAfterTrouble = 200 * kMillisecond;
+constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
+constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an id
+}  // namespace
+
+void IndexMaintenance::wake(RangeId range, bool all) {
+  if (all) add({range, true});
+  add({range, false});
+}
+
+void IndexMaintenance::add(Name name) {
+  const auto [chore, fresh] = chores_.try_emplace(name);
+  chore->second.again = !fresh;
+  if (fresh) queue(name, name.second ? 0 : kGatherFor);
+}
+
+void IndexMaintenance::queue(Name name, Duration pause) {
+  Task task = [this, name] {
+    queued_.at(name.second ? 1 : 0).push_back(name);
+    run_queued();
+  };
+  pause == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(pause, std::move(task)));
+}
+
+void IndexMaintenance::run_queued() {
+  for (size_t kind = 0; kind < queued_.size(); ++kind) {
+    while (!queued_.at(kind).empty() && running_.at(kind) < kStepsAtOnce.at(kind)) {
+      const Name name = queued_.at(kind).front();
+      queued_.at(kind).pop_front();
+      step(name);
+    }
+  }
+}
+
+// Whoever leads next is woken by itself.
+void IndexMaintenance::step(Name name) {
+  const Replica* replica = ranges_.find(name.first);
+  if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(chores_.erase(name));
+  if (!replica->leads()) return queue(name, kAfterTrouble);
+  ++running_.at(name.second ? 1 : 0);
+  counters_.indexes.steps.add_owned();
+  Chore& chore = chores_.at(name);
+  if (chore.position.empty()) chore.again = false;
+  const CommandSpec& spec = name.second ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
+  const std::string position = chore.position;
+  const std::array<std::string_view, 2> argv{spec.name, position};
+  // What it tells of an index must outlive this node, whatever the durability of the keyspace is.
+  const CommandCall call{&spec,
+                         argv,
+                         {replica->keyspace(), static_cast<uint16_t>(replica->shape().first_slot)},
+                         2,
+                         {{}, Consistency::kQuorum}};
+  auto done = [this, name, began = loop_.now()](std::string_view reply) {
+    Task next = [this, name, reply = std::string(reply)] { stepped(name, reply); };
+    const Duration rest = name.second && has_served_others() ? (loop_.now() - began) * kRestOfPass : 0;
+    rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(std::min(rest, kRestMax), std::move(next)));
+  };
+  range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
+}
+
+// Since the last step of a pass, which may have taken two evaluations itself.
+bool IndexMaintenance::has_served_others() {
+  const uint64_t evaluations = counters_.replica.evaluations.get();
+  return evaluations - std::exchange(evaluations_, evaluations) > 2;
+}
+
+void IndexMaintenance::stepped(Name name, std::string_view reply) {
+  auto done = decode_bulk<indexing::MaintenanceStep>(reply);
+  const Replica* replica = ranges_.find(name.first);
+  if (!done || replica == nullptr) return end_step(name, kAfterTrouble);
+  if (!done->keys.empty()) return publish(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
+  chores_.at(name).published.clear();
+  go_on(name, std::move(done->next));
+}
+
+void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next) {
+  std::vector<std::string_view> argv{indexing::kPublishTermsCommand.name};
+  argv.insert(argv.end(), keys.begin(), keys.end());
+  // The same keys come back while this node and the range know different indexes.
+  Chore& chore = chores_.at(name);
+  const Duration pause = chore.published == keys ? kGatherFor : 0;
+  const OwnedCommand command({&indexing::kPublishTermsCommand,
+                              argv,
+                              {keyspace, kAcrossRanges},
+                              2,
+                              {{ReplyTarget::Kind::kCallback, {}, kOwnLine | ++publications_, 0}}});
+  chore.published = std::move(keys);
+  auto done = [this, name, keyspace, pause, next = std::move(next)](std::string_view reply,
+                                                                    TransactionReadCache* /*rows*/) {
+    if (reply.starts_with('+')) {
+      counters_.indexes.published.add_owned(chores_.at(name).published.size());
+      // It looks once more, for a publication may leave some terms to the next one.
+      if (!name.second) chores_.at(name).again = true;
+      return go_on(name, next, pause);
+    }
+    if (take_head(reply).type == '*') {
+      const auto index = static_cast<uint64_t>(take_head(reply).number);
+      shared_rows_.request({.kind = Request::Kind::kTellOfIndex,
+                            .slot = keyspace.value,
+                            .serial = index,
+                            .text = std::string(take_head(reply).text)},
+                           [](std::string_view /*reply*/) {});
+    } else if (reply.starts_with("-ERR") && std::exchange(chores_.at(name).trouble, reply) != reply) {
+      loop_.note(LogLevel::kWarn, "range " + std::to_string(name.first.value) +
+                                      " cannot publish terms of its indexes: " + std::string(take_head(reply).text));
+    }
+    end_step(name, kAfterTrouble);
+  };
+  transactions_.submit({.command = command, .done = std::move(done), .alone = true});
+}
+
+void IndexMaintenance::go_on(Name name, std::string next, Duration pause) {
+  Chore& chore = chores_.at(name);
+  chore.position = std::move(next);
+  if (!chore.position.empty()) return end_step(name, pause);
+  if (name.second) add({name.first, false});  // for what the pass has left
+  if (chore.again) return end_step(name, kGatherFor);
+  chores_.erase(name);
+  --running_.at(name.second ? 1 : 0);
+  loop_.run_later([this] { run_queued(); });
+}
+
+void IndexMaintenance::end_step(Name name, Duration pause) {
+  CAIRN_ASSERT_MSG(running_.at(name.second ? 1 : 0) > 0, "each step ends once");
+  --running_.at(name.second ? 1 : 0);
+  queue(name, pause);
+  if (pause != 0) loop_.run_later([this] { run_queued(); });
+}
+
+}  // namespace cairn::server

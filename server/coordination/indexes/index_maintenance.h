@@ -1,0 +1,64 @@
+// Drives the background work on the indexes of the ranges that this node leads: passes that build an index, and drains
+// that publish terms from the outbox (server/commands/index/maintenance_step.h). All progress is in the ranges' rows,
+// so the next leader goes on with it.
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+class TransactionCoordinator;
+
+// Thread safety: on the range loop.
+class IndexMaintenance : DataPlanePart {
+ public:
+  IndexMaintenance(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows,
+                   TransactionCoordinator& transactions)
+      : DataPlanePart(part),
+        ranges_(ranges),
+        range_router_(range_router),
+        shared_rows_(shared_rows),
+        transactions_(transactions) {}
+
+  // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
+  // that indexes the range's rows. It calls no replica.
+  void wake(RangeId range, bool all);
+
+ private:
+  // Identifies a background task of a range. The flag is true for building indexes, and false for publishing updates.
+  using Name = std::pair<RangeId, bool>;
+  // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
+  // it is woken meanwhile.
+  struct Chore {
+    std::string position = {};
+    bool again = false;
+    std::vector<std::string> published = {};  // The keys whose terms the last step has published.
+    std::string trouble = {};                 // The last error that was logged.
+  };
+
+  void add(Name name);
+  void queue(Name name, Duration pause);
+  void run_queued();
+  void step(Name name);
+  bool has_served_others();
+  void stepped(Name name, std::string_view reply);
+  void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
+  void go_on(Name name, std::string next, Duration pause = 0);
+  void end_step(Name name, Duration pause);
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SystemRowStore& shared_rows_;
+  TransactionCoordinator& transactions_;
+  std::map<Name, Chore> chores_;
+  // The tasks that wait to run: [0] those that publish index updates, [1] those that build indexes.
+  std::array<std::deque<Name>, 2> queued_;
+  std::array<size_t, 2> running_{};
+  uint64_t publications_ = 0, evaluations_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,31 @@
+// Asks all ranges of a keyspace how far they have built an index.
+#pragma once
+
+#include "server/commands/index/status_page.h"
+#include "server/routing/range_broadcast.h"
+
+namespace cairn::server {
+
+// The parts of the data plane that are needed to ask ranges about an index.
+struct IndexAsker {
+  const Loop& loop;
+  const Ranges& ranges;
+  RangeRouter& router;
+};
+
+inline constexpr std::string_view kUnreadableIndexPage =
+    "-ERR internal error: the answer of a range could not be read\r\n";
+
+// The callback of ask_index_status() runs in a later iteration of the event loop. `error` is a whole RESP reply, or
+// empty.
+using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
+void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
+                      IndexStatusDone done);
+
+// Returns the first of the paged requests that go through the slots of one range. `page` builds the request for the
+// rows between two positions.
+RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
+                                  const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
+RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call);
+
+}  // namespace cairn::server

@@ -1,0 +1,317 @@
+#include "server/coordination/indexes/search_command_runner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "server/call/outcome.h"
+#include "server/cluster/planner/index_grants.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/acl/authorize.h"
+#include "server/commands/index/query_pages.h"
+#include "server/commands/key_access.h"
+#include "server/commands/search/index_info.h"
+#include "server/commands/search/words.h"
+#include "server/coordination/indexes/index_query.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/ranges/ranges.h"
+#include "server/resp/messages.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kLabelsAskedFor = 10 * kSecond;
+
+bool is_named(const IndexRecord::Index& index) { return !index.definition.of_labels(); }
+
+bool finds_by_terms(const IndexRecord::Index& index) {
+  return index.definition.scope != search::Scope::kLocal && index.percent == IndexRecord::kBuilt;
+}
+
+// FT.PROFILE and FT.EXPLAIN hold the words of another command.
+Result<std::vector<std::string_view>> words_of_question(const CommandSpec& spec, Argv argv) {
+  std::vector<std::string_view> words(argv.begin(), argv.end());
+  words[0] = spec.name.starts_with("FT.EXPLAIN") ? "FT.SEARCH" : spec.name;
+  if (spec.name != "FT.PROFILE") return words;
+  search::Failure failure;
+  search::ArgumentReader in(argv.subspan(2), failure);
+  const bool searches = in.take("SEARCH");
+  if (!searches && !in.take("AGGREGATE")) in.reject();
+  in.take("LIMITED");
+  if (!in.take("QUERY")) in.reject();
+  if (!in.more()) failure.fail("ERR FT.PROFILE needs a query behind QUERY");
+  if (failure.failed()) return failure.error();
+  words[0] = searches ? "FT.SEARCH" : "FT.AGGREGATE";
+  words.erase(words.begin() + 2, words.end() - std::ssize(in.rest()));
+  return words;
+}
+
+SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord::Index& index) {
+  return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
+}
+
+// Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
+void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
+                    ReplyDone done) {
+  shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
+    if (request.kind != Request::Kind::kDropIndex || outcome_of(reply) != Outcome::kUnknown || loop.now() >= deadline)
+      return done(reply);
+    const auto settle = [&shared, done, doubt = std::string(reply)](std::string_view second) {
+      second.starts_with(kNoSuchThing) ? shared.spread(done) : done(second.starts_with('-') ? doubt : second);
+    };
+    loop.run_later(
+        [&shared, &loop, request, deadline, settle] { ask_group_zero(shared, loop, request, deadline, settle); });
+  });
+}
+}  // namespace
+
+SearchCommandRunner::SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
+                                         SystemRowStore& shared_rows)
+    : DataPlanePart(part),
+      asker_{loop_, ranges, range_router},
+      shared_rows_(shared_rows),
+      cursors_(loop_, *node_.memory) {}
+
+const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
+  static const IndexRecord none;
+  return place.database == 0 ? node_.directory.indexes(place.keyspace).record : none;
+}
+
+void SearchCommandRunner::close_unused_cursors() {
+  // A snapshot of the system range empties the directory for a moment.
+  if (cursors_.size() == 0 || !node_.directory_loaded || !node_.directory.cluster()) return;
+  cursors_.close_orphans([this](const SearchCursors::Owner& owner) {
+    const Index* index = node_.directory.indexes(owner.keyspace).record.find(owner.index);
+    return index != nullptr && index->lasting_id() == owner.index_id;
+  });
+  const MemoryBudget& budget = *node_.memory;
+  const bool worth_closing = budget.used(MemoryConsumer::kQueries) > budget.total() / 16;
+  if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_abandoned();
+}
+
+// A name is unknown only if group 0 says so.
+void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
+  const std::string_view name = call.spec->name;
+  if (name == "FT.CREATE") return create(call);
+  const std::string_view named = acl::index_named_by(name, call.argv);
+  const Index* index = named.empty() ? nullptr : record_of(call.place).find_by_name_or_alias(named);
+  if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
+    return shared_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
+      std::vector<std::string_view> argv;
+      reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
+    });
+  }
+  if (name == "FT._LIST") return list(call);
+  if (index == nullptr) return refuse(call, acl::unknown_index_error(name, named));
+  if (name.starts_with("FT.DROP")) return drop(call, *index);
+  if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
+  if (name == "FT.CURSOR") return use_cursor(call, *index);
+  if (name == "FT.INFO") return inform(call, *index);
+  if (!index->failure.empty())
+    return refuse(call, "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
+  name.starts_with("FT.EXPLAIN") ? explain(call, *index) : query(call, *index);
+}
+
+// The reply for a UNIQUE field waits until the ranges check it.
+void SearchCommandRunner::create(const CommandCall& call) {
+  const bool is_upgraded = node_.level() >= kDocumentsLevel;
+  Result<search::Definition> index = search::parse_definition(
+      call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
+  if (!index) return refuse(call, index.error().message);
+  if (const Result<void> fits = fit_to_level(*index, node_.level()); !fits) return refuse(call, fits.error().message);
+  if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
+  request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
+          delivery(call), index->scope == search::Scope::kGlobal);
+}
+
+void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
+  const bool older = call.spec->name == "FT.DROP", has_option = call.argv.size() > 2 && !call.argv[2].empty();
+  const bool is_known = !has_option || equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD");
+  if (!is_known || call.argv.size() > 3)
+    return refuse(call, "ERR unknown argument " + cited(call.argv[is_known ? 3 : 2]));
+  const bool deletes = has_option != older;
+  const Request dropped{
+      .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.lasting_id()};
+  if (!deletes) return request(dropped, delivery(call));
+  const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
+  auto question = search::SearchRequest::parse(index.definition, words);
+  if (!question) return refuse(call, question.error().message);
+  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words)};
+  plan.deletes = true;
+  std::make_shared<IndexQuery>(asker_, call, std::move(plan), [this, dropped, deliver = delivery(call)](auto reply) {
+    if (reply.starts_with('-')) return deliver(reply);
+    request(dropped, [deliver](std::string_view second) {
+      // Another client may have dropped the index first. Any other error leaves it without its documents.
+      const bool failed = outcome_of(second) != Outcome::kDone;
+      deliver(failed ? error_of_parts(second, true) : second);
+    });
+  })->start();
+}
+
+// The leader of the system range applies the words to the definition as it is then, so no concurrent change is lost.
+void SearchCommandRunner::change(const CommandCall& call, const Index& index) {
+  std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
+  words[0] = call.spec->name;
+  const Request wanted = index_change(call.place.keyspace, words);
+  if (wanted.text.size() > kIndexRecordBytesMax)
+    return refuse(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
+  request(wanted, delivery(call), words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
+}
+
+void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index) {
+  search::Failure failure;
+  search::ArgumentReader in(call.argv.subspan(1), failure);
+  const bool reads = in.take("READ");
+  if (!reads && !in.take("DEL")) in.reject();
+  in.word();
+  const uint64_t id = in.count();
+  // A COUNT of 0 keeps that of WITHCURSOR.
+  const uint64_t rows = reads && in.take("COUNT") ? in.count() : 0;
+  if (in.more()) in.reject();
+  if (failure.failed()) return refuse(call, failure.error().message);
+  const SearchCursors::Owner owner = owner_of_cursors(call, index);
+  if (reads) return cursors_.read(owner, id, rows, call.proto, delivery(call));
+  cursors_.remove(owner, id) ? answer(call, "+OK\r\n") : refuse(call, "Cursor does not exist");
+}
+
+void SearchCommandRunner::list(const CommandCall& call) {
+  const std::vector<Index>& all = record_of(call.place).indexes;
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  reply.set(static_cast<size_t>(std::ranges::count_if(all, is_named)));
+  for (const Index& index : all | std::views::filter(is_named)) reply.bulk(index.definition.name);
+  answer(call, std::move(bytes));
+}
+
+void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
+  const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
+  const search::IndexFigures known{
+      .building = false,
+      .broken = is_undone ? "FT.ALTER is undone, because " + index.failure_of_change : index.failure,
+      .aliases = index.aliases,
+      .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
+      .cursors_of_node = cursors_.size(),
+      .cursors_max = SearchCursors::kCursorsMax};
+  if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
+  const auto tell = [index, known, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
+                                                                                 std::string_view error) {
+    if (!error.empty()) return deliver(error);
+    // A global index counts as built when this node uses its terms.
+    const bool built = all.slots_built == sharding::kSlots &&
+                       (index.definition.scope == search::Scope::kLocal || finds_by_terms(index));
+    constexpr double kNearlyBuilt = 0.99;
+    const double share = built ? 1 : std::min(static_cast<double>(all.slots_passed) / sharding::kSlots, kNearlyBuilt);
+    search::IndexFigures figures = known;
+    figures.documents = all.documents;
+    figures.failures = all.failures;
+    figures.failure = all.failure;
+    figures.failed_key = all.failed_key;
+    figures.share_built = share;
+    figures.building = !built;
+    figures.lag_ms = all.lag_ms;
+    deliver(search::info_reply(index.definition, figures, proto));
+  };
+  ask_index_status(asker_, call, index.definition, true, tell);
+}
+
+void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
+  const auto parsed = search::SearchRequest::parse(index.definition, *words_of_question(*call.spec, call.argv));
+  if (!parsed) return refuse(call, parsed.error().message);
+  const search::SearchRequest& question = **parsed;
+  const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
+  std::string text = question.explain(), bytes;
+  if (question.keys()) {
+    text += "It asks the ranges of its keys.\n";
+  } else if (finds_by_terms(index) && !question.by_scan() && !required_terms(question).empty()) {
+    text += "It asks the range of a term, and then those of its documents.\n";
+  } else {
+    text += fmt::format("It asks all {} ranges.\n", ranges);
+  }
+  RespWriter reply(bytes, call.proto);
+  if (call.spec->name == "FT.EXPLAIN") {
+    reply.bulk(text);
+  } else {
+    text.pop_back();
+    reply.array(static_cast<size_t>(std::ranges::count(text, '\n')) + 1);
+    for (const auto line : std::views::split(text, '\n')) reply.bulk({line.begin(), line.end()});
+  }
+  answer(call, std::move(bytes));
+}
+
+void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
+  counters_.indexes.queries.add_owned();
+  const auto words = words_of_question(*call.spec, call.argv);
+  if (!words) return refuse(call, words.error().message);
+  auto question = search::SearchRequest::parse(index.definition, *words);
+  if (!question) return refuse(call, question.error().message);
+  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
+                        finds_by_terms(index), call.spec->name == "FT.PROFILE"};
+  if (plan.question->with_scores() && node_.level() < kIndexOptionsLevel)
+    return refuse(call, needs_level("WITHSCORES"));
+  if (plan.question->cursor()) {
+    if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
+    if (node_.level() < kDocumentsLevel) return refuse(call, kNeedsDocumentsLevel);
+    plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
+                         std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
+      cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
+    };
+  }
+  plan.may_rank_first = node_.level() >= kEvictionLevel;
+  plan.memory = node_.memory.get();
+  plan.make_room = [this] { return cursors_.close_abandoned(); };
+  std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();
+}
+
+bool SearchCommandRunner::has_named(KeyspaceId keyspace) const {
+  return std::ranges::any_of(node_.directory.indexes(keyspace).record.indexes, is_named);
+}
+
+void SearchCommandRunner::drop_named(KeyspaceId keyspace, ReplyDone done) {
+  request({.kind = Request::Kind::kDropIndex, .slot = keyspace.value},
+          [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
+}
+
+// With databases the index would forbid SWAPDB.
+void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
+  if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
+    return;
+  if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
+  loop_.run_after(kLabelsAskedFor, [this, keyspace] { labels_asked_.erase(keyspace); });
+  request({.kind = Request::Kind::kCreateIndex, .slot = keyspace.value, .text = search::Definition().encode()},
+          [](std::string_view /*reply*/) {});
+}
+
+// With databases the ranges are always awaited, because they decide about SWAPDB.
+void SearchCommandRunner::request(const Request& request, ReplyDone done, bool awaits_ranges) {
+  const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
+  awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
+  ask_group_zero(shared_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
+                 [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
+                   std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+                   if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
+                   if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
+                   const auto all_follow = [this, keyspace,
+                                            version = node_.directory.indexes(keyspace).record.version] {
+                     return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
+                       const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
+                       return row.index_version >= version && !row.order.fences;
+                     });
+                   };
+                   loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
+                                    [this, done, text] { loop_.run_later([done, text] { done(text); }); });
+                 });
+}
+
+ReplyDone SearchCommandRunner::delivery(const CommandCall& call) {
+  return [&router = asker_.router, target = call.target](std::string_view reply) { router.deliver(target, reply); };
+}
+
+void SearchCommandRunner::answer(const CommandCall& call, std::string reply) {
+  loop_.run_later([deliver = delivery(call), reply = std::move(reply)] { deliver(reply); });
+}
+
+void SearchCommandRunner::refuse(const CommandCall& call, std::string_view error) { answer(call, error_reply(error)); }
+
+}  // namespace cairn::server

@@ -1,0 +1,55 @@
+// Runs the FT.* commands (secondary indexes) of this node's connections (docs/using/search.md).
+#pragma once
+
+#include <set>
+
+#include "server/cluster/state/index_record.h"
+#include "server/cluster/wire/requests.h"
+#include "server/coordination/indexes/index_status.h"
+#include "server/coordination/indexes/search_cursors.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+
+// Every `done` runs once, in a later iteration of the event loop. Thread safety: on the range loop.
+class SearchCommandRunner : DataPlanePart {
+ public:
+  SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
+                      SystemRowStore& shared_rows);
+
+  void execute(const CommandCall& call) { execute(call, false); }
+  // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
+  bool has_named(KeyspaceId keyspace) const;
+  void drop_named(KeyspaceId keyspace, ReplyDone done);
+  // Closes the cursors whose index is gone, and an abandoned one if memory is short. Call it at each tick.
+  void close_unused_cursors();
+  // Asks the cluster to create an index of the labels of time series, because a search has filtered by labels.
+  void want_labels(KeyspaceId keyspace);
+
+ private:
+  using Index = IndexRecord::Index;
+
+  void execute(const CommandCall& call, bool is_current);
+  const IndexRecord& record_of(KeyPlace place) const;
+  void create(const CommandCall& call);
+  void drop(const CommandCall& call, const Index& index);
+  void change(const CommandCall& call, const Index& index);
+  void use_cursor(const CommandCall& call, const Index& index);
+  void list(const CommandCall& call);
+  void inform(const CommandCall& call, const Index& index);
+  void explain(const CommandCall& call, const Index& index);
+  void query(const CommandCall& call, const Index& index);
+  // Sends a request to the leader of the system range. `done` gets a reply for the client.
+  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
+  ReplyDone delivery(const CommandCall& call);
+  void answer(const CommandCall& call, std::string reply);
+  void refuse(const CommandCall& call, std::string_view error);
+
+  const IndexAsker asker_;
+  SystemRowStore& shared_rows_;
+  SearchCursors cursors_;
+  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,247 @@
+// The streams of notices between the nodes.
+#include "server/coordination/shared/cluster_pub_sub.h"
+
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/session/connection_commands.h"
+
+namespace cairn::server {
+namespace {
+// A cache may be a second old. Its node must have noticed a silent leader before.
+constexpr Duration kNoticeBeat = 150 * kMillisecond;
+constexpr Duration kNoticeSilence = 600 * kMillisecond;
+// A stream rests this long after its last notice. It then has one empty frame in so many seconds as links have rounds.
+constexpr Duration kStreamRestsAfter = kSecond;
+constexpr Duration kConfirmLimit = 200 * kMillisecond;
+constexpr Duration kSendersRemembered = 60 * kSecond;
+constexpr size_t kNoticeFrameBytes = 64u << 10;
+// Bytes that wait for a node: PUBLISH is refused from the first on, and frames are dropped from the second on.
+constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
+}  // namespace
+
+NodeId ClusterPubSub::self() const { return node_.identity.node; }
+
+uint32_t ClusterPubSub::level() const { return node_.level(); }
+
+void ClusterPubSub::listen(Topic topic, std::string_view name, uint64_t listeners) {
+  audience_->set(self(), topic, name, listeners);
+  tell({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});
+}
+
+void ClusterPubSub::tell(NodeId node, const Notice& notice) {
+  if (node.value != 0) {
+    Peer& peer = peers_[node];
+    notice.encode(peer.pending);
+    if (peer.pending.size() >= kNoticeFrameBytes) flush(node, peer);
+    return;
+  }
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != self()) tell(id, notice);
+  }
+}
+
+void ClusterPubSub::tell_before_reply(NodeId node, const Notice& notice) {
+  peers_[node].precede_replies = true;
+  tell(node, notice);
+}
+
+void ClusterPubSub::before_reply(NodeId node) {
+  const auto peer = peers_.find(node);
+  if (peer != peers_.end() && peer->second.precede_replies) flush(node, peer->second);
+}
+
+uint64_t ClusterPubSub::queued_for(NodeId node) const {
+  const NodeId hop = relay_.hop_for_notices(node);
+  return hop.value == 0 ? 0 : sender_.queued(hop, Channel::kData);
+}
+
+bool ClusterPubSub::congested() const {
+  return std::ranges::any_of(peers_, [&](const auto& peer) { return queued_for(peer.first) > kCongestedFrom; });
+}
+
+// A frame that cannot leave takes its number too: the receiver learns of the gap.
+void ClusterPubSub::flush(NodeId node, Peer& peer) {
+  std::string frame;
+  put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
+  put_varint(frame, ++peer.sent);
+  if (!peer.pending.empty()) peer.news_at = loop_.now();
+  frame += std::exchange(peer.pending, {});
+  peer.sent_at = loop_.now();
+  peer.precede_replies = false;
+  const NodeId hop = relay_.hop_for_notices(node);
+  if (hop.value != 0 && queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
+}
+
+void ClusterPubSub::end_turn() {
+  hub_.listeners.deliver();
+  for (auto& [node, peer] : peers_) {
+    if (!peer.pending.empty()) flush(node, peer);
+  }
+}
+
+void ClusterPubSub::tick(Instant now) {
+  key_counter_.tick();
+  // Only the caches of clients depend on the beat. Without them, an empty frame merely shows a gap before it.
+  const uint32_t rest_rounds = node_.rest_rounds();
+  const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
+  for (auto& [node, peer] : peers_) {
+    // A stream to a node out of reach does not rest, so that the node sees a gap and tells of its listeners again.
+    if (may_rest && relay_.hop_for_notices(node).value == 0) peer.news_at = now;
+    const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
+    if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
+    if (may_rest && relay_.hop_for_notices(node).value != 0) peer.heard_at = now;
+    if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
+    if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
+    // A node that is only busy keeps its listeners.
+    if (relay_.hop_for_notices(node).value != 0) continue;
+    audience_->forget(node);
+    peer.heard_at = kNever - kNoticeSilence;
+  }
+  if (now < seen_since_ + kSendersRemembered) return;
+  seen_since_ = now;
+  seen_before_ = std::exchange(seen_, {});
+}
+
+void ClusterPubSub::met(NodeId node) {
+  if (!peers_.empty() || audience_->any(Topic::kChannel) || audience_->any(Topic::kPattern) ||
+      audience_->any(Topic::kShardChannel) || audience_->any(Topic::kChanges) || audience_->any(Topic::kCommands)) {
+    tell_listeners(node);
+  }
+}
+
+void ClusterPubSub::tell_listeners(NodeId node) {
+  tell(node, {.kind = Notice::Kind::kListenersAnew});
+  for (uint16_t topic = 0; topic < kTopics; ++topic) {
+    for (const auto& [name, counts] : audience_->names(static_cast<Topic>(topic))) {
+      if (const auto own = counts.find(self()); own != counts.end())
+        tell(node, {Notice::Kind::kListeners, name, {}, 0, own->second, topic});
+    }
+  }
+}
+
+void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
+  Decoder in(frame.substr(1));
+  const uint64_t number = in.varint();
+  Peer& peer = peers_[from.node];
+  if (!in.ok() || from.incarnation < peer.life) return;
+  const bool restarted = std::exchange(peer.life, from.incarnation) != from.incarnation && peer.received > 0;
+  if (restarted) {
+    audience_->forget(from.node);
+    peer.received = 0;
+  }
+  if (number <= peer.received) return;  // a later one has taken a faster way
+  const bool gap = std::exchange(peer.received, number) + 1 != number;
+  peer.heard_at = loop_.now();
+  if (std::exchange(peer.silent, false) || gap || restarted) {
+    if (gap) counters_.notice_gaps.add_owned();
+    peer.changed = {};
+    deliver({.kind = Notice::Kind::kAllChanged});
+    tell(from.node, {.kind = Notice::Kind::kAskListeners});
+    tell_listeners(from.node);
+  }
+  while (!in.at_end()) {
+    auto notice = Notice::decode(in);
+    if (!notice) return;
+    take(from.node, std::move(*notice));
+  }
+}
+
+void ClusterPubSub::take(NodeId from, Notice notice) {
+  switch (notice.kind) {
+    case Notice::Kind::kListeners: return take_listeners(from, notice);
+    case Notice::Kind::kListenersAnew: return audience_->forget(from);
+    case Notice::Kind::kAskListeners: return tell_listeners(from);
+    case Notice::Kind::kConfirm:
+      if (notice.slot != Notice::kNoSlot)
+        return tell(from, {.kind = Notice::Kind::kConfirmed, .data = answer_to(notice), .number = notice.number});
+      return shared_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
+        if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
+      });
+    case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));
+    case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // its sender has checked it
+    case Notice::Kind::kChanged: return take_change(from, std::move(notice));
+    case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
+    default: return deliver(std::move(notice));
+  }
+}
+
+void ClusterPubSub::take_listeners(NodeId from, const Notice& notice) {
+  if (notice.slot >= kTopics) return;
+  const auto topic = static_cast<Topic>(notice.slot);
+  // It has not been told of the writes so far.
+  if (topic == Topic::kChanges && audience_->count(topic, {}, from) == 0)
+    tell(from, {.kind = Notice::Kind::kAllChanged});
+  audience_->set(from, topic, notice.name, notice.number);
+}
+
+std::set<NodeId> ClusterPubSub::nodes_within_reach() const {
+  std::set<NodeId> nodes;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != self() && relay_.hop_to(id).value != 0) nodes.insert(id);
+  }
+  return nodes;
+}
+
+void ClusterPubSub::when_heard(Task done) {
+  ask_to_confirm(nodes_within_reach(), {}, kConfirmLimit,
+                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+}
+
+void ClusterPubSub::when_applied(LogIndex index, Duration limit, Task done) {
+  std::set<NodeId> nodes;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != self()) nodes.insert(id);
+  }
+  ask_to_confirm(std::move(nodes), {.sender = index.value}, limit,
+                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+}
+
+void ClusterPubSub::ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) {
+  ask_to_confirm(nodes_within_reach(), {.data = std::move(words), .slot = std::to_underlying(Question::kClients)},
+                 limit, std::move(done));
+}
+
+void ClusterPubSub::count_keys(std::function<void(KeyCounts)> done) {
+  ask_to_confirm(nodes_within_reach(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
+                 [this, done = std::move(done)](PeerAnswers answers) {
+                   answers.texts.push_back(key_counter_.report());
+                   done(key_counter_.sum(answers.texts));
+                 });
+}
+
+KeyCounts ClusterPubSub::count_keys_here() const { return key_counter_.sum(std::array{key_counter_.report()}); }
+
+std::string ClusterPubSub::answer_to(const Notice& request) {
+  switch (static_cast<Question>(request.slot)) {
+    case Question::kKeyCounts: return key_counter_.report();
+    case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
+    default: return {};
+  }
+}
+
+// The question leaves at once, ahead of the commands that the connection sends next.
+void ClusterPubSub::ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done) {
+  if (nodes.empty()) return done({});
+  request.kind = Notice::Kind::kConfirm;
+  request.number = (node_.identity.incarnation.value << kSessionBits) + ++last_number_;
+  for (const NodeId node : nodes) {
+    tell(node, request);
+    if (Peer& peer = peers_[node]; !peer.pending.empty()) flush(node, peer);
+  }
+  confirmations_[request.number] = {std::move(nodes), std::move(done)};
+  loop_.run_after(limit, [this, number = request.number] { confirmed(number, {}); });
+}
+
+void ClusterPubSub::confirmed(uint64_t number, NodeId by, std::string answer) {
+  const auto found = confirmations_.find(number);
+  if (found == confirmations_.end()) return;
+  if (found->second.missing.erase(by) != 0) found->second.answers[by] = std::move(answer);
+  if (by.value != 0 && !found->second.missing.empty()) return;
+  Confirmation ended = std::move(confirmations_.extract(found).mapped());
+  PeerAnswers answers{{}, ended.missing.size()};
+  for (auto& [node, text] : ended.answers) answers.texts.push_back(std::move(text));
+  ended.done(std::move(answers));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,130 @@
+// Carries notices between the nodes: who subscribes to what, published messages, and changed keys for client-side
+// caches (docs/internals/decisions/messages.md).
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <unordered_map>
+
+#include "server/call/peers.h"
+#include "server/coordination/shared/key_counts.h"
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+
+class SystemRowStore;
+
+// Each node sends each other one a numbered stream of frames. The receiver notices a gap or silence. It then asks for
+// all listeners again, and has its clients drop their caches. Thread safety: on the range loop.
+class ClusterPubSub final : DataPlanePart, public Peers {
+ public:
+  ClusterPubSub(const DataPlanePart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router,
+                SystemRowStore& shared_rows, SessionHub& hub)
+      : DataPlanePart(part),
+        ranges_(ranges),
+        relay_(relay),
+        range_router_(range_router),
+        shared_rows_(shared_rows),
+        hub_(hub) {}
+
+  // Peers
+  NodeId self() const override;
+  uint32_t level() const override;
+  const SubscriberCounts& audience() const override { return *audience_; }
+  void listen(Topic topic, std::string_view name, uint64_t listeners) override;
+  void tell(NodeId node, const Notice& notice) override;
+  void before_reply(NodeId node) override;
+  void when_heard(Task done) override;
+  void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
+  void count_keys(std::function<void(KeyCounts)> done) override;
+  KeyCounts count_keys_here() const override;
+  void stamp(Notice& message, uint64_t session) override;
+  void kill_scripts(ReplyDone done) override;
+
+  const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
+  // `done` runs when every member has applied the system range up to `index`, or after `limit`.
+  void when_applied(LogIndex index, Duration limit, Task done);
+
+  // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
+  // `client_node` is where the command came from, or 0 for this node. It calls no replica.
+  void send(RangeId range, NodeId client_node, Notices notices);
+  bool congested() const;  // Whether some node takes messages more slowly than they come.
+
+  void on_frame(const PeerIdentity& from, std::string_view frame);
+  void met(NodeId node);  // The node is reachable again or has restarted.
+  void tick(Instant now);
+  // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
+  // iteration of the event loop. It may give work to local replicas.
+  void send_homewards();
+  void end_turn();  // Sends the queued messages and key changes to the other nodes. Call it after send_homewards().
+
+ private:
+  struct Peer {
+    uint64_t sent = 0;  // The number of the last frame that was sent to the peer.
+    Instant sent_at = 0;
+    Instant news_at = 0;           // When a frame that was not empty has last been sent.
+    std::string pending;           // The encoded messages, key changes and subscriptions for the next frame.
+    bool precede_replies = false;  // Some of `pending` must be sent before the next command reply to the peer.
+
+    Incarnation life;
+    uint64_t received = 0;
+    Instant heard_at = 0;
+    bool silent = false;
+    // The changed keys of one write that the peer has reported so far, while the rest is still to come.
+    std::vector<std::string> changed;
+  };
+  // What a request for confirmation (Notice kConfirm) asks a peer in addition. The value travels in the field `slot`.
+  // Older builds confirm without an answer.
+  enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
+  using Answered = std::move_only_function<void(PeerAnswers)>;
+  struct Confirmation {
+    std::set<NodeId> missing;
+    Answered done;
+    std::map<NodeId, std::string> answers = {};
+  };
+  // The published messages whose channels hash to one slot of another range. Only one batch is under way at a time,
+  // even if the slot moves, because a message that was overtaken would be dropped as a duplicate.
+  struct Homeward {
+    std::string pending;
+    bool under_way = false;
+  };
+
+  // cluster_pub_sub.cc
+  void flush(NodeId node, Peer& peer);
+  uint64_t queued_for(NodeId node) const;
+  void tell_listeners(NodeId node);
+  void take(NodeId from, Notice notice);
+  void take_listeners(NodeId from, const Notice& notice);
+  std::set<NodeId> nodes_within_reach() const;
+  void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
+  std::string answer_to(const Notice& request);
+  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
+
+  // cluster_pub_sub_delivery.cc
+  void send_message(RangeId range, Notice message);
+  void send_change(NodeId client_node, Notices notices);
+  void tell_before_reply(NodeId node, const Notice& notice);
+  void take_change(NodeId from, Notice notice);
+  void deliver(Notice notice);
+  bool is_repeated(const Notice& message);
+
+  Ranges& ranges_;
+  Relay& relay_;
+  RangeRouter& range_router_;
+  SystemRowStore& shared_rows_;
+  SessionHub& hub_;
+  KeyCounter key_counter_{loop_, node_, ranges_};
+  const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();
+  std::map<NodeId, Peer> peers_;
+  std::map<uint64_t, Confirmation> confirmations_;
+  uint64_t last_number_ = 0;  // The last number that was given to a confirmation or a message.
+  std::map<uint16_t, Homeward> homeward_;
+  size_t homeward_bytes_ = 0;
+  // The number of each sender's last message, by which repeated messages are dropped.
+  std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;
+  Instant seen_since_ = 0;
+  std::vector<NodeId> receivers_;  // This buffer is kept only to save allocations.
+};
+
+}  // namespace cairn::server

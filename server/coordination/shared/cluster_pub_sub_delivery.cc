@@ -1,0 +1,203 @@
+// The way of a notice from the leader that has made it to the connections that listen.
+#include <array>
+#include <unordered_set>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/commands/transaction.h"
+#include "server/coordination/shared/cluster_pub_sub.h"
+#include "server/ranges/ranges.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kHomewardBytesMax = 64u << 20;
+constexpr size_t kChangedKeysMax = 1u << 20;  // of one write; further ones make another message
+
+// This returns the keys in the order of their first notices, and whether any other key may have changed too.
+std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& notices) {
+  std::vector<std::string_view> keys;
+  std::unordered_set<std::string_view> seen;
+  bool all = false;
+  for (const Notice& notice : notices) {
+    if (notice.kind != Notice::Kind::kChanged) {
+      all = true;
+    } else if (notices.size() == 1 || seen.insert(notice.name).second) {
+      keys.push_back(notice.name);
+    }
+  }
+  return {std::move(keys), all};
+}
+}  // namespace
+
+// The messages of one connection for one home keep their order, so their numbers rise at every node.
+void ClusterPubSub::stamp(Notice& message, uint64_t session) {
+  const uint64_t parts[] = {self().value, node_.identity.incarnation.value, session, home_slot(message)};
+  message.sender = hash64({reinterpret_cast<const char*>(parts), sizeof parts}) | 1;
+  message.number = ++last_number_;
+}
+
+void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
+  if (client_node.value == 0) client_node = self();
+  Notices changes;
+  for (Notice& notice : notices) {
+    switch (notice.kind) {
+      case Notice::Kind::kMessage:
+      case Notice::Kind::kShardMessage: send_message(range, std::move(notice)); break;
+      case Notice::Kind::kCommand:
+        if (audience_->count(Topic::kCommands, {}, client_node) == 0) break;
+        client_node == self() ? deliver(std::move(notice)) : tell(client_node, notice);
+        break;
+      case Notice::Kind::kLogLine: {
+        constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn};
+        std::ranges::replace_if(
+            notice.data, [](char c) { return static_cast<uint8_t>(c) < ' '; }, ' ');
+        loop_.note(kLevels[notice.number % std::size(kLevels)], "script: " + notice.data);
+        break;
+      }
+      case Notice::Kind::kScriptCalls:
+        client_node == self() || level() < kCostsLevel ? deliver(std::move(notice))
+                                                       : tell_before_reply(client_node, notice);
+        break;
+      default: changes.push_back(std::move(notice));
+    }
+  }
+  if (!changes.empty()) send_change(client_node, std::move(changes));
+}
+
+void ClusterPubSub::send_message(RangeId range, Notice message) {
+  const RangeId home = ranges_.map().locate({{}, home_slot(message)}).value_or(range);
+  const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
+  if (home != range && !was_sent_here) {
+    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
+    stamp(message, 0);
+    std::string& pending = homeward_[home_slot(message)].pending;
+    homeward_bytes_ -= pending.size();
+    message.encode(pending);
+    homeward_bytes_ += pending.size();
+    return;
+  }
+  counters_.messages.add_owned();
+  audience_->nodes_of(message.kind, message.name, receivers_);
+  bool here = false;
+  for (const NodeId node : receivers_) node == self() ? void(here = true) : tell(node, message);
+  if (here) deliver(std::move(message));
+}
+
+void ClusterPubSub::send_homewards() {
+  std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
+  for (auto& [slot, way] : homeward_) {
+    if (way.under_way || way.pending.empty()) continue;
+    const std::optional<RangeId> home = ranges_.map().locate({{}, slot});
+    if (!home) continue;
+    way.under_way = true;
+    const std::string messages = std::exchange(way.pending, {});
+    CAIRN_ASSERT_MSG(homeward_bytes_ >= messages.size(), "each waiting message is counted");
+    homeward_bytes_ -= messages.size();
+    const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
+    range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, *home,
+                      [this, &under_way = way.under_way](std::string_view reply) {
+                        under_way = false;
+                        if (reply.starts_with('-')) counters_.messages_dropped.add_owned();
+                      });
+  }
+}
+
+// The notices are those of one atomic write. Only the writer's node can tell which of its connections `sender` is.
+void ClusterPubSub::send_change(NodeId client_node, Notices notices) {
+  const auto& tracked = audience_->names(Topic::kChanges);
+  if (tracked.empty()) return;
+  const auto& [keys, all] = distinct_keys(notices);
+  const uint64_t writer = full_session_id(client_node, std::ranges::max_element(notices, {}, &Notice::sender)->sender);
+  const uint16_t more = level() >= kCostsLevel ? Notice::kMoreKeys : Notice::kNoSlot;
+  for (const auto& [node, listeners] : tracked.begin()->second) {
+    const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
+    if (all) {
+      const Notice notice{.kind = Notice::Kind::kAllChanged};
+      node == self() ? deliver(notice) : tell_before_reply(node, notice);
+    }
+    if (node == self()) {
+      if (!keys.empty()) hub_.listeners.post(ClientTracking::Change{{keys.begin(), keys.end()}, sender});
+      continue;
+    }
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const Notice notice{.kind = Notice::Kind::kChanged,
+                          .name = std::string(keys[i]),
+                          .sender = sender,
+                          .slot = i + 1 < keys.size() ? more : Notice::kNoSlot};
+      sender != 0 ? tell_before_reply(node, notice) : tell(node, notice);
+    }
+  }
+}
+
+void ClusterPubSub::take_change(NodeId from, Notice notice) {
+  std::vector<std::string>& keys = peers_[from].changed;
+  keys.push_back(std::move(notice.name));
+  if (notice.slot != Notice::kMoreKeys || keys.size() == kChangedKeysMax)
+    hub_.listeners.post(ClientTracking::Change{std::exchange(keys, {}), notice.sender});
+}
+
+bool ClusterPubSub::is_repeated(const Notice& message) {
+  if (message.sender == 0) return false;
+  const auto [last, is_new] = seen_.try_emplace(message.sender);
+  if (const auto earlier = is_new ? seen_before_.find(message.sender) : seen_before_.end();
+      earlier != seen_before_.end())
+    last->second = earlier->second;
+  if (message.number <= last->second) return true;
+  last->second = message.number;
+  return false;
+}
+
+void ClusterPubSub::deliver(Notice notice) {
+  Listeners& listeners = hub_.listeners;
+  switch (notice.kind) {
+    case Notice::Kind::kMessage:
+    case Notice::Kind::kShardMessage: {
+      // The event of a lent slot is told by the owner of its range, like the events of all its other slots.
+      const auto* span =
+          notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
+      const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
+                                                                          self()) != nullptr;
+      if (!is_repeated(notice)) listeners.post(std::move(notice), foreign);
+      return;
+    }
+    case Notice::Kind::kCommand:
+      if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
+        listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
+      return;
+    case Notice::Kind::kScriptCalls: return hub_.script_has_run(notice.data);
+    case Notice::Kind::kAllChanged:
+    case Notice::Kind::kRedirect:
+    case Notice::Kind::kRedirectedKey:
+    case Notice::Kind::kRedirectedKeys:
+    case Notice::Kind::kRedirectedAll:
+    case Notice::Kind::kRedirectBroken: return listeners.post(std::move(notice));
+    default: return;  // of a later version
+  }
+}
+
+void ClusterPubSub::kill_scripts(ReplyDone done) {
+  struct Tally {
+    size_t left = 1;
+    int64_t killed = 0;
+    std::string error;
+  };
+  const auto tally = std::make_shared<Tally>();
+  const auto count = [tally, done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) tally->error = reply;
+    if (reply.starts_with(':')) tally->killed += take_head(reply).number;
+    if (--tally->left > 0) return;
+    done(tally->killed > 0 || tally->error.empty() ? ":" + std::to_string(tally->killed) + "\r\n" : tally->error);
+  };
+  tally->left += node_.directory.ranges().size();
+  for (const auto& [range, bounds] : node_.directory.ranges())
+    range_router_.ask_leader(kKillScriptsCommand, range, count);
+  count({});
+}
+
+}  // namespace cairn::server

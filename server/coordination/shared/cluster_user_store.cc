@@ -1,0 +1,128 @@
+#include "server/coordination/shared/cluster_user_store.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/key_access.h"
+#include "server/resp/messages.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kLeaseTick = 100 * kMillisecond;
+constexpr Duration kStaleAfter = kSecond;
+constexpr Duration kLeaseKeptFor = 60 * kSecond;  // behind the last command
+}  // namespace
+
+ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub)
+    : DataPlanePart(part), shared_(shared), hub_(hub) {
+  hub.users.store = this;
+  hub.users.starts = node_.options.asks_for_users;
+  shared.followed = [this] { follow_directory(); };
+}
+
+void ClusterUserStore::follow_directory() {
+  if (!std::exchange(knows_directory_, true)) {
+    stale_ = false;
+    unanswered_ = 0;
+  }
+  const Directory::Shared& row = node_.directory.shared(static_cast<char>(ClusterWideValues::Name::kUsers));
+  const bool same = row.hash == row_hash_ && (row.bytes.empty() || by_number_ == hub_.keyspaces.by_number);
+  behind_ = behind_ || (row.bytes.empty() && hub_.users.stored());
+  if (same && !(behind_ && has_lease())) return;
+  row_hash_ = row.hash;
+  by_number_ = hub_.keyspaces.by_number;
+  acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
+  behind_ = table.version() < hub_.users.table()->version() && !has_lease();
+  if (behind_) return;
+  if (table.follow_keyspaces(by_number_)) mend_databases();
+  hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
+  loop_.run_later([this] { hub_.follow_users(); });
+}
+
+// Every node tries, and one changes the row.
+void ClusterUserStore::mend_databases() {
+  if (std::exchange(mending_, true)) return;
+  const auto done = [this](std::string_view reply) {
+    loop_.run_after(reply.starts_with('-') ? kStaleAfter : 0, [this] {
+      mending_ = false;
+      if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).follow_keyspaces(by_number_))
+        mend_databases();
+    });
+  };
+  loop_.run_later([this, done] { edit([](acl::UserTable&) { return Result<void>(); }, done, {}); });
+}
+
+void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
+  if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
+  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users")));
+  const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
+    const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
+    acl::UserTable table = before;
+    table.next_version();
+    const std::string unchanged = table.encode();
+    table.follow_keyspaces(hub_.keyspaces.by_number);
+    if (const Result<void> edited = edit(table); !edited) return edited.error();
+    table.follow_keyspaces(hub_.keyspaces.by_number);
+    const acl::NodeLocks& locks = hub_.users.locks;
+    if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
+      return Error{judged.error().code, "ERR " + judged.error().message};
+    std::string next = table.encode();
+    if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {
+      return Error{ErrorCode::kInvalidArgument, "ERR all users together may have " +
+                                                    std::to_string(acl::UserTable::kBytesMax) +
+                                                    " bytes; nothing was changed"};
+    }
+    return next == unchanged ? std::string(present) : std::move(next);
+  };
+  shared_.change(ClusterWideValues::Name::kUsers, change, std::move(done));
+}
+
+bool ClusterUserStore::renew() {
+  if (shared_.currency() != ClusterWideValues::Currency::kCurrent) return false;
+  if (behind_) shared_.follow_directory();
+  current_at_ = loop_.now();
+  unanswered_ = 0;
+  stale_ = hub_.users.starts = false;
+  return true;
+}
+
+UserStore::Standing ClusterUserStore::standing() {
+  if (CAIRN_PLANTED("users-without-lease")) return Standing::kCurrent;
+  if (renew()) {
+    used_at_ = current_at_;
+  } else {
+    used_at_ = loop_.now();
+  }
+  if (current_at_ == 0) current_at_ = used_at_;
+  if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { tick(); });
+  if (has_lease()) return Standing::kCurrent;
+  if (!stale_) return Standing::kAsking;
+  return outdated() ? Standing::kOutdated : Standing::kStale;
+}
+
+// A node that has never had the directory waits as long as a command waits for a leader.
+void ClusterUserStore::tick() {
+  ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
+  if (!ticking_) return;
+  loop_.run_after(kLeaseTick, [this] { tick(); });
+  if (renew() || stale_) return;
+  unanswered_ += kLeaseTick;
+  stale_ = unanswered_ >= (knows_directory_ ? kStaleAfter : node_.options.wait_for_leader);
+  if (stale_) hub_.resume_postponed();
+}
+
+bool ClusterUserStore::outdated() const {
+  const Duration most = hub_.settings.users_staleness_max;
+  const auto newer = [&](const auto& peer) {
+    return peer.second > hub_.users.table()->version() && node_.directory.nodes().contains(peer.first);
+  };
+  return !knows_directory_ || std::ranges::any_of(node_.users_versions, newer) ||
+         (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
+}
+
+UsersFacts ClusterUserStore::facts() const { return {hub_.users.table()->version(), stale_ && hub_.users.stored()}; }
+
+}  // namespace cairn::server

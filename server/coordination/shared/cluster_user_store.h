@@ -1,0 +1,42 @@
+// The users of the cluster as a shared row, and what this node does while it cannot tell that its copy is current.
+#pragma once
+
+#include <map>
+
+#include "server/cluster/wire/node_facts.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server {
+
+// Commands need the lease of SystemRowStore, which a node keeps up while it has clients. Data must not stop with group
+// 0, so after a second without an answer the node is stale, and goes on. Thread safety: on the range loop.
+class ClusterUserStore final : DataPlanePart, public UserStore {
+ public:
+  ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);
+
+  Standing standing() override;
+  bool has_lease() const override { return shared_.has_lease(); }
+  void edit(Edit edit, ReplyDone done, const acl::Intent& intent) override;
+
+  UsersFacts facts() const;
+
+ private:
+  void follow_directory();
+  void mend_databases();
+  bool renew();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is current.
+  void tick();
+  bool outdated() const;
+
+  SystemRowStore& shared_;
+  SessionHub& hub_;
+  uint64_t row_hash_ = 0;                     // The hash of the row from which the user table was made.
+  std::map<uint32_t, KeyspaceId> by_number_;  // The keyspaces for which the user table was made.
+  bool behind_ = false;  // The node has started with a newer user table than its copy of the cluster's metadata has.
+  bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
+  // For how long group 0 has not answered. It grows by ticks, so a pause of the process does not count.
+  Duration unanswered_ = 0;
+  Instant used_at_ = 0, current_at_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,40 @@
+#include "server/coordination/shared/import_fence_updater.h"
+
+#include "server/cluster/state/node_state.h"
+#include "server/commands/import.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+
+uint64_t ImportFenceUpdater::import_for(const Replica& replica) const {
+  const uint64_t import = node_.directory.import_of(replica.keyspace());
+  const auto confirmed = confirmed_.find(replica.range());
+  const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
+  // The row steps of a convergent replica bring no import. Their coordinator asks leased_import().
+  return import == 0 || is_confirmed || replica.convergent() ? import : kUnconfirmedImport;
+}
+
+void ImportFenceUpdater::confirm_leaders() {
+  if (asking_) return;
+  std::map<RangeId, Term> leaders;
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (replica->retention().import == kUnconfirmedImport && replica->core().role() == consensus::Role::kLeader)
+      leaders[range] = replica->core().term();
+  }
+  if (leaders.empty()) return;
+  asking_ = true;
+  shared_.learn_keyspaces([this, leaders = std::move(leaders)](std::string_view reply) {
+    asking_ = false;
+    if (reply.starts_with('-')) return;
+    for (const auto& [range, term] : leaders) {
+      Replica* replica = ranges_.find(range);
+      if (replica == nullptr) continue;
+      confirmed_[range] = term;
+      replica->set_retention({replica->retention().ms, import_for(*replica), replica->retention().cache});
+    }
+  });
+}
+
+}  // namespace cairn::server

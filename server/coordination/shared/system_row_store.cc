@@ -1,0 +1,193 @@
+#include "server/coordination/shared/system_row_store.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "server/call/outcome.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/events.h"
+#include "server/commands/import.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSharedLease = kSecond;
+constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;  // on every clock
+constexpr Duration kAppliedLook = kMillisecond;
+constexpr Duration kFillPause = 50 * kMillisecond;
+constexpr int kConflictsMax = 100;
+constexpr std::string_view kSystemUnreachable =
+    "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
+}  // namespace
+
+std::string_view SystemRowStore::value(Name name) const {
+  return node_.directory.shared(static_cast<char>(name)).bytes;
+}
+
+const FunctionLibraries& SystemRowStore::libraries() {
+  const Directory::Shared& row = node_.directory.shared(static_cast<char>(Name::kLibraries));
+  if (std::exchange(libraries_hash_, row.hash) != row.hash) libraries_ = FunctionLibraries::decode(row.bytes);
+  return libraries_;
+}
+
+void SystemRowStore::follow_directory() {
+  messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
+  KeyspaceChoices choices;
+  choices.imports = node_.directory.imports();
+  std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (record.number != 0) choices.by_number[record.number] = id;
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
+    }
+  }
+  for (const auto& [id, known] : node_.directory.all_indexes()) {
+    for (const IndexRecord::Index& index : known.record.indexes) {  // The catalog lacks those that have failed.
+      choices.index_prefixes[{id, index.definition.name}] = index.definition.prefixes;
+      for (const std::string& alias : index.aliases) choices.index_prefixes[{id, alias}] = index.definition.prefixes;
+    }
+    for (const search::Definition& index : known.catalog->indexes) {
+      if (index.scope != search::Scope::kGlobal) continue;
+      KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
+      for (const search::Field& field : index.fields) {
+        const bool has_terms = field.type != search::FieldType::kGeo && field.type != search::FieldType::kVector;
+        if (!field.no_index && has_terms) published.fields.push_back(index.on_json ? "$" : field.name);
+        published.unique = published.unique || field.unique;
+      }
+    }
+  }
+  std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
+  // A snapshot empties the directory for a moment.
+  if (!node_.directory_loaded || !node_.directory.cluster()) return;
+  const auto is_deleted = [this](KeyspaceId keyspace) { return node_.directory.deleted(keyspace); };
+  counters_.keyspaces.forget_if(is_deleted);
+  hub_.keyspace_times.forget_if(is_deleted);
+  if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
+  followed();
+}
+
+void SystemRowStore::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
+  const Replica* system = ranges_.find(kSystemRange);
+  const bool applied = index.value == 0 || (system != nullptr && node_.directory_loaded && system->applied() >= index);
+  if (applied) follow_directory();
+  if (applied || waited >= kSharedLease) return done(applied);
+  loop_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {
+    when_applied(index, std::move(done), waited + kAppliedLook);
+  });
+}
+
+void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
+  range_router_.ask_leader(kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
+    const auto read = decode_bulk<ReadIndex>(reply);
+    if (!read) return done({});
+    when_applied(read->index, [done, index = read->index](bool applied) { done(applied ? index : LogIndex{}); });
+  });
+}
+
+// It asks again before the lease is over, so a busy node never waits.
+ClusterWideValues::Currency SystemRowStore::currency() {
+  const Instant now = loop_.now();
+  if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
+  // A leader of group 0 may answer itself at once, which would replace the values under the caller.
+  if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
+  return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
+}
+
+void SystemRowStore::renew_lease() {
+  catch_up([this, asked_at = loop_.now()](LogIndex index) {
+    if (index.value != 0) lease_end_ = asked_at + kSharedLease;
+    loop_.run_later([this, index] {
+      asking_ = false;
+      failed_ = index.value == 0;
+      hub_.resume_postponed();
+      failed_ = false;
+    });
+  });
+}
+
+void SystemRowStore::learn_keyspaces(ReplyDone done) {
+  learners_.push_back(std::move(done));
+  if (!std::exchange(learning_, true)) loop_.run_later([this] { ask_for_learners(); });
+}
+
+void SystemRowStore::ask_for_learners() {
+  CAIRN_ASSERT_MSG(learning_ && !learners_.empty(), "one catch-up at a time serves the callers that wait");
+  catch_up([this, learners = std::exchange(learners_, {})](LogIndex index) {
+    loop_.run_later([this, learners, index] {
+      for (const ReplyDone& done : learners) done(index.value != 0 ? "+OK\r\n" : kSystemUnreachable);
+      learning_ = !learners_.empty();
+      if (learning_) ask_for_learners();
+    });
+  });
+}
+
+void SystemRowStore::fill_vacancy(uint32_t number, ReplyDone done) {
+  std::vector<ReplyDone>& fillers = fillers_[number];
+  fillers.push_back(std::move(done));
+  if (fillers.size() == 1) try_fill(number, loop_.now() + node_.options.wait_for_leader);
+}
+
+// The request may be granted twice, so it is repeated whatever has become of it.
+void SystemRowStore::try_fill(uint32_t number, Instant deadline) {
+  request({.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
+    std::string answer = "+OK\r\n";
+    if (!hub_.keyspaces.by_number.contains(number)) {
+      const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;
+      if (!(refused && full) && loop_.now() < deadline)
+        return void(loop_.run_after(kFillPause, [this, number, deadline] { try_fill(number, deadline); }));
+      answer = !refused ? std::string(kSystemUnreachable)
+                        : "-ERR database " + std::to_string(number) +
+                              " cannot get a keyspace: " + std::string(reply.substr(kCannotBe.size()));
+    }
+    loop_.run_later([this, number, answer] {
+      const auto fillers = fillers_.extract(number);
+      for (const ReplyDone& done : fillers.mapped()) done(answer);
+    });
+  });
+}
+
+void SystemRowStore::try_change(Name name, Change change, ReplyDone done, int conflicts) {
+  catch_up([=, this](LogIndex index) {
+    if (index.value == 0) return done(kSystemUnreachable);
+    const std::string_view present = value(name);
+    const Result<std::string> next = change(present);
+    if (!next) return done(error_reply(next.error().message));
+    if (*next == present) return spread(done);
+    const std::string key(1, static_cast<char>(name)), expected = std::to_string(hash64(present));
+    const std::string_view argv[] = {kSwapRowCommand.name, key, expected, *next};
+    range_router_.ask({&kSwapRowCommand, argv, {}, 2, {}}, kSystemRange, [=, this](std::string_view reply) {
+      if (reply.starts_with('-')) return done(reply);
+      if (reply.starts_with('+')) return spread(done);
+      if (conflicts == kConflictsMax)
+        return done("-BUSY too many clients change this at once; nothing was changed\r\n");
+      loop_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
+    });
+  });
+}
+
+void SystemRowStore::request(const Request& request, ReplyDone done) {
+  const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
+                         done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) return done(reply);
+    if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
+    catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
+  };
+  range_router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
+}
+
+// The change is committed.
+void SystemRowStore::spread(ReplyDone done) {
+  catch_up([this, done = std::move(done)](LogIndex index) {
+    auto answer = [done] { done("+OK\r\n"); };
+    if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
+    messaging_.when_applied(index, kSharedLeaseOver, answer);
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,71 @@
+// The values that clients set for the whole cluster, as rows of the system range.
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "server/cluster/wire/requests.h"
+#include "server/commands/scripting/function_libraries.h"
+#include "server/coordination/shared/cluster_pub_sub.h"
+#include "server/coordination/shared/import_fence_updater.h"
+
+namespace cairn::server {
+
+// A node reads its own copy under a lease: for a second after it has asked the leader how far the log is committed. A
+// writer waits until every node has its change, or until all earlier leases are over. Thread safety: on the range loop.
+class SystemRowStore final : DataPlanePart, public ClusterWideValues {
+ public:
+  SystemRowStore(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, ClusterPubSub& messaging,
+                 SessionHub& hub)
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), messaging_(messaging), hub_(hub) {}
+
+  Currency currency() override;
+  std::string_view value(Name name) const override;
+  const FunctionLibraries& libraries() override;
+  void change(Name name, Change change, ReplyDone done) override {
+    try_change(name, std::move(change), std::move(done), 0);
+  }
+  void learn_keyspaces(ReplyDone done) override;
+  void fill_vacancy(uint32_t number, ReplyDone done) override;
+
+  bool has_lease() const { return loop_.now() < lease_end_; }
+  ImportFenceUpdater& import_watch() { return import_watch_; }
+  void follow_directory();
+  // This hook runs at the end of follow_directory(), if the directory is fully loaded.
+  std::function<void()> followed = [] {};
+  // `done` gets true when this node has applied the system range up to `index`, perhaps in this call. It gets false if
+  // that takes more than a second.
+  void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
+
+  // Sends a request to the leader of the system range. `done` gets the reply, and if the request is granted, only once
+  // this node has applied the change.
+  void request(const Request& request, ReplyDone done);
+  // `done` runs when all nodes have what group 0 has committed so far, or have been silent for a second.
+  void spread(ReplyDone done);
+
+ private:
+  // `done` gets the index that was committed and is applied here now. 0: that is not known.
+  void catch_up(std::function<void(LogIndex)> done);
+  void renew_lease();
+  void try_change(Name name, Change change, ReplyDone done, int conflicts);
+  void ask_for_learners();
+  void try_fill(uint32_t number, Instant deadline);
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  ClusterPubSub& messaging_;
+  SessionHub& hub_;
+  ImportFenceUpdater import_watch_{*this, ranges_, *this};
+  Instant lease_end_ = 0;
+  bool asking_ = false, failed_ = false;
+  FunctionLibraries libraries_;
+  uint64_t libraries_hash_ = 0;  // The hash of the row from which `libraries_` was decoded.
+  // The callers that wait for this node's next catch-up with the system range, because the one under way began before
+  // they came.
+  std::vector<ReplyDone> learners_;
+  bool learning_ = false;
+  // The callers of fill_vacancy(), by the database number for which they wait.
+  std::map<uint32_t, std::vector<ReplyDone>> fillers_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,131 @@
+#include "server/coordination/trace/trace_collector.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/node_state.h"
+#include "server/resp/writer.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kAskForStepsAgainAfter = 5 * kMillisecond;
+constexpr uint32_t kTraceRoundsMin = 4;  // Between distant nodes these take longer than kSettleMax.
+
+void write_step(const MergedStep& step, RespWriter& out) {
+  const ReplicaReport::Event& event = *step.event;
+  const auto number = [&out](uint64_t value) { out.integer(static_cast<int64_t>(value)); };
+  out.array(9);
+  number(step.time / kMicrosecond);
+  number(step.node.value);
+  number(event.range);
+  out.bulk(event.kind);
+  out.bulk(event.text);
+  number(event.message != 0 ? event.to : 0);
+  number(step.sent_in);
+  number(event.term);
+  number(event.index);
+}
+
+}  // namespace
+
+TraceId TraceCollector::begin(uint64_t session) {
+  if (open_.size() >= kOpenTracesMax) tick();
+  if (open_.size() >= kOpenTracesMax) return 0;
+  TraceId trace = 0;
+  while (trace == 0 || loop_.traces().find(trace) != nullptr) trace = static_cast<TraceId>(loop_.random());
+  open_[trace] = {.session = session};
+  loop_.traces().begin(trace);
+  return trace;
+}
+
+void TraceCollector::cancel(TraceId trace) {
+  open_.erase(trace);
+  loop_.traces().end(trace);
+}
+
+void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::function<void(std::string_view)> done) {
+  const auto open = open_.find(trace);
+  if (open == open_.end() || (reply.starts_with('-') && loop_.traces().find(trace)->steps.size() == 1)) {
+    cancel(trace);
+    return done(reply);
+  }
+  loop_.traces().add(trace, {}, {TraceStepKind::kAnswered});
+  open->second = {open->second.session, std::move(reply), proto, std::move(done), loop_.now()};
+  loop_.stopped() ? answer(trace) : loop_.run_later([this, trace] { ask(trace); });
+}
+
+std::set<NodeId> TraceCollector::to_ask(const Open& open) const {
+  std::set<NodeId> nodes = nodes_named_in(open.parts);
+  std::erase_if(nodes, [&](NodeId node) { return node == node_.identity.node || open.silent.contains(node); });
+  return nodes;
+}
+
+void TraceCollector::ask(TraceId trace) {
+  const auto open = open_.find(trace);
+  if (open == open_.end()) return;
+  open->second.parts[node_.identity.node] = {host_.own_part(trace)};
+  host_.ask(trace, to_ask(open->second),
+            [this, trace, now = loop_.now()](RangeReport found) { take(trace, now, std::move(found)); });
+}
+
+void TraceCollector::take(TraceId trace, Instant asked_at, RangeReport found) {
+  if (!open_.contains(trace)) return;
+  Open& open = open_.at(trace);
+  open.parts[node_.identity.node] = {host_.own_part(trace)};
+  for (ReplicaReport& report : found.replicas) {
+    const NodeId node = report.node;
+    open.parts[node] = {std::move(report), asked_at};
+  }
+  open.silent.insert(found.unreachable.begin(), found.unreachable.end());
+  if (std::ranges::any_of(to_ask(open), [&](NodeId node) { return !open.parts.contains(node); }))
+    return loop_.run_later([this, trace] { ask(trace); });
+  const bool is_late = ++open.rounds >= kTraceRoundsMin && loop_.now() >= open.answered_at + kSettleMax;
+  if (is_late || is_settled(open.parts)) return answer(trace);
+  loop_.run_after(kAskForStepsAgainAfter, [this, trace] { ask(trace); });
+}
+
+void TraceCollector::answer(TraceId trace) {
+  Open open = std::move(open_.at(trace));
+  open.parts[node_.identity.node] = {host_.own_part(trace)};
+  cancel(trace);
+  std::string bytes;
+  RespWriter out(bytes, open.proto);
+  out.map(4);
+  out.bulk("reply");
+  out.raw(open.reply);
+  const std::vector<MergedStep> steps = merge_steps(open.parts, node_.identity.node);
+  out.bulk("steps");
+  out.array(steps.size());
+  for (const MergedStep& step : steps) write_step(step, out);
+  for (const NodeId node : nodes_named_in(open.parts)) {
+    if (!open.parts.contains(node)) open.silent.insert(node);
+  }
+  out.bulk("silent_nodes");
+  out.array(open.silent.size());
+  for (const NodeId node : open.silent) out.integer(static_cast<int64_t>(node.value));
+  uint64_t dropped = 0;
+  for (const auto& [node, part] : open.parts) dropped += part.report.dropped;
+  out.bulk("dropped_steps");
+  out.integer(static_cast<int64_t>(dropped));
+  open.done(bytes);
+}
+
+void TraceCollector::tick() {
+  for (auto next = open_.begin(); next != open_.end();) {
+    if (const auto& [trace, open] = *next++; !host_.is_connected(open.session)) cancel(trace);
+  }
+}
+
+void TraceCollector::stop() {
+  std::vector<TraceId> answered;
+  for (const auto& [trace, open] : open_) {
+    if (open.done) answered.push_back(trace);
+  }
+  for (const TraceId trace : answered) {
+    if (open_.contains(trace)) answer(trace);
+  }
+}
+
+}  // namespace cairn::server

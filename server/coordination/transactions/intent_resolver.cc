@@ -1,0 +1,88 @@
+#include "server/coordination/transactions/intent_resolver.h"
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the decisions of that time
+}  // namespace
+
+void IntentResolver::commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
+                            const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
+  if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
+  tell_ranges(
+      std::make_shared<Commit>(sender, id, anchor, resolution(true, writer), others, ranges_at_once, std::move(done)));
+}
+
+void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
+  std::vector<std::string>& untold = commit->untold;
+  const auto end = untold.begin() + static_cast<ptrdiff_t>(std::min(untold.size(), commit->ranges_at_once));
+  const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
+  untold.erase(untold.begin(), end);
+  ++commit->unanswered;
+  commit->sender.resolve(commit->id, keys, commit->resolution, [this, commit](bool all) {
+    CAIRN_ASSERT(commit->unanswered > 0);
+    commit->all_followed = commit->all_followed && all;
+    if (--commit->unanswered > 0 || !commit->untold.empty()) return;
+    if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);
+    if (commit->done) commit->done();
+  });
+  if (!untold.empty()) run_next_slice(loop_, [this, commit] { tell_ranges(commit); });
+}
+
+void IntentResolver::forget(const TransactionStepSender& sender, const std::string& id, const std::string& anchor) {
+  if (followed_.empty()) {
+    loop_.run_after(kForgetAfter, [this] {
+      for (const auto& [range, followed] : std::exchange(followed_, {})) {
+        const std::vector<std::string_view> ids(followed.ids.begin(), followed.ids.end());
+        followed.sender.send(kForgetStep, followed.key, {.id = {}, .token = {}, .body = {}, .keys = ids});
+      }
+    });
+  }
+  // The step serves many transactions, so it belongs to the trace of none.
+  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender.traced_as(0), anchor)
+      .first->second.ids.push_back(id);
+}
+
+void IntentResolver::end_turn() {
+  const uint64_t lock_waits = counters_.replica.lock_waits.get();
+  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.ill_nodes().empty()) tick();
+}
+
+void IntentResolver::tick() {
+  std::vector<std::pair<KeyspaceId, TransactionParticipant::Overdue>> overdue;
+  for (Replica* replica : ranges_.attended()) {
+    TransactionParticipant* participant = replica->participant();
+    if (participant == nullptr) continue;
+    // A slow node keeps its locks for many slow round trips, and takes new ones as soon as they end.
+    for (const auto& [node, ailment] : node_.network.ill_nodes()) {
+      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->holds_up_others(node))
+        participant->drop_origin(node);
+    }
+    for (TransactionParticipant::Overdue& item : participant->take_overdue())
+      overdue.emplace_back(replica->keyspace(), std::move(item));
+  }
+  for (const auto& [keyspace, item] : overdue) {
+    const TransactionStepSender sender(router_, keyspace, node_.gate(keyspace));
+    // The anchor asks itself too, for its decision may not be committed yet.
+    const auto told = [this, sender, item = item](std::string_view reply) {
+      if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
+      if (item.decided || (reply != kCommitted && reply != kAborted)) return;
+      counters_.transactions.settled.add_owned();
+      sender.resolve(item.id, {item.key}, resolution(reply == kCommitted), {});
+    };
+    if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
+      told(kCommitted);
+    } else {
+      sender.send(kAskAnchorStep, item.decided ? item.key : item.others.front(), {item.id, {}, {}, {}}, told);
+    }
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,555 @@
+#include "server/coordination/transactions/transaction_attempt.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/commands/transaction.h"
+#include "server/resp/messages.h"
+
+namespace cairn::server {
+namespace {
+
+using Evaluated = TransactionEvaluator::Result;
+
+// A range that is silent for so long has no leader. Meanwhile the keys of other ranges are let go.
+constexpr Duration kSilenceMax = 1500 * kMillisecond;
+constexpr Duration kFirstSilenceMax = 100 * kMillisecond;  // of a first attempt, which waits for no key
+constexpr Duration kAskAnchorFor = 500 * kMillisecond;
+// A script may make names of the time, and such keys are new each time that it runs again. So after this many
+// evaluations a key that does not exist no longer moves the time.
+constexpr uint32_t kEvaluationsTimedByAbsentKeys = 3;
+constexpr size_t kKeysInTurnMax = 1000;
+// A short script also seems long when the loop has lost its processor for a moment. If its group fell apart for that,
+// all who want the hot key would wait for as many commits as the group has members.
+constexpr uint32_t kOverrunsOfGroupMax = 3;
+constexpr uint32_t kRoundsInOneTurn = 8;
+constexpr uint64_t kFreedOnLoopMax = 1U << 20;
+constexpr uint64_t kUncountedBytesMax = 64U << 10;  // A smaller transaction does not ask the memory budget.
+
+constexpr std::string_view kTooManyKeys =
+    "-ERR a transaction across ranges may use 100000 keys of 16777216 bytes together; nothing was changed\r\n";
+constexpr std::string_view kReadsTooMuch =
+    "-ERR a transaction across ranges may read 536870912 bytes: give its keys one {tag}; nothing was changed\r\n";
+constexpr std::string_view kWritesTooMuch =
+    "-ERR a transaction across ranges may write 41943040 bytes or 500000 rows in one range: give its keys one {tag}; "
+    "nothing was changed\r\n";
+constexpr std::string_view kTooFewCopies =
+    "-CLUSTERDOWN a range of the transaction did not reach its durability; the command was not applied\r\n";
+
+void trace_origin(const Loop& loop, const TransactionStepSender& sender, const consensus::ProtocolEvent& event) {
+  if (sender.trace() != 0) loop.traces().add(sender.trace(), {}, event);
+}
+
+}  // namespace
+
+TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender,
+                                       Plan plan, std::shared_ptr<TransactionEvaluator> evaluation, Owner owner)
+    : loop_(loop),
+      intent_resolver_(intent_resolver),
+      sender_(sender),
+      plan_(std::move(plan)),
+      evaluation_(std::move(evaluation)),
+      owner_(std::move(owner)),
+      keys_in_turn_max_(std::min<size_t>(kKeysInTurnMax, evaluation_->facts().options.origin_rows_max)),
+      time_{.script_us = plan_.script_time_us},
+      began_(loop.now()),
+      renew_at_(began_ + kLockRenewal) {}
+
+TransactionEvaluator& TransactionAttempt::evaluation() {
+  CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
+  return *evaluation_;
+}
+
+size_t TransactionAttempt::listed_ranges() const {
+  return static_cast<size_t>(std::ranges::count_if(shares_, &RangeShare::has_listed));
+}
+
+void TransactionAttempt::start(KeyNames further_keys) {
+  further_keys_ = std::move(further_keys);
+  unwanted_ = evaluation().named_keys();
+  unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
+  want_first_keys();
+}
+
+void TransactionAttempt::abandon() {
+  owner_ = {};
+  evaluation_->cancel();  // The node would else wait for a script that may never end.
+}
+
+// ---- locks and rows ----
+
+void TransactionAttempt::want_first_keys() {
+  for (; !unwanted_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unwanted_.pop_back())
+    evaluation().want(unwanted_.back());
+  if (unwanted_.empty()) return gather();
+  if (!ends_at_limit()) go_on_later(&TransactionAttempt::want_first_keys);
+}
+
+// It waits only for a range above all those that it holds. So no two transactions wait for each other.
+void TransactionAttempt::gather() {
+  if (ends_at_limit()) return;
+  if (unplaced_.empty()) {
+    unplaced_ = evaluation().rows().take_missed();
+    std::ranges::reverse(unplaced_);
+  }
+  for (; !unplaced_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unplaced_.pop_back())
+    place(*unplaced_.back());
+  if (!unplaced_.empty()) return go_on_later(&TransactionAttempt::gather);
+  evaluation().parts().resize(shares_.size());
+  if (!place_listing()) return end(plan_.is_group ? End::kApart : End::kLists);
+  if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate();
+  const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
+  const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
+  begin_round(&TransactionAttempt::gather);
+  if (evaluations_ > 0 || unlocked == shares_.end() || !(plan_.in_order || one_small_share))
+    return send_to_shares(&TransactionAttempt::try_share);
+  unlocked->whole = plan_.mode == LockMode::kWholeRange;
+  ask_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
+  answered();
+}
+
+bool TransactionAttempt::ends_at_limit() {
+  const TransactionReadCache& rows = evaluation().rows();
+  if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
+    end(End::kFailed, kTooManyKeys);
+  } else if (rows.bytes() > kFetchedBytesMax) {
+    end(End::kFailed, kReadsTooMuch);
+  } else if (const uint64_t bytes = rows.bytes() + rows.keys().size() * sizeof(Key); bytes > kUncountedBytesMax) {
+    MemoryBudget& budget = MemoryBudget::or_unlimited(evaluation().facts().options.memory);
+    if (!budget.try_reserve(memory_, MemoryConsumer::kTransactions, bytes))
+      end(End::kFailed, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
+  }
+  return over_;
+}
+
+void TransactionAttempt::place(Key& key) {
+  if (key.share == TransactionReadCache::kNoShare) {
+    const std::optional<RangeId> range = sender_.range_of(key.name);
+    const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
+    key.share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
+    if (key.share == shares_.size()) shares_.push_back({range, key.name});
+    shares_[key.share].keys.emplace_back(key.name);
+    if (evaluations_ > 0) further_keys_.emplace(key.name);
+  }
+  shares_[key.share].lacking.push_back(&key);
+}
+
+// False: a script lists the keys of a range that is not locked wholly. The next attempt locks it in its turn.
+bool TransactionAttempt::place_listing() {
+  const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
+  if (!wanted) return true;
+  std::string stand_in = stand_in_key(sender_.keyspace(), wanted->start_after);
+  const auto share = std::ranges::find(shares_, sender_.range_of(stand_in), &RangeShare::range);
+  if (share != shares_.end() && share->whole) return share->lists = share->has_listed = true;
+  further_keys_.insert(std::move(stand_in));
+  return false;
+}
+
+size_t TransactionAttempt::try_share(size_t share) {
+  if (!shares_[share].needs_rows()) return 0;
+  const size_t key_count = std::min(shares_[share].lacking.size(), keys_in_turn_max_);
+  ask_rows(share, kTryStep, key_count);
+  return key_count;
+}
+
+// The step is about the first `key_count` keys that the share lacks something of.
+void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t key_count) {
+  CAIRN_ASSERT_MSG(!preparing_, "a lock is asked for after the first intent");
+  RangeShare& asked = shares_[share];
+  const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
+  RowRequest request{mode, plan_.watches, plan_.without_text};
+  request.wants_script_time = plan_.runs_scripts && evaluation().facts().level >= kSoleRangeLevel;
+  if (std::exchange(asked.lists, false)) request.keys = evaluation().rows().listing().wanted();
+  const auto lacking = std::span(asked.lacking).first(key_count);
+  std::vector<std::string_view> keys;
+  for (const Key* key : lacking) {
+    if (key->locked) continue;
+    keys.emplace_back(key->name);
+    if (const auto mark = plan_.marks.find(key->name); mark != plan_.marks.end())
+      append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
+  }
+  evaluation().rows().ask_for(lacking, request);
+  const std::string body = request.encode(), token = asked.token;
+  if (token.empty()) asked.asked = loop_.now();
+  ++unanswered_;
+  sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
+               [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
+                 self->take_rows(share, key_count, request, reply);
+                 self->answered();
+               });
+}
+
+void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply) {
+  RangeShare& asked = shares_[share];
+  asked.asked = kNever;
+  auto answer = RowAnswer::decode(reply);
+  if (!answer) return note_trouble(reply);
+  // Two shares have met in one range, which has merged.
+  const auto has_token = [&](const RangeShare& other) { return &other != &asked && other.token == answer->token; };
+  if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) note_trouble(kLocksLost);
+  asked.token = answer->token;
+  if (over_) return let_go();
+  for (Key* key : std::span(asked.lacking).first(key_count)) {
+    if (std::exchange(key->locked, true)) continue;
+    key->versions = answer->version_counter;
+    key->moment = answer->moment;
+  }
+  evaluation().parts()[share].version_counter = answer->version_counter;
+  if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
+  TransactionReadCache& rows = evaluation().rows();
+  if (rows.take(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
+    time_.now_ms = std::max(time_.now_ms, answer->now_ms);
+    time_.script_us = std::max(time_.script_us, answer->script_time_us);
+  }
+  // The range has other bounds than this node believes.
+  if (request.keys && !(answer->keys && rows.listing().take(std::move(*answer->keys)))) note_trouble(kLocksLost);
+  const auto end = asked.lacking.begin() + static_cast<ptrdiff_t>(key_count);
+  const auto is_complete = [&](const Key* key) { return !rows.lacks_something(*key); };
+  asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
+}
+
+// ---- the evaluation ----
+
+// False: the run is going to wait for rows one by one, so the first rows of all its keys are fetched before, in one
+// trip. A group only guesses, for then each trip serves all its members.
+bool TransactionAttempt::begin_run() {
+  const bool waits = plan_.runs_scripts && !plan_.is_group && !shares_.empty() && loop_.coroutines() != nullptr &&
+                     evaluations_ >= evaluation().facts().options.guessing_runs;
+  if (waits && evaluation().rows().want_first_pages()) return false;
+  ++evaluations_;
+  if (!waits) return true;
+  evaluation().let_wait(*loop_.coroutines());
+  script_began_ = std::min(script_began_, loop_.now());
+  return true;
+}
+
+void TransactionAttempt::evaluate() {
+  CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
+  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
+  if (!evaluation().is_paused() && !begin_run()) return gather();
+  const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
+  evaluation().time_passed(0);
+  trace_origin(loop_, sender_,
+               {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
+  const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
+  const Evaluated here =
+      evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
+  if (here != Evaluated::kTooLong) return evaluated(here);
+  if (is_group_of_scripts)
+    return ++overruns_ < kOverrunsOfGroupMax ? go_on_later(&TransactionAttempt::evaluate) : end(End::kApart);
+  if (shares_.empty()) return take_any_range();
+  script_began_ = std::min(script_began_, loop_.now());
+  if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew();
+  if (over_) return;
+  if (!plan_.runs_scripts) return run_in_background(time, nullptr);
+  awaits_thread_ = true;
+  loop_.await_script_thread([self = shared_from_this(), time, since = loop_.now()](ScriptThread thread) {
+    self->awaits_thread_ = false;
+    self->script_began_ += self->loop_.now() - since;
+    if (!self->over_ && self->owner_.ended) self->run_in_background(time, std::move(thread));
+  });
+}
+
+void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, ScriptThread thread) {
+  run_began_ = loop_.now();
+  lent_ = true;
+  const auto result = std::make_shared<Evaluated>();
+  Task work = [evaluation = evaluation_, result, time] { *result = evaluation->run(time, nullptr); };
+  Task done = [self = shared_from_this(), result] {
+    self->run_began_ = kNever;
+    self->lent_ = false;
+    self->keys_in_turn_ = 0;
+    self->over_ ? self->free_rows() : self->evaluated(*result);
+  };
+  thread ? loop_.run_long_script(std::move(thread), std::move(work), std::move(done))
+         : loop_.run_long_command(std::move(work), std::move(done));
+}
+
+// Messages and SCRIPT KILL pass through a leader. No client has this key.
+void TransactionAttempt::take_any_range() {
+  evaluation().rows().want(plan_.id);
+  gather();
+}
+
+void TransactionAttempt::evaluated(Evaluated result) {
+  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
+  if (result == Evaluated::kNeedsRows) return gather();
+  if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
+  std::vector<TransactionEvaluator::Part>& parts = evaluation().parts();
+  const std::string& messages = evaluation().messages();
+  if (parts.empty() && !messages.empty()) return take_any_range();
+  const auto size = [](const TransactionEvaluator::Part& part) {
+    return part.effects.bytes().size() + part.notices.size();
+  };
+  const auto largest = std::ranges::max_element(parts, {}, size);
+  if (largest != parts.end()) largest->notices += messages;  // they leave before the reply
+  if (largest == parts.end() || size(*largest) == 0) return confirm();
+  if (plan_.mode == LockMode::kShared) return end(End::kWrites);
+  const auto fits = [&](const TransactionEvaluator::Part& part) {
+    return RowView::Effects{size(part), part.effects.count()}.within(evaluation().part_max());
+  };
+  if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
+  if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);
+  anchor_ = static_cast<size_t>(largest - parts.begin());  // its effects enter the log only once
+  prepare();
+}
+
+// ---- the end ----
+
+// All locks were held at one moment, if each leader still has its own.
+void TransactionAttempt::confirm() {
+  begin_round(&TransactionAttempt::commit);
+  send_to_shares(&TransactionAttempt::release_share);
+}
+
+size_t TransactionAttempt::release_share(size_t share) {
+  RangeShare& released = shares_[share];
+  const std::string token = std::exchange(released.token, {});
+  const std::vector<std::string> words = step_words();
+  const std::vector<std::string_view> views(words.begin(), words.end());
+  sender_.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, expect_done());
+  return released.keys.size();
+}
+
+// Returns the StepWords, as far as they say something.
+std::vector<std::string> TransactionAttempt::step_words() {
+  const indexing::Catalog* indexes = evaluation().indexes();
+  const uint64_t time_us = evaluation().facts().level >= kSoleRangeLevel ? evaluation().last_script_time_us() : 0;
+  std::vector<std::string> words;
+  if (indexes != nullptr || time_us != 0) put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
+  if (time_us != 0) put_varint(words.emplace_back(), time_us);
+  return words;
+}
+
+// A range that was only read gets an intent too. Followers and scans see no other locks.
+void TransactionAttempt::prepare() {
+  CAIRN_ASSERT(!preparing_ && !over_);
+  preparing_ = true;
+  const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
+  trace_origin(loop_, sender_, {.kind = TraceStepKind::kPrepareRound, .first = shares_.size() - 1, .second = anchor});
+  begin_round(&TransactionAttempt::decide);
+  send_to_shares(&TransactionAttempt::prepare_share);
+}
+
+size_t TransactionAttempt::prepare_share(size_t share) {
+  if (share == anchor_) return 0;
+  send_prepare(share, expect_done());
+  return shares_[share].keys.size();
+}
+
+void TransactionAttempt::decide() {
+  CAIRN_ASSERT(preparing_ && !deciding_ && unanswered_ == 0 && !trouble_);
+  if (!owner_.ended) return end(End::kAgain);
+  deciding_ = true;
+  const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
+  trace_origin(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
+  send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
+}
+
+void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
+  const RangeShare& sent = shares_[share];
+  const TransactionEvaluator::Part part = std::exchange(evaluation().parts()[share], {});
+  const bool decides = share == anchor_;
+  std::string keys, other_keys;
+  append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
+  for (size_t other = 0; other < shares_.size(); ++other) {
+    if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].first_key);
+  }
+  const std::string body =
+      PrepareRequest{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}
+          .encode();
+  const std::vector<std::string> words = step_words();
+  const std::vector<std::string_view> views(words.begin(), words.end());
+  const bool takes_room = plan_.takes_room || evaluation().cache.took_room;
+  sender_.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
+               std::move(done));
+}
+
+// Forwarding has asked what became of a lost step. Where nobody could tell, the anchor may still have its decision.
+// Its absence proves nothing to the origin, for the anchor forgets a decision that every range has followed.
+// Its presence proves only that a majority has it. So it is no success where all copies are demanded.
+void TransactionAttempt::decided(std::string_view reply) {
+  if (reply == kStepDone) return commit();
+  const Outcome outcome = outcome_of(reply);
+  if (!is_indeterminate(outcome)) {
+    deciding_ = false;
+    note_trouble(reply);
+    return end(trouble_.value_or(End::kAgain), std::string(error_));
+  }
+  auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
+    if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
+      return self->commit();
+    if (decision == kCommitted || decision == kAborted)
+      self->sender_.resolve(self->plan_.id, self->others(), resolution(decision == kCommitted), {});
+    self->end(End::kUnknown, error);
+  };
+  sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
+               loop_.now() + kAskAnchorFor);
+}
+
+void TransactionAttempt::commit() {
+  CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
+  if (!deciding_ || shares_.size() == 1) return end(End::kDone);
+  Task resolved = plan_.awaits_all ? Task([self = shared_from_this()] { self->end(End::kDone); }) : Task();
+  size_t keys = 0;
+  for (const RangeShare& share : shares_) keys += share.keys.size();
+  const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
+  intent_resolver_.commit(sender_, plan_.id, shares_[anchor_].first_key, others(), plan_.writer, std::move(resolved),
+                          ranges_at_once);
+  if (!plan_.awaits_all) end(End::kDone);
+}
+
+std::vector<std::string> TransactionAttempt::others() const {
+  std::vector<std::string> keys;
+  for (const RangeShare& share : shares_) {
+    if (&share != &shares_[anchor_]) keys.push_back(share.first_key);
+  }
+  return keys;
+}
+
+void TransactionAttempt::let_go() {
+  CAIRN_ASSERT_MSG(!deciding_, "the intents of a transaction that may have committed would be aborted");
+  for (RangeShare& share : shares_) {
+    const std::string token = std::exchange(share.token, {});
+    if (token.empty()) continue;
+    const std::string body = preparing_ ? resolution(false) : "";
+    // The answer comes before that leader gives its locks to the next attempt.
+    ReplyDone note_kill;
+    if (plan_.killed)
+      note_kill = [killed = plan_.killed](std::string_view reply) { *killed |= reply == kScriptKilled; };
+    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}},
+                 std::move(note_kill));
+  }
+}
+
+void TransactionAttempt::end(End how, std::string_view error) {
+  if (std::exchange(over_, true)) return;
+  CAIRN_ASSERT(!deciding_ || how == End::kDone || how == End::kUnknown);
+  const auto self = shared_from_this();
+  error_ = error;
+  evaluation_->cancel();
+  if (!deciding_) let_go();
+  if (const Owner owner = std::exchange(owner_, {}); owner.ended)
+    owner.ended(how == End::kFailed && plan_.is_group ? End::kApart : how);
+  free_rows();
+}
+
+// It may have millions of rows to free, and a paused script with its memory. The evaluation does not come back from
+// that.
+void TransactionAttempt::free_rows() {
+  if (lent_) return;
+  const TransactionReadCache& rows = evaluation().rows();
+  const bool clears = unanswered_ == 0 && (rows.bytes() > kFreedOnLoopMax || rows.keys().size() > kKeysInTurnMax);
+  if (!clears && !evaluation().is_paused()) return;
+  lent_ = true;
+  auto free = [evaluation = evaluation_, clears] {
+    evaluation->end_paused_run();
+    if (clears) evaluation->rows().clear();
+  };
+  loop_.run_long_command(std::move(free), [] {});
+}
+
+// ---- rounds of steps ----
+
+void TransactionAttempt::begin_round(Next next) {
+  CAIRN_ASSERT(unanswered_ == 0);
+  next_ = next;
+  ++unanswered_;
+}
+
+void TransactionAttempt::send_to_shares(Send send, size_t first) {
+  for (size_t share = first; share < shares_.size() && !trouble_ && !over_; ++share) {
+    if (keys_in_turn_ >= keys_in_turn_max_) {
+      return run_next_slice(loop_, [self = shared_from_this(), send, share] {
+        self->keys_in_turn_ = 0;
+        self->send_to_shares(send, share);
+      });
+    }
+    keys_in_turn_ += (this->*send)(share);
+  }
+  answered();
+}
+
+ReplyDone TransactionAttempt::expect_done() {
+  ++unanswered_;
+  return [self = shared_from_this()](std::string_view reply) {
+    if (reply != kStepDone) self->note_trouble(reply);
+    self->answered();
+  };
+}
+
+void TransactionAttempt::answered() {
+  CAIRN_ASSERT(unanswered_ > 0);
+  if (--unanswered_ > 0 || over_) return;
+  if (trouble_) return end(*trouble_, std::string(error_));
+  if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();
+  go_on_later(next_);
+}
+
+void TransactionAttempt::go_on_later(Next next) {
+  Task task = [self = shared_from_this(), next] {
+    self->keys_in_turn_ = 0;
+    if (!self->over_) ((*self).*next)();
+  };
+  keys_in_turn_ >= keys_in_turn_max_ ? run_next_slice(loop_, std::move(task)) : loop_.run_later(std::move(task));
+}
+
+void TransactionAttempt::note_trouble(std::string_view reply) {
+  const Outcome outcome = outcome_of(reply);
+  if (over_ || trouble_ == End::kFailed) return;
+  if (reply == kKeysTaken || reply == kLocksLost || outcome == Outcome::kRangeChanged || outcome == Outcome::kUnknown) {
+    trouble_ = reply == kKeysTaken && evaluations_ > 0 ? End::kCollision : trouble_.value_or(End::kAgain);
+    return;
+  }
+  trouble_ = End::kFailed;
+  error_ = outcome == Outcome::kShortOfCopies ? kTooFewCopies : reply;
+}
+
+// ---- time ----
+
+void TransactionAttempt::tick() {
+  const Instant now = loop_.now();
+  if (over_) return;
+  if (run_began_ != kNever) evaluation_->time_passed(now - run_began_);
+  if (plan_.runs_scripts && !preparing_ && !awaits_thread_ && script_began_ != kNever &&
+      now >= script_began_ + kScriptTimeMax)
+    return end(End::kFailed, kScriptTimedOut);
+  const Instant asked =
+      shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
+  const Duration silence = now - std::min(now, asked);
+  if (silence >= kSilenceMax && plan_.is_group) return end(End::kApart);
+  if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax) &&
+      std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
+    note_trouble(kLocksLost);
+    return let_go();
+  }
+  if (now >= renew_at_) renew();
+}
+
+// It renews its locks, and its place in the queue where it waits for further ones.
+void TransactionAttempt::renew() {
+  renew_at_ = loop_.now() + kLockRenewal;
+  const bool may_wait = !trouble_ && loop_.now() < began_ + kAttemptsFor;
+  const std::string_view body = plan_.runs_scripts && script_began_ != kNever && !preparing_ ? "script" : "";
+  for (size_t share = 0; share < shares_.size() && !over_; ++share) {
+    const bool awaits = may_wait && shares_[share].asked != kNever;
+    if ((shares_[share].token.empty() && !awaits) || std::exchange(shares_[share].renewing, true)) continue;
+    sender_.send(kRenewStep, shares_[share].first_key, {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
+                 [self = shared_from_this(), share](std::string_view reply) {
+                   RangeShare& renewed = self->shares_[share];
+                   renewed.renewing = false;
+                   if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
+                   if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
+                   if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluation().is_paused()))
+                     self->end(End::kAgain);
+                 });
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,179 @@
+// One attempt of a transaction across ranges, on its origin, the node of the client
+// (docs/internals/decisions/across-ranges.md). The attempt locks its keys and gathers their rows, evaluates the
+// commands, and commits in two rounds. First every range but one keeps its writes as an intent. Then the remaining
+// range, the anchor, commits its own writes together with the decision. An attempt that writes nothing only releases
+// its locks.
+//
+// Invariant: a round of steps begins only when the round before is answered, and no lock is asked for once the first
+// intent is on its way.
+// Invariant: the anchor is asked to commit only after all other ranges have confirmed their intents.
+// Invariant: from then on the attempt aborts nothing, unless the anchor has said that it did not commit.
+#pragma once
+
+#include "base/memory_budget.h"
+#include "server/coordination/transactions/intent_resolver.h"
+#include "server/coordination/transactions/transaction_evaluator.h"
+
+namespace cairn::server {
+
+// After running for so long, a transaction is not retried, and an attempt stops waiting in a leader's queue for locks.
+inline constexpr Duration kAttemptsFor = 120 * kSecond;
+
+// The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
+class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
+ public:
+  // What the TransactionCoordinator has chosen for one attempt.
+  struct Plan {
+    std::string id;  // Names the attempt in the whole cluster.
+    LockMode mode = LockMode::kShared;
+    // True: the attempt waits for the locks of its first keys, range by range. False: it tries all ranges at once.
+    bool in_order = false;
+    // `watches`: the leaders watch the keys. `without_text`: no command reads the text of a string. `takes_room`: a
+    // full disk refuses the transaction.
+    bool watches = false, without_text = false, takes_room = false, runs_scripts = false;
+    bool is_group = false;  // The attempt runs several transactions under one set of locks.
+    uint64_t writer = 0;    // The connection that has sent the commands. 0: they are from several.
+    // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
+    bool awaits_all = false;
+    // For each key that an EXEC watches, the token that WATCH got for it, which shows whether the key has changed
+    // since.
+    std::map<std::string, std::string, std::less<>> marks = {};
+    uint64_t script_time_us = 0;  // The last TIME that a script on this node has seen.
+    // All attempts of a script share this. It becomes true when a leader says that SCRIPT KILL has counted one of them.
+    std::shared_ptr<bool> killed = {};
+  };
+  // How an attempt has ended. Data may have changed only after kDone and kUnknown.
+  enum class End : uint8_t {
+    kDone,
+    kAgain,      // A lock was not to be had, or was lost.
+    kCollision,  // A key that was discovered only while the commands ran was held by another transaction or command.
+    kLists,      // A script lists the keys of a range that is not locked wholly.
+    kWrites,     // The commands want to write, but the attempt has only shared locks.
+    kApart,      // The transactions that this attempt has batched together have to run one by one.
+    kFailed,     // Nothing was changed, and error() has the reply.
+    kUnknown,    // The transaction may have committed, and error() has the reply.
+  };
+  struct Owner {
+    std::function<bool()> is_wanted;  // The attempt asks this before it prepares. False makes it give up.
+    std::function<void(End)> ended;   // Called once, perhaps inside start(), and never after abandon().
+  };
+
+  TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
+                     std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
+
+  void start(KeyNames further_keys);  // The attempt locks `further_keys` beside the keys that its commands name.
+  void tick();                        // Renews the locks, and enforces the time limits.
+  void abandon();                     // The node stops: cancels the evaluation, and tells the owner nothing more.
+
+  // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
+  // other end, a cancelled run may still go on in the background.
+  TransactionEvaluator& evaluation();
+  // After the attempt has ended, returns the keys that the next attempt should lock beside those that the commands
+  // name: the ones given to start(), and the ones discovered while the commands ran.
+  KeyNames take_further_keys() { return std::move(further_keys_); }
+  size_t listed_ranges() const;                        // The number of ranges whose keys a script has listed.
+  const std::string& error() const { return error_; }  // The error as a complete RESP reply.
+  // True: the range that decides the transaction was asked to commit, and has not refused.
+  bool wrote() const { return deciding_; }
+
+ private:
+  using Key = TransactionReadCache::Key;
+  using Next = void (TransactionAttempt::*)();
+  // Sends one request to the range of shares_[share], and returns the number of keys that the request deals with.
+  using Send = size_t (TransactionAttempt::*)(size_t share);
+  // The part of the transaction that lies in one range.
+  struct RangeShare {
+    std::optional<RangeId> range;
+    std::string first_key;  // The requests of the transaction are routed to the range by this key.
+    std::vector<std::string_view> keys = {};
+    std::vector<Key*> lacking = {};  // The keys whose lock or rows are still to be fetched.
+    std::string token = {};          // The leader's name for the locks. Empty: the attempt holds none there.
+    // While the first lock request has no answer: when it was sent, or when the leader last answered a renewal of the
+    // locks.
+    Instant asked = kNever;
+    bool renewing = false;  // A request that extends the locks in this range is under way.
+    bool whole = false;     // The lock is on the whole range.
+    // `lists`: the next request fetches names of keys for a script. `has_listed`: this or an earlier request was to do
+    // so.
+    bool lists = false, has_listed = false;
+    bool needs_rows() const { return lists || !lacking.empty(); }
+  };
+
+  void want_first_keys();
+  void gather();
+  bool ends_at_limit();
+  void place(Key& key);
+  bool place_listing();
+  size_t try_share(size_t share);
+  void ask_rows(size_t share, const CommandSpec& spec, size_t key_count);
+  void take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
+  bool begin_run();
+  void evaluate();
+  void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
+  void take_any_range();
+  void evaluated(TransactionEvaluator::Result result);
+  void confirm();
+  void prepare();
+  void decide();
+  void decided(std::string_view reply);
+  void commit();
+  size_t release_share(size_t share);
+  size_t prepare_share(size_t share);
+  void send_prepare(size_t share, ReplyDone done);
+  std::vector<std::string> step_words();
+  // Returns one key of each range except the one that stores the commit decision.
+  std::vector<std::string> others() const;
+  void renew();
+
+  // Begins a round of parallel requests, which are sent between this call and answered(). `next` runs when all of them
+  // are answered, unless one has failed.
+  void begin_round(Next next);
+  // Sends a request to each range of the transaction, and calls answered().
+  void send_to_shares(Send send, size_t first = 0);
+  void answered();
+  void go_on_later(Next next);
+  ReplyDone expect_done();
+  void note_trouble(std::string_view reply);
+  void let_go();
+  void end(End how, std::string_view error = {});
+  void free_rows();
+
+  const Loop& loop_;
+  IntentResolver& intent_resolver_;
+  const TransactionStepSender sender_;
+  const Plan plan_;
+  std::shared_ptr<TransactionEvaluator> evaluation_;
+  // A background thread is using `evaluation_`. Meanwhile only its cancel() and time_passed() may be called.
+  bool lent_ = false;
+  Owner owner_;
+  // One iteration of the event loop deals with about so many keys. Then other clients are served.
+  const size_t keys_in_turn_max_;
+  size_t keys_in_turn_ = 0;
+  KeyNames further_keys_;
+  // The keys to be locked at the start that have not been passed to TransactionEvaluator::want() yet.
+  std::vector<std::string_view> unwanted_;
+  // Keys whose rows the commands need, and that are not assigned to a range yet. They are taken from the back.
+  std::vector<Key*> unplaced_;
+  std::vector<RangeShare> shares_;
+  size_t anchor_ = 0;                // The index in shares_ of the anchor, the range that stores the commit decision.
+  TransactionEvaluator::Time time_;  // The latest clock reading that a leader has sent when it granted locks.
+  uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.
+  const Instant began_;
+  Instant renew_at_ = 0;
+  // When a script first ran in the background, or in a run that may wait for rows. Each wait for a thread moves it on.
+  Instant script_began_ = kNever;
+  bool awaits_thread_ = false;
+  Instant run_began_ = kNever;  // When the present run in the background began.
+  bool was_in_background_ = false;
+  uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
+  size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.
+  Next next_ = nullptr;
+  MemoryReservation memory_;    // Counts the keys and rows that were gathered, if they are many.
+  std::optional<End> trouble_;  // How the attempt will end when this round is answered, if a step has failed.
+  std::string error_;
+  // `preparing_`: ranges may hold prepared writes. `deciding_`: the range that decides the transaction was asked to
+  // commit, and has not refused.
+  bool preparing_ = false, deciding_ = false, over_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,436 @@
+#include "server/coordination/transactions/transaction_coordinator.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "server/call/command_sink.h"
+#include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/coordination/shared/leased_import.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+#include "server/session/hub.h"
+#include "sharding/slot.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kGroupMax = 128;
+constexpr size_t kBytesInGroupMax = 128U << 10;       // of one command
+constexpr size_t kClaimsMax = 32;                     // of one command
+constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
+constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
+constexpr Duration kPauseMax = 20 * kMillisecond;
+// One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
+constexpr uint32_t kRangesListedSinglyMax = 2;
+constexpr size_t kListingScriptsMax = 1000;  // Then the node learns them anew.
+
+constexpr std::string_view kNeverLocked =
+    "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
+constexpr std::string_view kStopsUndecided =
+    "-INDETERMINATE the request may have been applied: the node is shutting down\r\n";
+
+template <class Fn>
+void for_each_key(const OwnedCommand& command, Fn fn) {
+  std::vector<std::string_view> argv;
+  const CommandCall call = command.call(argv);
+  for_each_key(*call.spec, call.argv, fn);
+}
+
+// It looks at no text of a string.
+bool needs_no_text(const CommandSpec& spec) {
+  static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
+  return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
+}
+
+std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
+  return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
+}
+
+// None: the members are not just one script.
+std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Member>& members) {
+  const CommandSpec& spec = *members.front().command.spec();
+  if (members.size() > 1 || is_exec(spec) || (spec.flags & kRunsScripts) == 0) return std::nullopt;
+  std::vector<std::string_view> argv;
+  return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::identity);
+}
+
+// A group has one set of marks and one consistency. A traced command runs alone, so that its steps are its own.
+bool fits_into_group(const TransactionCoordinator::Member& member) {
+  std::vector<std::string_view> argv;
+  return !member.alone && member.command.size() <= kBytesInGroupMax && marks_of(member.command, argv).empty() &&
+         member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault &&
+         member.command.target().trace == 0;
+}
+
+}  // namespace
+
+bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply) {
+  const bool only_reads = (call.spec->flags & kWrite) == 0;
+  if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
+      read_at_once(call, reply)) {
+    tally(call);
+    return true;
+  }
+  submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
+  return false;
+}
+
+// MGET and EXISTS need no locks if this node leads all their ranges, for nothing happens between their keys.
+bool TransactionCoordinator::read_at_once(const CommandCall& call, RespWriter& reply) {
+  if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
+  const Argv keys = call.argv.subspan(1);
+  std::array<std::pair<Replica*, uint16_t>, kGroupMax> places;
+  std::array<uint64_t, kGroupMax> hashes{};
+  std::string row_key;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
+    Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, keys[i]) : ranges_.at(place);
+    if (replica == nullptr || !replica->leads()) return false;
+    places.at(i) = {replica, place.slot};
+    row_key.clear();
+    sharding::append_meta_key(row_key, place.keyspace, place.slot, keys[i]);
+    replica->tablet().expect(hashes.at(i) = hash64(row_key), storage::Tablet::Hint::kPlace);
+  }
+  for (size_t i = 0; i < keys.size(); ++i)
+    places.at(i).first->tablet().expect(hashes.at(i), storage::Tablet::Hint::kRow);
+  const size_t start = reply.size();
+  const bool counts = call.spec->name != "MGET";
+  if (!counts) reply.array(keys.size());
+  int64_t found = 0;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const std::array argv{call.argv[0], keys[i]};
+    const size_t own = reply.size();
+    const auto [replica, slot] = places.at(i);
+    if (!replica->read_at_once({call.spec, argv, {call.place.keyspace, slot}, call.proto, call.target}, reply) ||
+        reply.buffer()[own] == '-' || !reply.has_room(0)) {
+      reply.rollback(start);
+      return false;
+    }
+    found += reply.buffer()[own + 1] - '0';
+    reply.buffer().erase(own, 4);  // ":1\r\n", or the head of an array of one
+  }
+  if (counts) reply.integer(found);
+  return true;
+}
+
+TransactionStepSender TransactionCoordinator::sender_for(KeyspaceId keyspace, Consistency level) const {
+  return {router_, keyspace, node_.gate(keyspace), level};
+}
+
+// ---- groups ----
+
+bool TransactionCoordinator::may_join_others(const Member& member) const {
+  return !member.only_reads && fits_into_group(member) && !hub_.listeners.tracking.tracks(member.command.target().id);
+}
+
+void TransactionCoordinator::submit(Member member) {
+  if (stopped_) return answer(member, kShuttingDown);
+  const uint64_t session = member.command.target().id;
+  std::vector<std::string_view> argv;
+  tally(member.command.call(argv));
+  lines_[session].waiting.push_back(std::move(member));
+  advance(session);
+}
+
+// A transaction counts as one command of the range of its first key.
+void TransactionCoordinator::tally(const CommandCall& call) {
+  std::string_view first;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
+  const std::optional<RangeId> range = sender_for(call.place.keyspace).range_of(first);
+  if (!range) return;
+  TransactionTally& counted = tallies_[*range];
+  if (counted.count++ == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
+}
+
+void TransactionCoordinator::advance(uint64_t session) {
+  const auto found = lines_.find(session);
+  if (found == lines_.end() || found->second.running > 0) return;
+  std::list<Member>& waiting = found->second.waiting;
+  if (waiting.empty()) return void(lines_.erase(found));
+  std::vector<Member> members;
+  size_t bytes = 0;
+  const auto follows = [&](const Member& next) {
+    const Member& first = members.front();
+    return members.size() < kGroupMax && bytes < kBytesInGroupMax && fits_into_group(first) && fits_into_group(next) &&
+           next.command.place().keyspace == first.command.place().keyspace;
+  };
+  for (; !waiting.empty() && (members.empty() || follows(waiting.front())); waiting.pop_front()) {
+    bytes += waiting.front().command.size();
+    members.emplace_back(std::move(waiting.front())).began = loop_.now();
+  }
+  found->second.running = members.size();
+  run(std::move(members));
+}
+
+void TransactionCoordinator::run(std::vector<Member> members) {
+  Member& member = members.front();
+  const bool joins = members.size() == 1 && may_join_others(member);
+  Group* leading = nullptr;
+  if (joins && !claims_.empty()) {
+    for_each_key(member.command, [&](std::string_view key) {
+      const auto claim =
+          leading != nullptr ? claims_.end() : claims_.find({member.command.place().keyspace, std::string(key)});
+      if (claim != claims_.end()) leading = &groups_.at(claim->second);
+    });
+  }
+  if (leading != nullptr) {
+    member.held_up = loop_.now();
+    const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
+    return (gathers ? leading->members : leading->followers).push_back(std::move(member));
+  }
+  start(add_group(std::move(members), joins).number);
+}
+
+TransactionCoordinator::Group& TransactionCoordinator::add_group(std::vector<Member> members, bool claims) {
+  const uint64_t number = ++last_number_;
+  Group& group = groups_[number] = {.number = number, .members = std::move(members), .began = loop_.now()};
+  for (size_t i = 0; claims && i < group.members.size(); ++i) {
+    const OwnedCommand& command = group.members[i].command;
+    size_t left = kClaimsMax;
+    for_each_key(command, [&](std::string_view key) {
+      if (left == 0) return;
+      --left;
+      const auto [claim, fresh] = claims_.try_emplace({command.place().keyspace, std::string(key)}, number);
+      if (fresh) group.claimed.push_back(claim->first);
+    });
+  }
+  return group;
+}
+
+void TransactionCoordinator::release_followers(Group& group) {
+  for (const KeyName& key : std::exchange(group.claimed, {})) claims_.erase(key);
+  std::vector<Member> followers = std::exchange(group.followers, {});
+  if (followers.empty()) return;
+  const auto rest = followers.begin() + static_cast<ptrdiff_t>(std::min(followers.size(), kGroupMax));
+  Group& next = add_group({std::make_move_iterator(followers.begin()), std::make_move_iterator(rest)}, true);
+  next.followers.assign(std::make_move_iterator(rest), std::make_move_iterator(followers.end()));
+  next.in_order = true;
+  start_later(next, 0);
+}
+
+// ---- attempts ----
+
+bool TransactionCoordinator::is_wanted(const Member& member) const {
+  const ReplyTarget& target = member.command.target();
+  // A client that has closed its side may have given up, and may write some of the keys anew. So its transaction waits
+  // neither for a leader nor for the keys of others. It does wait for distant nodes.
+  const Forwarding& forwarding = router_.forwarding();
+  const Instant waits_since = forwarding.last_leader_search() >= member.began ? member.began : member.held_up;
+  const bool given_up =
+      forwarding.closed(target.id) && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace;
+  return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) && !given_up;
+}
+
+void TransactionCoordinator::start_later(const Group& group, Duration delay) {
+  Task task = [this, number = group.number] { start(number); };
+  delay == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(delay, std::move(task)));
+}
+
+void TransactionCoordinator::start(uint64_t number) {
+  if (!groups_.contains(number)) return;
+  Group& group = groups_.at(number);
+  CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
+  ++group.attempts;
+  const auto gone = std::ranges::stable_partition(group.members, [&](const Member& m) { return is_wanted(m); });
+  std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
+  group.members.erase(gone.begin(), gone.end());
+  if (group.members.empty()) {
+    release_followers(group);
+    groups_.erase(number);
+  } else {
+    std::vector<OwnedCommand> commands;
+    for (const Member& member : group.members) commands.push_back(member.command);
+    const KeyspaceId keyspace = commands.front().place().keyspace;
+    const auto script = listing_scripts_.empty() ? std::nullopt : script_of(group.members);
+    if (script && listing_scripts_.contains(*script))
+      group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
+    if (group.listings > kRangesListedSinglyMax) add_all_ranges(group, keyspace);
+    const TraceId trace = commands.front().target().trace;
+    const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency).traced_as(trace);
+    if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
+    const auto all_wanted = [this, number] {
+      return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
+    };
+    const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
+        loop_, intent_resolver_, sender, plan_for(group),
+        std::make_shared<TransactionEvaluator>(std::move(commands), facts_of(keyspace)),
+        TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
+    attempt->start(std::exchange(group.further_keys, {}));
+  }
+  for (Member& member : unwanted) answer(member, error_reply(kClientClosed));
+}
+
+void TransactionCoordinator::add_all_ranges(Group& group, KeyspaceId keyspace) const {
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
+    const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
+    group.further_keys.insert(stand_in_key(keyspace, start));
+  }
+}
+
+TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
+  TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = group.members.size() > 1};
+  for (const uint64_t part :
+       {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
+    put_varint(plan.id, part);
+  bool writes = group.writes;
+  for (const Member& member : group.members) {
+    const CommandSpec& spec = *member.command.spec();
+    writes = writes || !member.only_reads;
+    plan.watches = plan.watches || member.watches;
+    plan.without_text = plan.without_text && needs_no_text(spec);
+    plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
+    plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
+  }
+  if (plan.runs_scripts && !plan.is_group && !group.killed) group.killed = std::make_shared<bool>(false);
+  plan.killed = group.killed;
+  // A time that is far ahead has come from a wrong clock, and is not passed on.
+  if (script_time_us_ / 1000 <= loop_.wall_ms() + RangeClock::kFarAheadMs) plan.script_time_us = script_time_us_;
+  const bool whole = group.collisions >= kCollisionsMax || group.listings > 0;
+  plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
+  plan.in_order = group.in_order || whole;
+  const OwnedCommand& command = group.members.front().command;
+  if (command.target().id != group.members.back().command.target().id) return plan;
+  plan.writer = command.target().id;
+  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);  // its invalidations come with its reply
+  std::vector<std::string_view> argv;
+  for (Decoder in(marks_of(command, argv)); !in.at_end();) {
+    const std::string_view key = in.bytes();
+    plan.marks.emplace(key, in.bytes());
+  }
+  return plan;
+}
+
+TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace) const {
+  const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
+  TransactionEvaluator::Facts facts{
+      {},
+      audience_,
+      node_.level(),
+      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->state_of(keyspace)},
+      node_.options.replica,
+      loop_.random() | 1};
+  facts.keyspace.keyspace_id = keyspace;
+  facts.keyspace.number = record.number;
+  facts.indexes = node_.directory.indexes(keyspace).catalog;
+  // So a script learns in its own words that a key is not its own. The leaders refuse such a key in any case.
+  for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
+    if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
+  }
+  return facts;
+}
+
+void TransactionCoordinator::ended(uint64_t number, End how) {
+  const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
+  // A WATCH that has deleted an expired key would take that for a change.
+  if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
+    how = End::kAgain;
+  const bool again = how == End::kAgain || how == End::kCollision || how == End::kLists || how == End::kWrites;
+  if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
+  Group group = std::move(groups_.extract(number).mapped());
+  release_followers(group);
+  if (how == End::kApart) return fall_apart(std::move(group.members));
+  TransactionMetrics& metrics = counters_.transactions;
+  if (how == End::kDone) {
+    CAIRN_ASSERT(attempt->evaluation().replies().size() == group.members.size());
+    (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
+    if (attempt->wrote()) metrics.groups.add_owned();
+    counters_.replica.lookups.add(attempt->evaluation().lookups());
+    for (const std::string& calls : attempt->evaluation().script_calls()) {
+      hub_.script_has_run(calls);
+    }
+    learn_from_scripts(group, *attempt);
+  }
+  for (size_t i = 0; i < group.members.size(); ++i) {
+    Member& member = group.members[i];
+    if (how == End::kDone) {
+      metrics.duration.record_owned(loop_.now() - member.began);
+      answer(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
+    } else {
+      metrics.failed.add_owned();
+      answer(member, again ? kNeverLocked : attempt->error());
+    }
+  }
+}
+
+void TransactionCoordinator::learn_from_scripts(const Group& group, TransactionAttempt& attempt) {
+  if (const uint64_t time_us = attempt.evaluation().last_script_time_us(); time_us != 0) {
+    const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
+    script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
+  }
+  const std::optional<uint64_t> script = group.listings > 0 ? script_of(group.members) : std::nullopt;
+  if (!script) return;
+  if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
+  listing_scripts_.erase(*script);
+  if (attempt.listed_ranges() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
+}
+
+void TransactionCoordinator::try_again(Group& group, End how) {
+  counters_.transactions.retries.add_owned();
+  group.further_keys = group.attempt->take_further_keys();
+  group.attempt.reset();
+  for (Member& member : group.members) member.held_up = std::min(member.held_up, loop_.now());
+  group.writes = group.writes || how == End::kWrites;
+  group.collisions += how == End::kCollision ? 1 : 0;
+  // An attempt that has locked all ranges can lack one only if the ranges have changed.
+  if (how == End::kLists && group.listings++ > kRangesListedSinglyMax) how = End::kAgain;
+  // After a first conflict it waits in line. Further ones come from ranges that drain, or have just changed.
+  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
+  start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
+}
+
+void TransactionCoordinator::fall_apart(std::vector<Member> members) {
+  for (Member& member : std::views::reverse(members)) {
+    const uint64_t session = member.command.target().id;
+    Line& line = lines_.at(session);
+    CAIRN_ASSERT(line.running > 0);
+    member.alone = true;
+    line.waiting.push_front(std::move(member));
+    if (--line.running == 0) loop_.run_later([this, session] { advance(session); });
+  }
+}
+
+void TransactionCoordinator::answer(Member& member, std::string_view reply, TransactionReadCache* rows) {
+  const uint64_t session = member.command.target().id;
+  if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
+    line->second.waiting.empty() ? void(lines_.erase(line)) : loop_.run_later([this, session] { advance(session); });
+  member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
+}
+
+void TransactionCoordinator::tick() {
+  intent_resolver_.tick();
+  std::vector<std::shared_ptr<TransactionAttempt>> attempts;
+  for (auto& [number, group] : groups_) {
+    if (loop_.now() >= group.began + kFollowsFor) release_followers(group);
+    if (group.attempt) attempts.push_back(group.attempt);
+  }
+  for (const auto& attempt : attempts) attempt->tick();
+}
+
+void TransactionCoordinator::stop() {
+  stopped_ = true;
+  claims_.clear();
+  auto lines = std::exchange(lines_, {});
+  auto groups = std::exchange(groups_, {});
+  for (auto& [number, group] : groups) {
+    if (group.attempt) group.attempt->abandon();
+  }
+  for (auto& [number, group] : groups) {
+    const bool unknown = group.attempt && group.attempt->wrote();
+    for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kShuttingDown);
+    for (Member& member : group.followers) answer(member, kShuttingDown);
+  }
+  for (auto& [session, line] : lines) {
+    for (Member& member : line.waiting) answer(member, kShuttingDown);
+  }
+}
+
+}  // namespace cairn::server

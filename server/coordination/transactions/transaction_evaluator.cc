@@ -1,0 +1,405 @@
+#include "server/coordination/transactions/transaction_evaluator.h"
+
+#include <span>
+
+#include "base/assert.h"
+#include "server/commands/databases.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/key_access.h"
+#include "server/commands/keys.h"
+#include "server/commands/messages/subscriber_counts.h"
+#include "server/commands/once.h"
+#include "server/commands/transaction.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "server/replica/evaluation/long_strings.h"
+#include "server/replica/evaluation/pending_rows.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kBudgetsOfGroup = 4;
+constexpr size_t kCostOfKeyHere = 4;  // A key costs an origin about so many times as much as it costs a leader.
+constexpr Duration kScriptTimeHere = 2 * kMillisecond;
+// A script that runs on with keys that only seem absent may never end.
+constexpr size_t kGuessedKeysMax = 4096;
+constexpr uint64_t kGuessesMax = 50'000;
+constexpr size_t kGuessedPerKnownKey = 3;
+constexpr uint64_t kFirstPatience = 8, kPatienceGrowth = 4, kPatienceMax = uint64_t{1} << 32;
+constexpr uint64_t kCommandsLikeTrip = 16;  // So many commands of a script cost about as much as one trip.
+constexpr uint64_t kWorkOfCheck = 16;  // A script does about so many units between two calls of script_may_go_on().
+
+// Of a keyspace notification.
+std::string_view key_of_event(const Notice& event) {
+  const std::string_view channel = event.name;
+  return channel.starts_with("__keyspace@") ? channel.substr(channel.find(':') + 1) : event.data;
+}
+
+std::string_view name_of_event(const Notice& event) {
+  const std::string_view channel = event.name;
+  return channel.starts_with("__keyspace@") ? std::string_view(event.data) : channel.substr(channel.find(':') + 1);
+}
+
+bool is_key_event(const Notice& notice) {
+  return notice.kind == Notice::Kind::kMessage && notice.slot != Notice::kNoSlot;
+}
+
+bool renames_across_ranges(const Notices& notices, TransactionReadCache& rows) {
+  std::optional<size_t> source;
+  return std::ranges::any_of(notices, [&](const Notice& notice) {
+    if (!is_key_event(notice)) return false;
+    const std::string_view event = name_of_event(notice);
+    if (event == "rename_from") source = rows.want(key_of_event(notice)).share;
+    return event == "rename_to" && source && source != rows.want(key_of_event(notice)).share;
+  });
+}
+
+}  // namespace
+
+TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts)
+    : commands_(std::move(commands)),
+      facts_(std::move(facts)),
+      rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
+      replies_(commands_.size()),
+      refusals_(commands_.size()),
+      patience_(kFirstPatience) {
+  range = &facts_.keyspace;
+  across_ranges = true;
+  level = facts_.level;
+  audience = facts_.audience.get();
+  set_limits(facts_.options);
+  set_retention(facts_.retention);
+  catalog = facts_.indexes.get();
+  if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
+}
+
+// The published terms of a document come with its lock.
+RowView::Effects TransactionEvaluator::part_max() const { return shared_entry_max(*this); }
+
+std::vector<std::string_view> TransactionEvaluator::named_keys() const {
+  std::vector<std::string_view> keys, argv;
+  for (const OwnedCommand& command : commands_) {
+    const CommandCall call = command.call(argv);
+    for_each_key(*call.spec, call.argv, [&](std::string_view key) { keys.push_back(key); });
+  }
+  return keys;
+}
+
+void TransactionEvaluator::want(std::string_view key) {
+  const std::string_view prefix = rows_.want(key).prefix;
+  const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };
+  if (!index_updater_ || std::ranges::none_of(commands_, writes)) return;
+  for (const search::Definition& index : catalog->indexes) {
+    if (index.scope == search::Scope::kGlobal && index.covers(key))
+      (void)rows_.get(indexing::record_key(prefix, indexing::Part::kPublished, index.id));
+  }
+}
+
+void TransactionEvaluator::let_wait(Coroutines& coroutines) {
+  CAIRN_ASSERT(!is_paused());
+  coroutine_ = coroutines.make([this] {
+    result_ = run_to_end();
+    if (result_ == Result::kNeedsRows) adapt_patience();
+  });
+}
+
+WorkBudget TransactionEvaluator::budget() const {
+  if (loop_ == nullptr) return {};
+  return WorkBudget(facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup));
+}
+
+TransactionEvaluator::Result TransactionEvaluator::run(Time time, const Loop* loop) {
+  given_ = time;
+  loop_ = loop;
+  work = budget();
+  script_until_ = kNever;
+  checks_ = 0;
+  if (!coroutine_) {
+    result_ = run_to_end();
+  } else if (coroutine_->resume()) {
+    coroutine_.reset();
+  }
+  if (result_ == Result::kTooLong && !is_paused()) fits_loop_ = false;
+  return result_;
+}
+
+// Without a budget every evaluator gives up at once.
+void TransactionEvaluator::end_paused_run() {
+  cancel();
+  if (!coroutine_) return;
+  loop_ = nullptr;
+  work = WorkBudget(0);
+  (void)work.expect(WorkBudget::kBackground);
+  const bool returned = coroutine_->resume();
+  CAIRN_ASSERT_MSG(returned, "a cancelled run has paused");
+  coroutine_.reset();
+}
+
+void TransactionEvaluator::pause(Result reason) {
+  result_ = reason;
+  coroutine_->suspend();
+}
+
+bool TransactionEvaluator::await_missed() {
+  if (rows_.misses() == 0 || waits_ >= patience_ || !await_fetch()) return false;
+  ++waits_;
+  return true;
+}
+
+// The attempt fetches all that is missed, and may lock further keys for that. A budget that is exceeded stays so.
+bool TransactionEvaluator::await_fetch() {
+  if (!coroutine_ || cancelled_ || outdated_ || work.exceeded()) return false;
+  pause(Result::kNeedsRows);
+  if (cancelled_) return false;
+  for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
+  outdated_ = rows_.has_new_key_due(expiry_stops_at_ms, now_ms());
+  return true;
+}
+
+// Guesses pay if they name many rows for the work of running again. Otherwise the next run waits longer, so all runs
+// together cost a few times as much as the last one. Names that are made of the time are never guessed right.
+void TransactionEvaluator::adapt_patience() {
+  const bool guesses_paid = rows_.misses() > waits_ && rows_.misses() * kCommandsLikeTrip >= commands_run_;
+  if (!guesses_paid || read_time_) patience_ = std::min(patience_ * kPatienceGrowth, kPatienceMax);
+}
+
+TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
+  events = audience->events();
+  Result result = Result::kDone;
+  for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
+    running = std::ranges::count(refusals_, Refusal::kNone);
+    result = run_commands();
+  }
+  if (result == Result::kDone) share_out();
+  own_.reset();
+  return result;
+}
+
+// It ends at a command that is refused, whose effects cannot be taken back here.
+TransactionEvaluator::Result TransactionEvaluator::run_commands() {
+  own_.emplace(UINT64_MAX);
+  random_.emplace(facts_.seed);
+  rows_.begin_evaluation();
+  notices.clear();
+  lookups_ = {};
+  script_us_ = guesses_ = waits_ = commands_run_ = 0;
+  outdated_ = read_time_ = false;
+  expiry_stops_at_ms = now_ms();
+  for (Part& part : parts_) part.last_version = part.version_counter;
+  std::vector<std::string_view> argv;
+  for (size_t i = 0; i < commands_.size(); ++i) {
+    if (refusals_[i] == Refusal::kByIndex) remember_refusal(i);
+    if (refusals_[i] != Refusal::kNone) continue;
+    const CommandCall call = commands_[i].call(argv);
+    const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
+    if (loop_ != nullptr && call.argv.size() * cost_of_argument > facts_.options.arguments_here_max)
+      return Result::kTooLong;
+    script_until_ = kNever;
+    replies_[i].clear();
+    RespWriter reply(replies_[i], call.proto);
+    const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
+    EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    release_large_scratch();
+    const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
+    if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->finish_across_ranges(reply, 0);
+    if (index_updater_) index_updater_->forget();
+    end_command();
+    if (cancelled_) return Result::kTooLong;
+    if (is_void()) continue;  // the later ones name their keys too
+    if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
+    if (status != EvalStatus::kRefused) continue;
+    refusals_[i] = refusal;
+    break;
+  }
+  return is_void() ? Result::kNeedsRows : Result::kDone;
+}
+
+// A unique value may become free, so a token keeps the refusal like any other reply. Its row is the only effect.
+void TransactionEvaluator::remember_refusal(size_t command) {
+  std::vector<std::string_view> argv;
+  const CommandCall call = commands_[command].call(argv);
+  const std::optional<Token> token = is_exec(*call.spec) ? token_of_exec(call.argv) : std::nullopt;
+  if (!token) return;
+  std::string refusal = replies_[command];
+  RespWriter reply(refusal, call.proto);
+  // The run that was refused has read and written the same row, so nothing is missing.
+  (void)remember({*this, reply, call.place.keyspace, sharding::key_slot(token->key)}, *token, 0);
+}
+
+// An event leaves from the range of its key, in order with the other events of that key. But a subscriber can pair the
+// two names of a RENAME only by the order of its events. So then all events leave together, as messages do.
+void TransactionEvaluator::share_out() {
+  CAIRN_ASSERT_MSG(!is_void(), "a run that has guessed would give effects");
+  messages_.clear();
+  script_calls_.clear();
+  storage::WriteBatch effects;
+  own_->take(effects, {});
+  storage::BatchReader reader(effects.bytes());
+  for (storage::Op op{}; reader.next(op);) {
+    if (Part* part = part_of(op.key)) part->effects.add(op);
+  }
+  const bool events_together = renames_across_ranges(notices, rows_);
+  for (Notice& notice : notices) {
+    if (notice.kind == Notice::Kind::kScriptCalls) {
+      script_calls_.push_back(std::move(notice.data));
+      continue;
+    }
+    notice.encode(is_key_event(notice) && !events_together ? parts_.at(rows_.want(key_of_event(notice)).share).notices
+                                                           : messages_);
+  }
+}
+
+TransactionReadCache::Key* TransactionEvaluator::key_of(std::string_view row_key) {
+  TransactionReadCache::Key* key = rows_.key_of(row_key);
+  (void)await_missed();
+  return key;
+}
+
+TransactionEvaluator::Part* TransactionEvaluator::part_of(std::string_view row_key) {
+  const TransactionReadCache::Key* key = key_of(row_key);
+  return key != nullptr && key->locked ? &parts_[key->share] : nullptr;
+}
+
+// The limits grow with the keys that are known, so that all runs together cost a few times as much as the last one. But
+// wrong guesses never use up the keys that a transaction may have.
+bool TransactionEvaluator::guesses_too_long() const {
+  const size_t known =
+      std::min(rows_.keys().size() - std::min(rows_.misses(), rows_.keys().size()), kTransactionKeysMax);
+  const size_t keys_max = kGuessedKeysMax + std::min(kGuessedPerKnownKey * known, (kTransactionKeysMax - known) / 2);
+  return rows_.misses() > keys_max || guesses_ * kGuessedKeysMax > kGuessesMax * keys_max;
+}
+
+RowResult TransactionEvaluator::get(std::string_view row_key) {
+  if (const Overlay::Row* own = own_->find(row_key))
+    return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
+  RowResult row = rows_.get(row_key);
+  while (await_missed()) row = rows_.get(row_key);
+  return row;
+}
+
+RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
+  uint64_t batch = 0;
+  return PendingRows(own_->sorted(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
+    // A page that misses something has visited no row. If it has visited one, the miss is that of the visitor.
+    for (;;) {
+      end = {};
+      bool visited = false;
+      const auto see = [&](std::string_view key, std::string_view value) {
+        visited = true;
+        return merged(key, value);
+      };
+      const RowState state = rows_.page(page, std::ref(see), end);
+      if (visited || !await_missed()) return state;
+    }
+  });
+}
+
+// A run that has guessed may be in a branch that the real run never takes. So it locks no range.
+RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::string_view pattern,
+                                            const RowVisit& visit, PageEnd& end) {
+  const RowAnswer::Page* fetched = nullptr;
+  while ((fetched = rows_.listing().find(pattern, page.start_after)) == nullptr) {
+    if (is_void()) return RowState::kNeedsRows;
+    rows_.listing().want(pattern, page.start_after);
+    if (!await_fetch()) return RowState::kNeedsRows;
+  }
+  const auto first = std::ranges::upper_bound(fetched->rows, page.start_after, {}, &PageRows::value_type::first);
+  const auto rest = std::span(first, fetched->rows.end());
+  const auto shown = rest.first(std::min<uint64_t>(rest.size(), page.rows_max));
+  end.reached = shown.size() < rest.size() ? shown.back().first : fetched->end.reached;
+  end.complete = !end.reached.starts_with(page.prefix);
+  storage::RowPage stretch = page;
+  stretch.bound = end.reached + '\0';
+  uint64_t batch = 0;
+  return PendingRows(own_->sorted(), stretch, work).merge(visit, {true, {}}, batch, [&](const RowVisit& merged) {
+    (void)std::ranges::all_of(shown, [&](const auto& row) { return merged(row.first, row.second); });
+    return RowState::kFound;
+  });
+}
+
+// Whether a range has marks comes with the lock of the key, so this look may have to wait like any other.
+bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
+  const TransactionReadCache::Key* key = const_cast<TransactionEvaluator*>(this)->key_of(key_prefix);
+  return key != nullptr && key->versions >= kMarkedVersions;
+}
+
+bool TransactionEvaluator::takes_write(std::string_view row_key, bool is_prefix) {
+  if (index_updater_) index_updater_->note(row_key, is_prefix);
+  return key_of(row_key) != nullptr;
+}
+
+void TransactionEvaluator::put(std::string_view row_key, std::string_view value) {
+  if (takes_write(row_key)) own_->put(row_key, value);
+}
+
+void TransactionEvaluator::remove(std::string_view row_key) {
+  if (takes_write(row_key)) own_->remove(row_key);
+}
+
+void TransactionEvaluator::remove_prefix(std::string_view prefix) {
+  if (takes_write(prefix, true)) own_->remove_prefix(prefix);
+}
+
+ChunksWritten TransactionEvaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                                                 std::string_view tail) {
+  LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version(key_prefix)};
+  own_->put_chunks(text, facts_.options.chunk_bytes);
+  return {text.version, facts_.options.chunk_bytes};
+}
+
+// Another key of the range may get the same version meanwhile, which does no harm.
+uint64_t TransactionEvaluator::next_version(std::string_view key_prefix) {
+  Part* part = part_of(key_prefix);
+  return part != nullptr ? ++part->last_version : ++guesses_;
+}
+
+void TransactionEvaluator::skip_versions(std::string_view key_prefix, uint64_t last) {
+  if (Part* part = part_of(key_prefix)) part->last_version = std::max(part->last_version, last);
+}
+
+void TransactionEvaluator::end_command() {
+  ++commands_run_;
+  used_keys_.clear();
+  drop_kept();
+  own_->release_overwritten();
+}
+
+RowView::Moment TransactionEvaluator::watch(std::string_view key_prefix) {
+  const TransactionReadCache::Key* key = key_of(key_prefix);
+  return key != nullptr ? key->moment : Moment();
+}
+
+// The script may still refuse the key, so it is not wanted yet.
+bool TransactionEvaluator::use_key(std::string_view key) {
+  if (coroutine_) used_keys_.emplace_back(key);
+  return true;
+}
+
+void TransactionEvaluator::await_used_keys() {
+  for (const std::string& key : used_keys_) (void)rows_.want(key);
+  used_keys_.clear();
+  (void)await_missed();
+}
+
+// A run in a coroutine need not begin again when its time on the loop is up. It goes on in the background, until it
+// misses the next row.
+bool TransactionEvaluator::script_may_go_on() {
+  guesses_ += rows_.misses() > 0 ? 1 : 0;
+  if (cancelled_ || outdated_ || guesses_too_long()) return false;
+  if (loop_ == nullptr) return true;
+  const Instant now = loop_->now();
+  script_until_ = std::min(script_until_, now + kScriptTimeHere);
+  if (!coroutine_ || work.exceeded()) return now < script_until_;
+  work = budget();
+  if (now >= script_until_ || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) pause(Result::kTooLong);
+  return !cancelled_;
+}
+
+uint64_t TransactionEvaluator::script_time_us() {
+  read_time_ = true;
+  return script_us_ = std::max({script_us_ + 1, given_.script_us + 1, now_ms() * 1000 + passed_us_});
+}
+
+}  // namespace cairn::server

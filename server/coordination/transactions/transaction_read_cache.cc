@@ -1,0 +1,314 @@
+#include "server/coordination/transactions/transaction_read_cache.h"
+
+#include <algorithm>
+
+#include "base/key_place.h"
+#include "server/commands/generic/scan.h"
+#include "server/commands/rows/row_class.h"
+#include "server/commands/rows/row_format.h"
+#include "server/replica/evaluation/background_writes.h"
+#include "sharding/key_encoding.h"
+#include "sharding/token_keys.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr uint64_t kUnbounded = ~uint64_t{0};
+// A leader reads so much for one request, on its loop.
+constexpr size_t kRowsAtOnce = 2048, kPagesAtOnce = 64;
+constexpr uint64_t kPageRows = 8192, kPageBytes = 1U << 20;
+// Each trip repeats the evaluation. Once that costs more than some bytes, it brings twice as many bytes of the key.
+constexpr uint64_t kBytesOfLook = 256, kReadAheadFrom = 16U << 10, kReadAheadMax = 256U << 20;
+constexpr uint64_t kFirstPageBytes = 16U << 10, kAllFirstPagesBytes = 32U << 20;
+
+constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta), kMark = static_cast<char>(sharding::RowKind::kMark);
+
+using Key = TransactionReadCache::Key;
+
+bool is_row(const Key& key, std::string_view row_key, char kind) {
+  return row_key.size() == key.prefix.size() + 1 && row_key.back() == kind;
+}
+
+// Requires that the meta row is known.
+bool has_none(const Key& key, std::string_view row_key) {
+  const std::string_view version = version_prefix_of(row_key);
+  return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
+}
+
+RowResult result_of(const std::optional<std::string>& row) {
+  return row ? RowResult{RowState::kFound, *row} : RowResult{};
+}
+
+auto first_from(const PageRows& rows, std::string_view row_key) {
+  return std::ranges::lower_bound(rows, row_key, {}, [](const auto& row) { return std::string_view(row.first); });
+}
+
+// The place between two rows at which the page begins.
+auto start_of(const PageRows& rows, const storage::RowPage& page) {
+  return std::ranges::partition_point(rows, [&](const auto& row) {
+    const std::string& key = row.first;
+    if (!key.starts_with(page.prefix)) return key < page.prefix;
+    if (page.start_after.empty()) return page.reverse;
+    return key < page.start_after || (key == page.start_after && page.start_included == page.reverse);
+  });
+}
+
+template <class See>
+void scan(const PageRows& rows, const storage::RowPage& page, See see) {
+  auto at = start_of(rows, page);
+  for (uint64_t count = 0, bytes = 0; at != (page.reverse ? rows.begin() : rows.end()) && !page.full(count, bytes);) {
+    const auto& [key, value] = *(page.reverse ? --at : at++);
+    if (!page.reaches(key) || !see(key, page.cut(value))) return;
+    ++count;
+    bytes += key.size() + page.cut(value).size();
+  }
+}
+
+// A walk whose pages at least double needs few trips by itself. Reading ahead would fetch its rows a second time.
+bool only_continues_growing_walk(const Key& key) {
+  if (!key.wanted_rows.empty() || key.wanted_pages.size() != 1) return false;
+  const storage::RowPage& next = key.wanted_pages.begin()->second.whole;
+  return std::ranges::any_of(key.pages, [&](const auto& known) {
+    const RowAnswer::Page& last = known.second;
+    if (last.end.complete || last.end.reached != next.start_after) return false;
+    uint64_t bytes = 0;
+    for (const auto& [row_key, value] : last.rows) bytes += row_key.size() + value.size();
+    return next.rows_max >= 2 * last.rows.size() && next.bytes_max >= 2 * bytes;
+  });
+}
+
+}  // namespace
+
+std::string stand_in_key(KeyspaceId keyspace, std::string_view position) {
+  if (is_ordered(keyspace)) return sharding::key_of_bound(position).value_or("");
+  return "\x01{" + std::string(tag_of_slot(slot_of_cursor(cursor_of_row(position)))) + "}";
+}
+
+TransactionReadCache::TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max)
+    : keyspace_(keyspace),
+      rows_at_once_(std::min<uint64_t>(kRowsAtOnce, rows_max)),
+      pages_at_once_(std::min<uint64_t>(kPagesAtOnce, rows_max)),
+      page_rows_(std::min<uint64_t>(kPageRows, rows_max)),
+      read_ahead_from_(std::min(kReadAheadFrom, kBytesOfLook * rows_max)) {}
+
+storage::RowPage TransactionReadCache::bounded(storage::RowPage page) const {
+  page.rows_max = std::min(page.rows_max, page_rows_);
+  page.bytes_max = std::min(page.bytes_max, kPageBytes);
+  return page;
+}
+
+bool TransactionReadCache::reads_ahead(const Key& key) const {
+  return key.all_bytes < key.wanted_bytes && bytes_ < kReadAheadMax;
+}
+
+bool TransactionReadCache::lacks_something(const Key& key) const {
+  if (!key.has_meta) return true;
+  return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || reads_ahead(key));
+}
+
+// Of two pages with the same next piece only the first is kept. The evaluation then misses the other one again.
+void TransactionReadCache::want_page(Key& key, WantedPage page) const {
+  std::string piece = encode_page(bounded(page.rest));
+  key.wanted_pages.try_emplace(std::move(piece), std::move(page));
+}
+
+Key& TransactionReadCache::want(std::string_view name) {
+  std::string prefix = prefix_of_key(keyspace_, name);
+  const auto [at, fresh] = keys_.try_emplace(std::move(prefix));
+  Key& key = at->second;
+  if (!fresh) return key;
+  key.name = name;
+  key.prefix = at->first;
+  name_bytes_ += name.size();
+  miss(key);
+  return key;
+}
+
+// No prefix of a key begins with that of another one.
+Key* TransactionReadCache::find(std::string_view row_key) {
+  const auto behind = keys_.upper_bound(row_key);
+  return behind != keys_.begin() && row_key.starts_with(std::prev(behind)->first) ? &std::prev(behind)->second
+                                                                                  : nullptr;
+}
+
+Key* TransactionReadCache::key_of(std::string_view row_key) {
+  if (Key* key = find(row_key)) return key;
+  std::string name;
+  const std::string_view prefix = sharding::key_prefix_of(row_key);
+  if (prefix.empty() || !sharding::user_key_of_meta_row(std::string(prefix) + kMeta, name)) return nullptr;
+  return &want(name);
+}
+
+void TransactionReadCache::miss(Key& key) {
+  if (!std::exchange(key.listed, true)) missed_.push_back(&key);
+}
+
+void TransactionReadCache::begin_evaluation() {
+  for (auto& [prefix, key] : keys_) key.seen_bytes = 0;
+  new_due_ms_.clear();
+}
+
+RowResult TransactionReadCache::get(std::string_view row_key) {
+  Key* key = key_of(row_key);
+  // Index rows come with the lock, for no meta row tells of them.
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(row_key)) key->wanted_rows.emplace(row_key);
+  if (key == nullptr || !key->has_meta) return {};
+  if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
+  if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
+  if (has_none(*key, row_key) && !sharding::is_token_row(row_key)) return {};  // no meta row tells of tokens
+  if (key->all.end.complete) {
+    const auto row = first_from(key->all.rows, row_key);
+    return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};
+  }
+  key->seen_bytes += kBytesOfLook;
+  if (const auto row = key->rows.find(row_key); row != key->rows.end()) return result_of(row->second);
+  key->wanted_rows.emplace(row_key);
+  miss(*key);
+  return {RowState::kNeedsRows, {}};
+}
+
+RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
+  Key* key = key_of(page.prefix);
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix)) want_page(*key, {page, page});
+  if (key == nullptr || !key->has_meta || has_none(*key, page.prefix)) {
+    end.complete = true;
+    return RowState::kFound;
+  }
+  if (key->all.end.complete) {
+    visit_to_end(page, visit, end, [&](auto see) {
+      scan(key->all.rows, page, see);
+      return true;
+    });
+    return RowState::kFound;
+  }
+  key->seen_bytes += kBytesOfLook;
+  const auto known = key->pages.find(encode_page(page));
+  if (known == key->pages.end()) {
+    want_page(*key, {page, page});
+    miss(*key);
+    return RowState::kNeedsRows;
+  }
+  end = known->second.end;
+  for (const auto& [row_key, value] : known->second.rows) {
+    key->seen_bytes += row_key.size() + value.size();
+    if (!visit(row_key, value)) break;
+  }
+  return RowState::kFound;
+}
+
+std::vector<Key*> TransactionReadCache::take_missed() {
+  for (Key* key : missed_) {
+    key->listed = false;
+    const bool came_back = !key->rows.empty() || !key->pages.empty();
+    if (came_back && key->seen_bytes >= read_ahead_from_ && !only_continues_growing_walk(*key))
+      key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
+  }
+  if (missed_.size() == keys_.size()) {
+    std::ranges::transform(keys_, missed_.begin(), [](auto& entry) { return &entry.second; });
+  } else {
+    std::ranges::sort(missed_, {}, &Key::prefix);
+  }
+  return std::exchange(missed_, {});
+}
+
+// A string in chunks is too long to be read on a guess.
+bool TransactionReadCache::want_first_pages() {
+  std::vector<Key*> unread;
+  for (auto& [prefix, key] : keys_) {
+    MetaRow meta;
+    if (key.has_more_rows && key.wanted_bytes == 0 && key.meta && decode_meta_row(*key.meta, meta) &&
+        meta.type() != ValueType::kString)
+      unread.push_back(&key);
+  }
+  for (Key* key : unread) {
+    key->wanted_bytes =
+        std::clamp<uint64_t>(kAllFirstPagesBytes / unread.size(), 1, std::min(kFirstPageBytes, read_ahead_from_));
+    if (reads_ahead(*key)) miss(*key);
+  }
+  return !missed_.empty();
+}
+
+bool TransactionReadCache::has_new_key_due(uint64_t after_ms, uint64_t until_ms) {
+  return std::ranges::any_of(std::exchange(new_due_ms_, {}),
+                             [&](uint64_t due_ms) { return due_ms > after_ms && due_ms <= until_ms; });
+}
+
+void TransactionReadCache::ask_for(std::span<Key* const> keys, RowRequest& request) const {
+  for (const Key* key : keys) {
+    if (!key->has_meta && request.rows.size() < rows_at_once_) request.rows.push_back(std::string(key->prefix) + kMeta);
+    if (key->all.end.complete) continue;
+    for (auto row = key->wanted_rows.begin(); row != key->wanted_rows.end() && request.rows.size() < rows_at_once_;
+         ++row)
+      request.rows.push_back(*row);
+    for (auto page = key->wanted_pages.begin();
+         page != key->wanted_pages.end() && request.pages.size() < pages_at_once_; ++page)
+      request.pages.push_back(bounded(page->second.rest));
+    if (!reads_ahead(*key) || request.pages.size() >= pages_at_once_) continue;
+    request.pages.push_back(bounded({.prefix = std::string(key->prefix),
+                                     .start_after = key->all.end.reached,
+                                     .bytes_max = key->wanted_bytes - key->all_bytes}));
+  }
+}
+
+bool TransactionReadCache::take(const RowRequest& request, RowAnswer& answer) {
+  bool found_key = false;
+  for (size_t i = 0; i < std::min(request.rows.size(), answer.rows.size()); ++i) {
+    const std::string& row_key = request.rows[i];
+    std::optional<std::string>& row = answer.rows[i];
+    Key& key = *find(row_key);
+    bytes_ += row_key.size() + (row ? row->size() : 0);
+    if (is_row(key, row_key, kMeta)) {
+      MetaRow meta;
+      key.has_meta = true;
+      key.has_more_rows = row && decode_meta_row(*row, meta) && meta.has_more_rows();
+      if (meta.due_ms() != 0) new_due_ms_.push_back(meta.due_ms());
+      found_key = found_key || row.has_value();
+      key.meta = std::move(row);
+    } else {
+      key.wanted_rows.erase(row_key);
+      key.rows[row_key] = std::move(row);
+    }
+  }
+  for (size_t i = 0; i < std::min(request.pages.size(), answer.pages.size()); ++i)
+    take_page(request.pages[i], std::move(answer.pages[i]));
+  return found_key;
+}
+
+void TransactionReadCache::clear() {
+  missed_.clear();
+  keys_.clear();
+  listing_.clear();
+}
+
+void TransactionReadCache::take_page(const storage::RowPage& asked, RowAnswer::Page page) {
+  Key& key = *find(asked.prefix);
+  uint64_t bytes = 0;
+  for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();
+  bytes_ += bytes;
+  auto wanted = key.wanted_pages.extract(encode_page(asked));
+  if (!wanted) {
+    key.all_bytes += bytes;
+    std::ranges::move(page.rows, std::back_inserter(key.all.rows));
+    key.all.end = std::move(page.end);
+    return;
+  }
+  auto& [whole, rest, rows] = wanted.mapped();
+  // A leader also ends a page early where rows are deleted but not committed. Only a reader of all rows cannot go on
+  // from there by itself.
+  const bool unbounded = whole.rows_max == kUnbounded && whole.bytes_max == kUnbounded;
+  const bool cut_short = !page.end.complete && !rest.full(page.rows.size(), bytes) &&
+                         (unbounded || 2 * page.rows.size() >= page_rows_ || 2 * bytes >= kPageBytes);
+  const size_t count = page.rows.size();
+  std::ranges::move(page.rows, std::back_inserter(rows));
+  if (!cut_short) {
+    key.pages.try_emplace(encode_page(whole), std::move(rows), std::move(page.end));
+    return;
+  }
+  rest.start_after = std::move(page.end.reached);
+  rest.start_included = false;
+  rest.rows_max -= count;
+  rest.bytes_max -= bytes;
+  want_page(key, std::move(wanted.mapped()));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,108 @@
+// The rows that the coordinator of a transaction has fetched from the leaders of its keys, and the rows that it still
+// has to ask for. An evaluation reads from here, and whatever it misses is noted for the next request. Pure.
+#pragma once
+
+#include <map>
+#include <set>
+#include <span>
+
+#include "server/call/transaction_steps.h"
+#include "server/coordination/transactions/key_listing.h"
+#include "server/replica/evaluation/committed_rows.h"
+
+namespace cairn::server {
+
+// Returns a key that lies in the range of `position`, which is a row key or the bound of a range. Requests are routed
+// to their range by a key, so a transaction uses this one for a range whose keys it only lists.
+std::string stand_in_key(KeyspaceId keyspace, std::string_view position);
+
+// Invariant: rows are fetched only under the lock of their key, so they stay right while the attempt has its locks.
+// Thread safety: one thread at a time.
+class TransactionReadCache {
+ public:
+  static constexpr size_t kNoShare = SIZE_MAX;
+  // A page of rows that a command needs and the cache lacks. A page that is too long for one request is fetched in
+  // several.
+  struct WantedPage {
+    storage::RowPage whole;
+    storage::RowPage rest;  // The part of `whole` that has not come yet.
+    PageRows rows = {};
+  };
+  // What is known and what is wanted of one key of the transaction.
+  struct Key {
+    std::string name;
+    std::string_view prefix = {};  // All row keys of the key begin with these bytes.
+    size_t share = kNoShare;       // The index of the key's range among the ranges of the attempt.
+    bool locked = false;
+    uint64_t versions = 0;  // The version counter of the key's range when it was locked. No row has a higher version.
+    // The point in the range's history since which its leader watches the key for changes.
+    RowView::Moment moment = {};
+
+    // `has_meta`: the leader has sent the meta row, or said that there is none.
+    bool has_meta = false, has_more_rows = false;
+    std::optional<std::string> meta = {};
+    std::map<std::string, std::optional<std::string>, std::less<>> rows = {};
+    std::map<std::string, RowAnswer::Page, std::less<>> pages = {};  // The map's key is encode_page().
+    // The rows of the key that were read ahead, from its first row on. Reads use them only once they are complete.
+    RowAnswer::Page all = {};
+    uint64_t all_bytes = 0;
+    uint64_t seen_bytes = 0;  // About how many bytes of the key the present evaluation has looked at.
+
+    bool listed = false;  // The key is in missed_, the list of keys for which rows have to be fetched.
+    std::set<std::string> wanted_rows = {};
+    // The pages still to be fetched. The map's key is encode_page() of the next request for each.
+    std::map<std::string, WantedPage> wanted_pages = {};
+    uint64_t wanted_bytes = 0;  // So many bytes are to be read ahead into `all`.
+  };
+  // The map's key is Key::prefix, so the keys are in the order of their ranges.
+  using Keys = std::map<std::string, Key, std::less<>>;
+
+  TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max);  // `rows_max` is ReplicaOptions::origin_rows_max.
+
+  const Keys& keys() const { return keys_; }
+  size_t name_bytes() const { return name_bytes_; }
+  uint64_t bytes() const { return bytes_ + listing_.bytes(); }
+  KeyListing& listing() { return listing_; }
+  Key& want(std::string_view name);  // Adds the key to the transaction if it is new, and counts it as missed then.
+  // Returns the key that the row belongs to, and calls want() for it. Null: the row belongs to no key.
+  Key* key_of(std::string_view row_key);
+
+  // During an evaluation, a key that is not locked yet seems absent. So one evaluation can name many such keys, but its
+  // result does not count.
+  void begin_evaluation();
+  RowResult get(std::string_view row_key);
+  RowState page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
+  size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
+  std::vector<Key*> take_missed();  // Returns the keys of which something was missed, in the order of their rows.
+  // Asks once for the first rows of each collection that has rows beside its meta row. False: nothing is left to fetch.
+  bool want_first_pages();
+  bool lacks_something(const Key& key) const;
+  // True: a key whose meta row has come since the last call, or since begin_evaluation(), expires in (`after_ms`,
+  // `until_ms`].
+  bool has_new_key_due(uint64_t after_ms, uint64_t until_ms);
+
+  // Adds to the request what these keys lack. What exceeds the limits of one request is left to the next one.
+  void ask_for(std::span<Key* const> keys, RowRequest& request) const;
+  // Stores a leader's answer to the request. True: it has brought the meta row of a key that exists.
+  bool take(const RowRequest& request, RowAnswer& answer);
+  void clear();  // Frees all keys and rows.
+
+ private:
+  Key* find(std::string_view row_key);
+  void miss(Key& key);
+  storage::RowPage bounded(storage::RowPage page) const;
+  bool reads_ahead(const Key& key) const;
+  void want_page(Key& key, WantedPage page) const;
+  void take_page(const storage::RowPage& asked, RowAnswer::Page page);
+
+  const KeyspaceId keyspace_;
+  const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
+  Keys keys_;
+  std::vector<Key*> missed_;
+  std::vector<uint64_t> new_due_ms_;  // The expiry times that has_new_key_due() looks at.
+  KeyListing listing_{page_rows_};
+  size_t name_bytes_ = 0;
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,57 @@
+#include "server/coordination/transactions/transaction_step_sender.h"
+
+#include "base/assert.h"
+#include "server/ranges/ranges.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+
+TransactionStepSender::TransactionStepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& gate,
+                                             Consistency level)
+    : router_(&router),
+      keyspace_(keyspace),
+      prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
+      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum),
+      needs_all_copies_(gate.mode_for(level, true) == Durability::kAll) {}
+
+TransactionStepSender TransactionStepSender::traced_as(TraceId trace) const {
+  TransactionStepSender copy = *this;
+  copy.trace_ = trace;
+  return copy;
+}
+
+std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) const {
+  return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
+}
+
+void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, const TransactionStep& step,
+                                 ReplyDone done, Instant deadline) const {
+  std::vector<std::string_view> argv;
+  argv.reserve(TransactionStep::kWords + step.keys.size());
+  argv = {spec.name, key, step.id, step.token, step.body};
+  argv.insert(argv.end(), step.keys.begin(), step.keys.end());
+  const bool is_prepare = &spec == &kShareStep || &spec == &kShareDeletingStep;
+  if (!done) done = [](std::string_view /*reply*/) {};
+  ReplyTarget target{{}, is_prepare ? prepare_level_ : other_level_};
+  target.trace = trace_;
+  router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, target}, range_of(key).value_or(kAnyRange),
+               std::move(done), deadline);
+}
+
+void TransactionStepSender::resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
+                                    std::function<void(bool all)> done) const {
+  struct Tally {
+    size_t left = 0;
+    bool all = true;
+    std::function<void(bool)> done;
+  };
+  const auto count = [tally = std::make_shared<Tally>(keys.size() + 1, true, std::move(done))](std::string_view reply) {
+    CAIRN_ASSERT_MSG(tally->left > 0, "a step is answered twice");
+    tally->all = tally->all && reply == kStepDone;
+    if (--tally->left == 0 && tally->done) tally->done(tally->all);
+  };
+  for (const std::string& key : keys) send(kResolveStep, key, {id, {}, body, {}}, count);
+  count(kStepDone);
+}
+
+}  // namespace cairn::server

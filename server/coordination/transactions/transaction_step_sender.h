@@ -1,0 +1,40 @@
+// Sends the steps of transactions (lock, prepare, resolve and the others) to the leaders of one keyspace's ranges.
+#pragma once
+
+#include "server/call/transaction_steps.h"
+#include "server/replica/commit/ack_gate.h"
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+
+class TransactionStepSender {
+ public:
+  // `level` is the consistency that the client has asked for. A step that writes is answered only when a majority has
+  // it, even if the keyspace has a weaker durability.
+  TransactionStepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& gate,
+                        Consistency level = Consistency::kDefault);
+
+  KeyspaceId keyspace() const { return keyspace_; }
+  TraceId trace() const { return trace_; }
+  // True: a prepare step is answered only when every replica has it.
+  bool needs_all_copies() const { return needs_all_copies_; }
+  // Returns a copy whose steps belong to that trace, or to none if it is 0.
+  TransactionStepSender traced_as(TraceId trace) const;
+  std::optional<RangeId> range_of(std::string_view key) const;
+
+  // Sends the step to the leader of the range of `key`. `done` may run inside this call.
+  void send(const CommandSpec& spec, std::string_view key, const TransactionStep& step, ReplyDone done = {},
+            Instant deadline = kNever) const;
+  // Sends the outcome of a transaction to the range of each key. `done` learns whether all of them have applied it.
+  void resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
+               std::function<void(bool all)> done) const;
+
+ private:
+  RangeRouter* router_;
+  KeyspaceId keyspace_;
+  TraceId trace_ = 0;
+  Consistency prepare_level_, other_level_;  // The consistency of prepare steps, and that of all other steps.
+  bool needs_all_copies_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,250 @@
+#include "server/node/data_plane/replica_driver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/wire/replica_report.h"
+#include "server/cluster/wire/requests.h"
+#include "server/coordination/cut/cut_images.h"
+#include "server/coordination/indexes/index_maintenance.h"
+#include "server/ranges/convergent/convergent_ranges.h"
+#include "server/ranges/replica_repairs.h"
+#include "server/ranges/snapshots.h"
+#include "server/ranges/splits_and_merges.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kTellAgainAfter = 100 * kMillisecond;  // the leader of group 0 keeps it in memory only
+constexpr size_t kKeysAtOnce = 200;                       // expire in one range: about half a millisecond
+constexpr size_t kKeysPerTurn = 1000;                     // in all
+constexpr Duration kNextTurn = 5 * kMillisecond;          // if there are more
+
+std::string configuration_line(const consensus::Configuration& configuration) {
+  const auto list = [](std::string_view title, const std::vector<consensus::Member>& members) {
+    std::string text;
+    for (const auto& member : members) text += fmt::format("{}{}", text.empty() ? title : ", ", member.node.value);
+    return text;
+  };
+  return "configuration" +
+         (configuration.voters.empty() ? " without voters" : list(": voters ", configuration.voters)) +
+         list("; former voters ", configuration.outgoing) + list("; learners ", configuration.learners);
+}
+}  // namespace
+
+// ---- turns ----
+
+void ReplicaDriver::touch(Replica& replica) {
+  if (!replica.set_touched(true)) touched_.push_back(replica.range());
+}
+
+void ReplicaDriver::end_turns() {
+  std::vector<RangeId> ranges = std::exchange(touched_, {});
+  std::ranges::sort(ranges);
+  for (const RangeId range : ranges) {
+    Replica* replica = ranges_.find(range);
+    if (replica == nullptr) continue;
+    replica->set_touched(false);
+    if (!node_.directory.with_orders().empty()) pursue_order(*replica);
+    // While a log write is under way its successor gathers what is evaluated: one entry, message and sync for all.
+    const bool gather = storage_.log().writing();
+    replica->end_turn(gather);
+    if (gather && replica->has_unproposed()) gathering_.insert(range);
+    range_router_.follower_reads().applied(range);
+    ranges_.attend(*replica);
+    const Instant deadline = replica->next_deadline();
+    Instant& known = deadline_of_.try_emplace(range, kNever).first->second;
+    if (known != deadline) {
+      deadlines_.erase({known, range});
+      known = deadline;
+      if (deadline != kNever) deadlines_.insert({deadline, range});
+    }
+  }
+}
+
+void ReplicaDriver::arm_deadline_timer() {
+  if (loop_.stopped()) return;  // the timer would fire for ever, and the loop never end
+  const Instant next = deadlines_.empty() ? kNever : deadlines_.begin()->first;
+  if (next >= deadline_armed_) return;  // an earlier wake-up finds this one
+  if (deadline_timer_ != 0) loop_.cancel(deadline_timer_);
+  const Instant now = loop_.now();
+  deadline_armed_ = next;
+  deadline_timer_ = loop_.run_after(next > now ? next - now : 0, [this] {
+    deadline_timer_ = 0;
+    deadline_armed_ = kNever;
+    const Instant now = loop_.now();
+    std::vector<RangeId> due;
+    for (const auto& [at, range] : deadlines_) {
+      if (at > now) break;
+      due.push_back(range);
+    }
+    for (RangeId range : due) {
+      if (Replica* replica = ranges_.find(range)) replica->step(consensus::TimeReached{});
+    }
+    // The turn's end goes on and sets the timer again: a log write here would split what the turn brings in two.
+  });
+}
+
+void ReplicaDriver::on_log_durable(LogPosition position) {
+  std::vector<Replica*> waiting = std::exchange(awaiting_log_, {});
+  std::ranges::sort(waiting, {}, &Replica::range);
+  for (const Replica* replica : waiting) {
+    KeyspaceMetrics& counts = counters_of(replica->range());
+    if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
+  }
+  // What one of them does may write on, and inside of that more may get durable.
+  for (Replica* replica : waiting) replica->log_durable(storage_.log().durable());
+  storage_.on_log_durable(position);
+  for (const RangeId range : gathering_) {
+    if (Replica* replica = ranges_.find(range)) touch(*replica);
+  }
+  gathering_.clear();
+}
+
+void ReplicaDriver::maintain_indexes(RangeId range, bool all) { index_maintenance_.wake(range, all); }
+
+void ReplicaDriver::touch_those_with_orders() {
+  for (const RangeId range : node_.directory.with_orders()) {
+    if (Replica* replica = ranges_.find(range)) touch(*replica);
+  }
+}
+
+// The order of group 0 goes to the replica, and group 0 hears when it is carried out.
+void ReplicaDriver::pursue_order(Replica& replica) {
+  if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
+  const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
+  if (replica.convergent() && !ranges_.is_named(replica, row)) return;
+  replica.pursue(row);
+  const std::pair order(row.id, row.serial);
+  const bool carried_out = replica.convergent() ? convergent_.has_carried_out(row) : replica.has_carried_out(row);
+  if (!carried_out || !told_.insert(order).second) return;
+  const Request done{.kind = Request::Kind::kCarriedOut,
+                     .range = row.id,
+                     .node = node_.identity.node,
+                     .serial = row.serial,
+                     .position = replica.tablet().applied()};
+  range_router_.ask_leader(
+      kRequestCommand, kSystemRange,
+      [this, order](std::string_view) { loop_.run_after(kTellAgainAfter, [this, order] { told_.erase(order); }); },
+      done.encode());
+}
+
+// From the next range on, and around, so that a busy one does not hold up the others.
+void ReplicaDriver::expire_keys() {
+  size_t left = kKeysPerTurn;
+  bool more = false;
+  for (Replica* replica : ranges_.attended(expired_last_)) {
+    if (left < kKeysAtOnce) break;
+    if (!replica->expire_due(kKeysAtOnce)) continue;
+    more = true;
+    left -= kKeysAtOnce;
+    expired_last_ = replica->range();
+  }
+  if (!more || std::exchange(expiring_, true)) return;
+  loop_.run_after(kNextTurn, [this] {
+    expiring_ = false;
+    expire_keys();
+  });
+}
+
+void ReplicaDriver::forget(Replica& replica) {
+  std::erase(awaiting_log_, &replica);
+  if (const auto known = deadline_of_.extract(replica.range())) deadlines_.erase({known.mapped(), replica.range()});
+  ++status_changes_;
+}
+
+// ---- what replicas ask for ----
+
+bool ReplicaDriver::admits_writes(Replica& replica) {
+  if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
+    return false;
+  return admission_.admits(replica);
+}
+
+void ReplicaDriver::wrote(Replica& replica, size_t bytes) {
+  if (replica.retention().cache.limited) [[unlikely]]
+    size_limits_.wrote(replica, bytes);
+  admission_.wrote(replica, bytes);
+}
+
+ConvergentRowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
+
+void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(replica, cut); }
+
+void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
+                          const storage::AppliedPosition& at) {
+  reshapes_.split(replica, order, at);
+}
+
+void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
+                         const consensus::Message& message) {
+  if (admission_.keeps_back(range, to, message)) return;
+  if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to, message);
+  if (to_replica.value == 0) return;
+  if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
+    for (const TracedEntry& entry : traced.sending(range, to, message))
+      sender_.send(to, TracedEntryFrame{entry.trace, entry.range, entry.term, entry.index}.encode());
+  }
+  std::string frame;
+  ConsensusFrame::encode_header(frame, range, from, to_replica);
+  consensus::encode_message(frame, message);
+  ++counters_of(range).messages;
+  sender_.send(to, std::move(frame));
+}
+
+void ReplicaDriver::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) {
+  // Posted: the core is in the middle of a step.
+  loop_.run_later([this, range = replica.range(), need] {
+    if (Replica* replica = ranges_.find(range)) snapshots_.want(*replica, need);
+  });
+}
+
+void ReplicaDriver::status_changed(Replica& replica) {
+  ++status_changes_;
+  ranges_.stir();
+  range_router_.leader_changed(replica);
+}
+
+void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
+  using Kind = consensus::Event::Kind;
+  ++status_changes_;
+  const auto note = [&](LogLevel level, std::string_view text) { loop_.note(level, replica.range(), text); };
+  const uint64_t term = event.term.value, node = event.node.value;
+  const std::string because = event.detail.empty() ? "" : ": " + event.detail;
+  switch (event.kind) {
+    case Kind::kBecameLeader: return note(LogLevel::kInfo, fmt::format("leader of term {}", term));
+    case Kind::kSteppedDown: return note(LogLevel::kInfo, fmt::format("stepped down in term {}{}", term, because));
+    case Kind::kSuspect:
+      return note(LogLevel::kError, fmt::format("the log of this replica is damaged{}{}. It neither votes nor serves "
+                                                "until its leader has filled it again",
+                                                event.detail.empty() ? "" : ": ", event.detail));
+    case Kind::kFollowerSuspect:
+      return note(
+          LogLevel::kError,
+          fmt::format("the replica of node {} counts for nothing until it is filled again: {}", node, event.detail));
+    case Kind::kFollowerReadmitted:
+      return note(LogLevel::kInfo, fmt::format("node {} is whole again and counts", node));
+    case Kind::kDamaged:
+      return note(LogLevel::kError, "replica is damaged; it serves nothing until its leader has sent a snapshot");
+    case Kind::kMended: return note(LogLevel::kInfo, "replica is whole again");
+    case Kind::kPhase:
+      return note(LogLevel::kDebug, fmt::format("term {}, index {}: {}", term, event.index.value, event.detail));
+    case Kind::kConfigurationChanged: return note(LogLevel::kInfo, configuration_line(replica.core().configuration()));
+    case Kind::kTransferStarted: return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {}", node));
+    case Kind::kTransferFailed:
+      return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {} has failed{}", node, because));
+    default: return;
+  }
+}
+
+void ReplicaDriver::replica_failed(Replica& replica, const Error& error) {
+  // Its log is whole: what it could not apply comes with a snapshot.
+  loop_.run_later([this, range = replica.range(), error] { repairs_.tablet_damaged(range, error); });
+}
+
+}  // namespace cairn::server

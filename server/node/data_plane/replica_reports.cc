@@ -1,0 +1,189 @@
+#include "server/node/data_plane/replica_reports.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/routing/forward/relay.h"
+#include "server/routing/range_router.h"
+#include "server/session/hub.h"
+#include "server/session/users/denial_log.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kReportsAwaited = kSecond;
+
+std::string_view reported_role(const Replica& replica, NodeId self) {
+  if (replica.convergent()) return "peer";
+  return replica.core().configuration().is_learner(self) ? "learner" : to_string(replica.core().role());
+}
+
+ReplicaReport::Event reported_event(const consensus::EventRing::Record& record, consensus::Protocol protocol) {
+  const consensus::EventKindFacts facts = facts_of(record.event.kind);
+  const uint64_t node = record.event.node.value;
+  return {.seq = record.seq,
+          .time_ms = record.first_ms,
+          .last_ms = record.last_ms,
+          .count = record.count,
+          .term = record.event.term.value,
+          .to = facts.direction == consensus::Direction::kTo ? node : 0,
+          .from = facts.direction == consensus::Direction::kFrom ? node : 0,
+          .kind = std::string(facts.name),
+          .text = text_of(record.event, protocol, record.count),
+          .index = record.event.index.value};
+}
+}  // namespace
+
+ReplicaReports::ReplicaReports(const DataPlanePart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub)
+    : DataPlanePart(part),
+      ranges_(ranges),
+      relay_(relay),
+      denials_(hub.users.log),
+      traces_(part, {.own_part = [this](TraceId trace) { return own_steps(trace); },
+                     .ask =
+                         [this](TraceId trace, const std::set<NodeId>& nodes, Done done) {
+                           ask(nodes, {.range = {}, .trace = trace}, {{}, std::move(done)});
+                         },
+                     .is_connected = [&hub](uint64_t session) { return hub.find(session) != nullptr; }}) {
+  hub.tracer = &traces_;
+}
+
+std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
+  const Replica* replica = ranges_.find(range);
+  if (replica == nullptr) return std::nullopt;
+  const consensus::ReplicatedLog& core = replica->core();
+  const bool has_terms = !replica->convergent();
+  ReplicaReport report{.node = node_.identity.node,
+                       .role = std::string(reported_role(*replica, node_.identity.node)),
+                       .term = has_terms ? core.term().value : 0,
+                       .leader = has_terms ? core.leader().value : 0,
+                       .first = core.first_index().value,
+                       .last = core.last_index().value,
+                       .commit = core.commit_index().value,
+                       .applied = replica->applied().value,
+                       .events = {}};
+  for (const consensus::EventRing::Record& record : replica->events().records())
+    report.events.push_back(reported_event(record, consensus::protocol_of(replica->keyspace())));
+  if (!has_terms) return report;
+  for (const Term term : core.status().last_terms) {
+    if (term.value != 0) report.terms.insert(report.terms.begin(), term.value);
+  }
+  return report;
+}
+
+ReplicaReport ReplicaReports::own_steps(TraceId trace) const {
+  TraceRecorder& recorder = loop_.traces();
+  ReplicaReport report{.node = node_.identity.node, .role = "trace", .events = {}, .clock = loop_.now()};
+  report.under_way = recorder.entries().is_under_way(trace);
+  const TraceRecorder::Trace* known = recorder.find(trace);
+  if (known == nullptr) return report;
+  report.dropped = known->dropped;
+  for (const TraceRecorder::Step& step : known->steps) {
+    const Replica* replica = ranges_.find(step.range);
+    const auto protocol = replica != nullptr ? consensus::protocol_of(replica->keyspace()) : consensus::Protocol::kRaft;
+    ReplicaReport::Event& event =
+        report.events.emplace_back(reported_event({.event = step.event, .count = 1}, protocol));
+    event.range = step.range == kAnyRange ? 0 : step.range.value;
+    event.at = step.at;
+    event.message = step.message;
+  }
+  return report;
+}
+
+void ReplicaReports::on_traced_entry(std::string_view frame) {
+  if (const auto told = TracedEntryFrame::decode(frame))
+    loop_.traces().entries().announced({told->trace, told->range, told->term, told->index});
+}
+
+void ReplicaReports::tick() {
+  pending_.tick(loop_.now());
+  traces_.tick();
+  loop_.traces().tick();
+}
+
+// By group 0, and by the log here, which may know better.
+std::set<NodeId> ReplicaReports::holders(RangeId range) const {
+  std::set<NodeId> nodes;
+  if (const sharding::RangeDescriptor* row = node_.directory.find_range(range)) {
+    for (const auto& [node, replica] : row->members) nodes.insert(node);
+    for (const auto& [node, replica] : row->joining) nodes.insert(node);
+  }
+  if (const Replica* replica = ranges_.find(range)) {
+    for (const consensus::Member& member : replica->core().configuration().members()) nodes.insert(member.node);
+  }
+  return nodes;
+}
+
+void ReplicaReports::gather(RangeId range, Done done) {
+  RangeReport found;
+  if (auto report = own(range)) found.replicas.push_back(std::move(*report));
+  ask(holders(range), {.range = range}, {std::move(found), std::move(done)});
+}
+
+std::vector<ReportedDenial> ReplicaReports::own_denials() const {
+  std::vector<ReportedDenial> all;
+  for (const DenialLog::Entry& e : denials_.entries()) {
+    all.push_back({node_.identity.node.value, e.count, (loop_.now() - e.at) / kMillisecond, e.reason, e.context,
+                   e.object, e.user, e.client});
+  }
+  return all;
+}
+
+void ReplicaReports::gather_denials(Done done) {
+  std::set<NodeId> nodes;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (record.membership != Membership::kLost) nodes.insert(id);
+  }
+  ask(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, std::move(done)});
+}
+
+void ReplicaReports::ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
+  const auto gathering = std::make_shared<Gathering>(std::move(begun));
+  const bool known = !question.of_denials || node_.level() >= kUsersLevel;
+  for (const NodeId node : nodes) {
+    if (node == node_.identity.node) continue;
+    if (known && node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
+      ++gathering->awaited;
+      question.request = pending_.add(node, loop_.now() + kReportsAwaited, gathering);
+      sender_.send(node, question.encode());
+    } else {
+      gathering->found.unreachable.push_back(node);
+    }
+  }
+  gathering->count_answer();
+}
+
+void ReplicaReports::on_request(NodeId from, std::string_view frame) {
+  const auto asked = ReportRequestFrame::decode(frame);
+  if (!asked) return;
+  ReportFrame answer{asked->request, {}};
+  if (asked->of_denials) {
+    answer.denials = own_denials();
+  } else {
+    answer.report = asked->trace != 0 ? own_steps(asked->trace) : own(asked->range);
+  }
+  sender_.send(from, answer.encode());
+}
+
+void ReplicaReports::on_report(NodeId from, std::string_view frame) {
+  auto told = ReportFrame::decode(frame);
+  const auto gathering = told ? pending_.take(from, told->request).value_or(nullptr) : nullptr;
+  if (!gathering) return;
+  if (told->report) told->report->heard_at = loop_.now();
+  if (told->report && told->report->node == from) gathering->found.replicas.push_back(std::move(*told->report));
+  std::ranges::move(told->denials, std::back_inserter(gathering->found.denials));
+  gathering->count_answer();
+}
+
+void ReplicaReports::Gathering::count_answer() {
+  CAIRN_ASSERT_MSG(awaited > 0, "each node counts once in a gathering");
+  if (--awaited > 0) return;
+  std::ranges::sort(found.unreachable);
+  std::ranges::sort(found.replicas, {}, &ReplicaReport::node);
+  done(std::move(found));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,67 @@
+#include "server/node/data_plane/timed_log_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace cairn::server {
+namespace {
+constexpr Duration kWriteIsLate = 50 * kMillisecond;
+constexpr Duration kWriteOfAByte = 20;  // nanoseconds: 50 MB a second
+constexpr Duration kWriteHangs = 2 * kSecond;
+constexpr Duration kDiskIsWellAfter = 10 * kSecond;  // without a late write
+// The whole process may have stood still.
+constexpr Duration kLateALookMax = 100 * kMillisecond, kLateAWriteMax = kSecond;
+constexpr uint64_t kWholePercent = 100;
+}  // namespace
+
+void DiskLatencyGauge::Bucket::pass(Duration time, Duration late) {
+  level += late;
+  level = std::min(level - std::min(level, time * leak_percent / kWholePercent), size);
+  raised = level == size || (raised && level > 0);
+}
+
+void DiskLatencyGauge::began(Instant now, size_t bytes) {
+  writing_ = true;
+  due_at_ = now + bytes * kWriteOfAByte;
+}
+
+void DiskLatencyGauge::ended(Instant now, bool held_the_loop) {
+  if (held_the_loop && now >= due_at_ + kWriteIsLate) late_ += std::min(now - due_at_, kLateAWriteMax);
+  writing_ = seen_ = false;
+  write_late_ = 0;
+}
+
+void DiskLatencyGauge::look(Instant now) {
+  const Duration time = now - std::exchange(looked_at_, now);
+  if (std::exchange(seen_, writing_ && now >= due_at_)) {
+    write_late_ += std::min(time, kLateALookMax);
+    late_ += std::min(time, kLateALookMax);
+  }
+  const Duration late = std::exchange(late_, 0);
+  if (late > 0) late_at_ = now;
+  for (Bucket* bucket : {&slow_, &strained_}) {
+    if (now >= late_at_ + kDiskIsWellAfter) bucket->level = 0;
+    // A write that hangs makes the disk a slow one at once, so that it stays one for a while afterwards.
+    bucket->pass(time, write_late_ >= kWriteHangs ? bucket->size + time : late);
+  }
+}
+
+DiskPace DiskLatencyGauge::pace() const {
+  if (write_late_ >= kWriteHangs) return DiskPace::kHung;
+  if (slow_.raised) return DiskPace::kSlow;
+  return strained_.raised ? DiskPace::kStrained : DiskPace::kFine;
+}
+
+void TimedLogWriter::write(storage::File& file, uint64_t offset, std::string_view data, Done done) {
+  const std::shared_ptr<State> state = state_;  // `done` may destroy the watch
+  state->gauge.began(clock_.now(), data.size());
+  state->in_call = true;
+  writer_.write(file, offset, data,
+                [weak = std::weak_ptr(state), &clock = clock_, done = std::move(done)](Result<void> result) mutable {
+                  if (const auto watched = weak.lock()) watched->gauge.ended(clock.now(), watched->in_call);
+                  done(std::move(result));
+                });
+  state->in_call = false;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,146 @@
+#include "server/node/data_plane/write_admission.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kRoomForVotes = 128U << 10;
+constexpr uint64_t kLogBlockBytes = 4U << 10;  // The least that a write takes of the log.
+constexpr Duration kTrickleBurst = 250 * kMillisecond;
+constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks no more is not behind.
+constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
+}  // namespace
+
+bool follows_log(const Replica& leader, const consensus::PeerStatus& peer) {
+  return !peer.snapshotting && peer.match.next() >= leader.core().first_index();
+}
+
+bool WriteAdmission::has_memory() const { return storage_.store().has_memory(); }
+
+double WriteAdmission::write_delay() const {
+  return storage::write_delay_ns_per_byte(storage_.store().write_pressure());
+}
+
+bool WriteAdmission::has_memory_for_large() const {
+  uint64_t pending = 0;
+  bool writes_chunks = false;
+  for (const auto& [range, replica] : ranges_.all()) {
+    const Replica::Backlog backlog = replica->backlog();
+    pending += backlog.pending_bytes;
+    writes_chunks = writes_chunks || backlog.writes_chunks;
+  }
+  // Ranges that other nodes lead may keep the memtables above the budget: one large write goes on all the same.
+  const bool turn = storage_.store().memtable_bytes() < node_.options.store.memtable_budget_bytes || !writes_chunks;
+  return turn && pending < node_.options.large_pending_bytes;
+}
+
+bool WriteAdmission::has_room() const {
+  return storage_.log().has_room() && storage_.store().has_room() && !node_.full.account;
+}
+
+DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions; }
+
+void WriteAdmission::resume() {
+  if (!has_memory() && has_room()) return;
+  // From the next range on, and around: the first ones take what the pace lets through.
+  const std::vector<Replica*> replicas = ranges_.attended(resumed_first_);
+  for (Replica* replica : replicas) replica->resume_held();
+  if (!replicas.empty()) resumed_first_ = replicas.front()->range();
+}
+
+double WriteAdmission::follower_write_delay(const Replica& replica) const {
+  if (!node_.follower_pressure.any_lags()) return 0;
+  return node_.follower_pressure.delay(replica.core().configuration().voters, node_.identity.node);
+}
+
+// The own flushes pace all ranges together, those of followers every range by itself.
+bool WriteAdmission::admits(Replica& replica) {
+  if (!has_memory()) {
+    if (!std::exchange(memory_stalled_, true)) counters_.memory_stalls.add_owned();
+    return false;
+  }
+  memory_stalled_ = false;
+  const double own = write_delay(), followers = follower_write_delay(replica);
+  if (own <= 0 && followers <= 0) return true;  // the usual case, without a look at the clock
+  const Duration own_wait = pacer_.wait(own, loop_.now());
+  const Duration follower_wait = replica.pacer().wait(followers, loop_.now());
+  const Duration wait = std::max(own_wait, follower_wait);
+  if (wait == 0) return true;
+  if (pacing_) return false;
+  pacing_ = true;
+  counters_.pace_waits[follower_wait > own_wait ? 1 : 0].record_owned(wait);
+  loop_.run_after(wait, [this] {
+    pacing_ = false;
+    resume();
+  });
+  return false;
+}
+
+void WriteAdmission::wrote(Replica& replica, size_t bytes) {
+  if (const double delay = write_delay(); delay > 0) pacer_.wrote(bytes, delay, loop_.now());
+  if (const double delay = follower_write_delay(replica); delay > 0) replica.pacer().wrote(bytes, delay, loop_.now());
+}
+
+// More than a majority can be reached and has room, so it may do without this node.
+bool WriteAdmission::others_suffice(const Replica& replica) const {
+  const auto& voters = replica.core().configuration().voters;
+  const auto serves = [&](const consensus::Member& voter) {
+    return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now());
+  };
+  return static_cast<size_t>(std::ranges::count_if(voters, serves)) > voters.size() / 2;
+}
+
+// Only the leader knows which followers keep up. Where it needs a full one, it takes those that lack least.
+bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Message& message) const {
+  if (!node_.full.any_log || range == kSystemRange) return false;
+  const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
+  const auto* append = std::get_if<consensus::AppendRequest>(&message);
+  const Replica* replica = ranges_.find(range);
+  if (append == nullptr || append->entries.empty() || !is_full(to) || replica == nullptr) return false;
+  const consensus::Status status = replica->core().status();
+  uint64_t own_match = 0;
+  for (const consensus::PeerStatus& peer : status.peers)
+    own_match = peer.member.node == to ? peer.match.value : own_match;
+  const auto stands_in = [&](const consensus::PeerStatus& peer) {
+    const NodeId node = peer.member.node;
+    return peer.voter && node != to && node_.peer(node).reachable && follows_log(*replica, peer) &&
+           (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
+  };
+  const auto copies = static_cast<size_t>(std::ranges::count_if(status.peers, stands_in)) + 1;
+  return copies > replica->core().configuration().voters.size() / 2;
+}
+
+// A full log has a quarter of a segment left. It is kept for what no majority can do without, and the last of it for
+// votes.
+bool WriteAdmission::takes(const Replica& replica, const consensus::AppendRequest& append) {
+  if (!has_memory()) return false;
+  const storage::SharedLog& log = storage_.log();
+  const bool log_has_room = log.has_room();
+  if (log_has_room && (!node_.full.account || replica.range() == kSystemRange)) return true;
+  // Leaders that have heard of the full disk send only what they need.
+  const bool is_news = loop_.now() < node_.full.account_since + kFullDiskHeardAfter;
+  if ((!log_has_room || is_news) && others_suffice(replica)) return false;
+  uint64_t bytes = 0;
+  for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
+  if (!log_has_room && kRoomForVotes + bytes > log.room_bytes()) return false;
+  return node_.full.deletions == DeletionRoom::kLeft || trickles(bytes);
+}
+
+// A follower whose room for deletions is used up takes one segment a second. Its flushes and compactions keep up with
+// that, and its leader still commits.
+bool WriteAdmission::trickles(uint64_t bytes) {
+  const Instant now = loop_.now();
+  if (trickled_until_ > now + kTrickleBurst) return false;
+  const Duration cost = std::max(bytes, kLogBlockBytes) * kSecond / node_.options.log.first_segment_bytes;
+  trickled_until_ = std::max(trickled_until_, now) + std::min(cost, kSecond);
+  return true;
+}
+
+}  // namespace cairn::server

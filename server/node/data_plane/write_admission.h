@@ -1,0 +1,49 @@
+// Decides when a node lets writes through, by the room on the disk, the memory, and the pace of flushes.
+#pragma once
+
+#include "server/commands/rows/no_room.h"
+#include "server/ranges/ranges.h"
+#include "storage/tablet/write_pacer.h"
+
+namespace cairn::server {
+
+// Whether the follower can go on from the leader's log, without a snapshot.
+bool follows_log(const Replica& leader, const consensus::PeerStatus& peer);
+
+class WriteAdmission : DataPlanePart {
+ public:
+  WriteAdmission(const DataPlanePart& part, const NodeStorage& storage, const Ranges& ranges)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges) {}
+
+  // ReplicaHost says what these six mean.
+  bool has_room() const;
+  DeletionRoom deletion_room() const;
+  bool has_memory() const;
+  bool has_memory_for_large() const;
+  bool admits(Replica& replica);
+  void wrote(Replica& replica, size_t bytes);
+
+  void resume();               // Lets the replicas go on with the writes that they have held.
+  double write_delay() const;  // The delay of writes that lets the flushes keep up, in nanoseconds for each byte.
+
+  // Whether a local follower accepts these log entries. It does not if its flushes lag, or if its disk is full and the
+  // other replicas can commit without it. The leader then sends the entries again.
+  bool takes(const Replica& replica, const consensus::AppendRequest& append);
+  // Whether a local leader should hold this message back, because the follower has no room for its log entries.
+  bool keeps_back(RangeId range, NodeId to, const consensus::Message& message) const;
+
+ private:
+  double follower_write_delay(const Replica& replica) const;
+  bool others_suffice(const Replica& replica) const;
+  bool trickles(uint64_t bytes);
+
+  const NodeStorage& storage_;
+  const Ranges& ranges_;
+  storage::WritePacer pacer_{kMillisecond};
+  bool memory_stalled_ = false;  // Writes are waiting for memory.
+  bool pacing_ = false;          // A timer will call resume().
+  Instant trickled_until_ = 0;   // The entries that were taken in a trickle have used up the time until then.
+  RangeId resumed_first_;        // The next pass of resume() begins after this range.
+};
+
+}  // namespace cairn::server

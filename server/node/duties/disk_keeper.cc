@@ -1,0 +1,229 @@
+#include "server/node/duties/disk_keeper.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+#include "server/node/data_plane/data_plane.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kMeasureDiskEvery = 100 * kMillisecond;
+constexpr Duration kCountingPausePerReplica = kMillisecond, kWalkPausePerFile = kMillisecond;
+constexpr Duration kWalkAtLeastEvery = 10 * kSecond;
+constexpr Duration kLogShrinksWithin = 2 * kSecond;
+constexpr uint64_t kSegmentsOfShortLog = 3;
+// A quota does not show in the free space. So what the reserve gives up for a write that has failed stays free so long.
+constexpr Duration kRegrowthPause = 5 * kSecond;
+constexpr uint64_t kFreedForStart = 64U << 20;
+constexpr uint64_t kReserveGrowthMax = 16U << 20;  // At once, for the loop waits for it.
+constexpr uint64_t kDeletionsShare = 8;            // Of the tables.
+// A node with little data on a large disk that others share is not short of room. So shares of the disk refer to at
+// most so many times its files.
+constexpr uint64_t kScaleOfFiles = 8, kScaleFilesMin = uint64_t{1} << 30;
+
+storage::DiskAccount::Limits disk_limits(const NodeOptions& options) {
+  return {.budget = options.disk_budget_bytes,
+          .volume = options.volume_bytes,
+          .reserve_max = options.reserve_bytes,
+          .slack = options.log.first_segment_bytes / 16};
+}
+
+struct WalkedFiles {
+  uint64_t bytes = 0, files = 0;
+};
+
+// A file with several names counts once in all. Files that go meanwhile do not count.
+void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& sum) {
+  const auto names = fs.list(dir);
+  for (const std::string& name : names ? *names : std::vector<std::string>()) {
+    const auto status = fs.status(storage::join_path(dir, name));
+    sum.bytes += status ? status->bytes / std::max<uint64_t>(status->links, 1) : 0;
+    ++sum.files;
+  }
+}
+
+WalkedFiles walk_files(storage::FileSystem& fs, const StoragePaths& paths) {
+  WalkedFiles sum;
+  add_files_in(fs, paths.sstables, sum);
+  add_files_in(fs, paths.manifest, sum);
+  const auto names = fs.list(paths.snapshots);
+  for (const std::string& name : names ? *names : std::vector<std::string>())
+    add_files_in(fs, storage::join_path(paths.snapshots, name), sum);
+  return sum;
+}
+}  // namespace
+
+DiskKeeper::DiskKeeper(const NodePart& part)
+    : NodePart(part),
+      account_(disk_limits(state_.options)),
+      reserve_(*env_.fs, storage::join_path(state_.options.data_dir, "RESERVE")) {}
+
+void DiskKeeper::begin_start() {
+  reserve_.adopt();
+  measure();
+  const uint64_t lacking = kFreedForStart - std::min(kFreedForStart, account_.facts().free);
+  resize_reserve(reserve_.bytes() - std::min(reserve_.bytes(), lacking));
+}
+
+void DiskKeeper::end_start() {
+  open_ = true;
+  count_tables();
+  measure();
+  follow_debts(kFreedForStart);
+  tell_storage();
+}
+
+void DiskKeeper::tick(Instant now) {
+  if (now < measure_at_) return;
+  measure_at_ = now + kMeasureDiskEvery;
+  if (now >= count_at_) {
+    count_at_ = now + data_plane_.replicas().size() * kCountingPausePerReplica;
+    count_tables();
+  }
+  measure();
+  follow_debts(kReserveGrowthMax);
+  tell_storage();
+  look_for_held_files(now);
+}
+
+void DiskKeeper::count_tables() {
+  const storage::StoreSpace::Needs needs = data_plane_.store().space()->needs();
+  table_bytes_ = data_plane_.store().table_bytes();
+  merge_bytes_ = needs.merge_bytes;
+  manifest_bytes_ = needs.manifest_bytes;
+}
+
+uint64_t DiskKeeper::known_file_bytes() const {
+  return data_plane_.store().table_bytes() + data_plane_.store().temp_bytes();
+}
+
+// The free space is measured anew each time. So nothing adds up errors, and other programs count too.
+void DiskKeeper::measure() {
+  const NodeOptions& options = state_.options;
+  const uint64_t memtables = open_ ? data_plane_.store().memtable_bytes() : 0;
+  log_bytes_ = open_ ? data_plane_.log().metrics().file_bytes.get() : 0;
+  const uint64_t tables = open_ && options.disk_budget_bytes != 0 ? known_file_bytes() : table_bytes_;
+  const uint64_t segments = options.log.first_segment_bytes;
+  const auto free = env_.fs->free_bytes(options.data_dir);
+  account_.update({.free = free    ? *free
+                           : open_ ? account_.facts().free
+                                   : UINT64_MAX,
+                   .reserve = reserve_.bytes(),
+                   .used = tables + log_bytes_ + held_bytes_,
+                   .debts = {.start = segments / 2 + manifest_bytes_,
+                             .writes = memtables + 2 * segments + manifest_bytes_,
+                             .deletions = std::min(options.store.memtable_budget_bytes,
+                                                   table_bytes_ / kDeletionsShare + segments / 4),
+                             .merge = merge_bytes_},
+                   .claimed = claimed_->load(),
+                   .drawn = drawn_->load()});
+}
+
+void DiskKeeper::follow_debts(uint64_t growth_max) {
+  resize_reserve(std::min(account_.reserve_wanted(), reserve_.bytes() + (loop_.now() < regrow_at_ ? 0 : growth_max)));
+}
+
+void DiskKeeper::resize_reserve(uint64_t bytes) {
+  if (bytes == reserve_.bytes()) return;
+  reserve_.resize(bytes);
+  measure();
+}
+
+std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use) {
+  measure();
+  if (!account_.grants(bytes, use)) return std::nullopt;
+  TempBytes claim(use == storage::DiskUse::kOwed ? drawn_ : claimed_);
+  claim.set(bytes);
+  resize_reserve(account_.reserve_beside_claims(bytes));
+  if (open_) note_fullness();
+  return claim;
+}
+
+bool DiskKeeper::make_room() {
+  measure();
+  regrow_at_ = loop_.now() + kRegrowthPause;
+  const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
+  if (!open_) resize_reserve(0);
+  resize_reserve(std::min(account_.reserve_beside_claims(),
+                          std::max(before - std::min(before, piece), std::min(before, account_.facts().debts.start))));
+  return reserve_.bytes() < before;
+}
+
+uint64_t DiskKeeper::room_without(uint64_t freed) const {
+  storage::DiskAccount trial = account_;
+  storage::DiskAccount::Facts facts = account_.facts();
+  facts.free += freed;
+  facts.used -= std::min(facts.used, freed);
+  trial.update(facts);
+  return trial.room();
+}
+
+// Deletions wait only for room that will come. A log that no longer shrinks promises none.
+void DiskKeeper::note_fullness() {
+  const Instant now = loop_.now();
+  if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
+  if (std::exchange(noted_log_bytes_, log_bytes_) > log_bytes_ || !account_.overdrawn()) log_shrank_at_ = now;
+  const bool log_shrinks = log_bytes_ > kSegmentsOfShortLog * state_.options.log.first_segment_bytes &&
+                           now < log_shrank_at_ + kLogShrinksWithin;
+  state_.full.deletions = !account_.overdrawn()      ? DeletionRoom::kLeft
+                          : reclaims_ || log_shrinks ? DeletionRoom::kComing
+                                                     : DeletionRoom::kSpent;
+}
+
+void DiskKeeper::tell_storage() {
+  const bool full = account_.full();
+  if (full != std::exchange(told_full_, full)) {
+    loop_.note(full ? LogLevel::kError : LogLevel::kInfo,
+               full ? "the disk is full: writes that add data are refused, and the node frees what room it can"
+                    : "there is space on the disk again: writes go on");
+  }
+  reclaims_ = data_plane_.store().space()->follow({account_.room(), full, account_.overdrawn()});
+  if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
+  note_fullness();
+}
+
+// Only a budget needs these bytes, since the free space has them anyway. Operators want to see them too.
+void DiskKeeper::look_for_held_files(Instant now) {
+  if (state_.options.volume_bytes == 0 || now < walk_at_) return;
+  walk_at_ = now + kSecond;
+  const uint64_t before = known_file_bytes();
+  const bool changed = std::exchange(walked_file_bytes_, before) != before || account_.facts().claimed != 0;
+  if (!changed && now < walk_unasked_at_) return;
+  walk_at_ = kNever;
+  const auto walked = std::make_shared<WalkedFiles>();
+  auto then = loop_.unless_stopped([this, before, walked] {
+    const uint64_t held = walked->bytes - std::min(walked->bytes, std::max(before, known_file_bytes()));
+    walk_at_ = loop_.now() + kSecond + walked->files * kWalkPausePerFile;
+    walk_unasked_at_ = std::exchange(held_bytes_, held) != held ? walk_at_ : walk_at_ + kWalkAtLeastEvery;
+  });
+  env_.background->submit(JobPriority::kLow,
+                          [fs = env_.fs, loop = env_.loop, paths = data_plane_.storage().paths(), walked, then] {
+                            *walked = walk_files(*fs, paths);
+                            loop->post(then);
+                            return false;
+                          });
+}
+
+DiskFacts DiskKeeper::facts() const {
+  using Part = DiskFacts::Part;
+  const storage::DiskAccount::Facts& facts = account_.facts();
+  const uint64_t own = facts.used + facts.reserve, size = account_.size();
+  const bool budget_binds = state_.options.disk_budget_bytes != 0 && own + facts.free >= size;
+  const auto [bytes, part] = std::max<std::pair<uint64_t, Part>>(
+      {{table_bytes_, Part::kTables},
+       {log_bytes_, Part::kLog},
+       {held_bytes_, Part::kHeldFiles},
+       {budget_binds ? 0 : size - std::min(size, own + facts.free), Part::kOtherPrograms}});
+  return {.room_bytes = account_.full() ? 0 : account_.room(),
+          .scale_bytes = std::min(size, kScaleOfFiles * std::bit_ceil(std::max(own, kScaleFilesMin))),
+          .largest = part,
+          .largest_bytes = bytes};
+}
+
+}  // namespace cairn::server

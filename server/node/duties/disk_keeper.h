@@ -1,0 +1,63 @@
+// Keeps the account of the node's disk (storage/io/disk_account.h). It measures, grants claims, sizes the file RESERVE,
+// and has the log and the store free room while the disk is full.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <optional>
+
+#include "base/types.h"
+#include "server/cluster/wire/node_facts.h"
+#include "server/node/duties/node_part.h"
+#include "storage/io/disk_account.h"
+#include "storage/io/disk_reserve.h"
+
+namespace cairn::server {
+
+class DiskKeeper : NodePart {
+ public:
+  explicit DiskKeeper(const NodePart& part);
+
+  // A start may spend the whole reserve. The first call comes before it writes anything, the second when all is open.
+  void begin_start();
+  void end_start();
+  void tick(Instant now);
+
+  std::optional<TempBytes> claim(uint64_t bytes, storage::DiskUse use);
+  // A write has found no space in spite of its claim. True: the reserve has given some more.
+  bool make_room();
+  // The room that the node would have if its files took `freed` bytes less.
+  uint64_t room_without(uint64_t freed) const;
+
+  const storage::DiskAccount& account() const { return account_; }
+  uint64_t reserve_bytes() const { return reserve_.bytes(); }
+  // The manifests, and the tables or parts of them that no tablet has: pinned, incoming, or not yet deleted.
+  uint64_t held_bytes() const { return held_bytes_; }
+  DiskFacts facts() const;
+
+ private:
+  using Sum = std::shared_ptr<std::atomic<uint64_t>>;
+
+  void count_tables();
+  void measure();
+  void follow_debts(uint64_t growth_max);
+  void resize_reserve(uint64_t bytes);
+  void note_fullness();
+  void tell_storage();
+  void look_for_held_files(Instant now);
+  uint64_t known_file_bytes() const;
+
+  storage::DiskAccount account_;
+  storage::DiskReserve reserve_;
+  const Sum claimed_ = std::make_shared<std::atomic<uint64_t>>(0), drawn_ = std::make_shared<std::atomic<uint64_t>>(0);
+  bool open_ = false;  // The log and the store are open.
+  bool told_full_ = false;
+  bool reclaims_ = false;  // A store compacts a tablet to free room.
+  uint64_t noted_log_bytes_ = 0;
+  Instant log_shrank_at_ = 0, regrow_at_ = 0;
+  uint64_t table_bytes_ = 0, merge_bytes_ = 0, manifest_bytes_ = 0, log_bytes_ = 0, held_bytes_ = 0;
+  uint64_t walked_file_bytes_ = UINT64_MAX;  // known_file_bytes() at the last look for held files.
+  Instant measure_at_ = 0, count_at_ = 0, walk_at_ = 0, walk_unasked_at_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,113 @@
+#include "server/node/duties/network_monitor.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/link_driver.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+// All nodes find a slow one at nearly the same time. This is long enough for their promises to end and for an election.
+constexpr Duration kShunFor = 1500 * kMillisecond;
+constexpr Duration kShunPause = 10 * kSecond;
+
+std::vector<NodeId> members_among(std::vector<NodeId> nodes, const NodeState& state) {
+  std::erase_if(nodes, [&](NodeId node) { return !state.directory.nodes().contains(node) || state.given_up(node); });
+  std::ranges::sort(nodes);
+  return nodes;
+}
+
+bool has_peers(const NodeState& state) {
+  return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) {
+    return node.first != state.identity.node && !state.given_up(node.first) &&
+           node.second.membership != Membership::kLost;
+  });
+}
+}  // namespace
+
+void NetworkMonitor::tick(Instant now) {
+  if (!links_) return;
+  // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
+  if (!has_peers(state_)) state_.network = {};
+  state_.network.update(now, link_views());
+  follow_nodes(now);
+  follow_links();
+}
+
+std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
+  const NodeId self = state_.identity.node;
+  std::map<NodeId, LinkView> views;
+  LinkView own{.life = state_.identity.incarnation, .reaches = {}, .slow = {}};
+  for (const auto& [node, report] : state_.liveness) {
+    if (report.liveness.reachable) own.reaches.push_back(node);
+    if (report.slow) own.slow.push_back(node);
+    // A node that stands still has a message of its own, and counts as dead here.
+    if (!report.heard() || report.stands_still || members_among({node}, state_).empty()) continue;
+    views[node] = {report.liveness.incarnation, members_among(report.reachable, state_),
+                   members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_)};
+  }
+  views[self] = {own.life, members_among(std::move(own.reaches), state_), members_among(std::move(own.slow), state_)};
+  return views;
+}
+
+void NetworkMonitor::follow_nodes(Instant now) {
+  std::erase_if(slow_nodes_, [&](const auto& entry) {
+    const Ailment ailment = state_.network.of(entry.first);
+    if (ailment == Ailment::kNone)
+      loop_.note(LogLevel::kInfo, fmt::format("node {} no longer counts as slow", entry.first.value));
+    return ailment != Ailment::kSlow;
+  });
+  for (const auto& [node, ailment] : state_.network.ill_nodes()) {
+    if (ailment != Ailment::kSlow) continue;
+    const bool first = slow_nodes_.try_emplace(node, 0).second;
+    if (first)
+      loop_.note(LogLevel::kWarn, fmt::format("node {} keeps answering late: other nodes lead its ranges", node.value));
+    if (state_.liveness.contains(node)) depose(now, node, first);
+  }
+}
+
+void NetworkMonitor::follow_links() {
+  const NodeId self = state_.identity.node;
+  const auto before = std::exchange(ill_links_, state_.network.ill_links());
+  for (const auto& [link, ailment] : ill_links_) {
+    const auto known = before.find(link);
+    if (known == before.end()) {
+      loop_.note(LogLevel::kWarn, fmt::format("the link between node {} and node {} is {}", link.first.value,
+                                              link.second.value, ailment == Ailment::kSlow ? "slow" : "broken"));
+    }
+    // The commands that wait in the queue of a slow link take the relay.
+    const bool turned_slow = ailment == Ailment::kSlow && (known == before.end() || known->second != ailment);
+    if (!turned_slow || (link.first != self && link.second != self)) continue;
+    data_plane_.peer_lost(link.first == self ? link.second : link.first);
+  }
+}
+
+// Whether the node leads a range in which most voters are well and could do without it.
+bool NetworkMonitor::leads_in_vain(NodeId node) const {
+  const auto is_well = [&](const consensus::Member& voter) {
+    return state_.reaches(voter.node) && state_.network.of(voter.node) == Ailment::kNone;
+  };
+  return std::ranges::any_of(data_plane_.replicas(), [&](const auto& entry) {
+    const consensus::ReplicatedLog& core = entry.second->core();
+    const std::vector<consensus::Member>& voters = core.configuration().voters;
+    return core.leader() == node && 2 * std::ranges::count_if(voters, is_well) > std::ssize(voters);
+  });
+}
+
+// A transfer of leadership would have to pass the slow link, behind all that waits there. So the others treat the node
+// as dead for a moment, and elect. Afterwards it counts again as a follower, in case another node fails.
+void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
+  Instant& shun_at = slow_nodes_.at(node);
+  if (state_.network.of(state_.identity.node) != Ailment::kNone || now < shun_at) return;
+  shun_at = now + kShunPause;
+  // The first shun also takes back the commands that wait for the node. It would only stop a range that needs the node.
+  const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
+  if (leads_in_vain(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
+    links_->shun(node, kShunFor);
+}
+
+}  // namespace cairn::server

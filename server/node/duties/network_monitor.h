@@ -1,0 +1,33 @@
+// Keeps NodeState::network current from what all nodes say of their links, and takes the ranges away from a slow node.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "server/cluster/state/network_diagnosis.h"
+#include "server/node/duties/node_part.h"
+
+namespace cairn::server {
+
+class LinkDriver;
+
+class NetworkMonitor : NodePart {
+ public:
+  // `links` is null until the node has an identity.
+  NetworkMonitor(const NodePart& part, const std::unique_ptr<LinkDriver>& links) : NodePart(part), links_(links) {}
+
+  void tick(Instant now);
+
+ private:
+  std::map<NodeId, LinkView> link_views() const;
+  void follow_nodes(Instant now);
+  void follow_links();
+  bool leads_in_vain(NodeId node) const;
+  void depose(Instant now, NodeId node, bool first);
+
+  const std::unique_ptr<LinkDriver>& links_;
+  std::map<NodeId, Instant> slow_nodes_;                 // Each is not shunned again before its time.
+  std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The ill links of the last tick.
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,487 @@
+#include "server/node/duties/node_health_monitor.h"
+
+#include <algorithm>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kReportEvery = kSecond;
+constexpr Duration kChangeEvery = 200 * kMillisecond;
+constexpr size_t kReplicasATick = 1000;
+constexpr Duration kIdleSurveyEach = 20 * kMillisecond;  // between two surveys of an idle node, for each replica
+constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for so long: a copy lags
+constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
+constexpr Duration kSummaryGood = 100 * kMillisecond;
+constexpr size_t kClockSamples = 5;
+constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
+constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
+constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+
+bool has_whole_copies(const HealthReport::Group& group) {
+  return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+}
+
+bool tells_of_no_trouble(const HealthReport& report) {
+  return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
+         report.lags.empty() && report.unwell.empty() && std::ranges::all_of(report.led, has_whole_copies);
+}
+}  // namespace
+
+void NodeHealthMonitor::tick(Instant now) {
+  if (state_.identity.node.value == 0) return;
+  watch_nodes(now);
+  extend_unchanged_reports(now);
+  look_for_room(now);
+  if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
+    nothing_happened(now) ? tell(now) : begin_survey(now);
+  }
+  if (survey_) look_on(now);
+  hand_away(now);
+  refuse_writes();
+}
+
+// The others shall know at once who leads, and where they can hand leadership to.
+bool NodeHealthMonitor::changed() const {
+  return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
+         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != leaderships();
+}
+
+// Differs once a range here has another leader or other copies, or a node has come or gone.
+uint64_t NodeHealthMonitor::leaderships() const { return hearings_ + data_plane_.status_changes(); }
+
+bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
+
+// A write that has found no space may fail again. The account needs no such doubt, for it waits for room to spare.
+void NodeHealthMonitor::look_for_room(Instant now) {
+  if (!data_plane_.log().has_room() || !data_plane_.store().has_room()) room_at_ = now + kRoomSettles;
+  state_.full.own = state_.full.account || now < room_at_;
+  state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
+}
+
+void NodeHealthMonitor::watch_nodes(Instant now) {
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    const Heard heard{state_.reaches(id), state_.peer(id).incarnation};
+    const auto [at, fresh] = heard_.try_emplace(id, heard, now);
+    if (!fresh && at->second.first != heard) {
+      at->second = {heard, now};
+      ++hearings_;
+      summary_.reset();
+    }
+    // Late reports look like a clock that is behind, also those that came before the way was found slow.
+    if (const auto peer = peers_.find(id); peer != peers_.end() && state_.is_slow(state_.identity.node, id))
+      peer->second.clocks.clear();
+    const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
+    slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
+  }
+  const auto& ranges = state_.directory.ranges();
+  const RangeId newest = ranges.empty() ? RangeId{} : ranges.rbegin()->first;
+  if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
+    settled_at_ = now + kReportGood;
+  }
+}
+
+// ---- the own report ----
+
+// Thousands of idle replicas are looked at less often.
+bool NodeHealthMonitor::nothing_happened(Instant now) const {
+  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
+         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() &&
+         std::ranges::all_of(own_.led, has_whole_copies);
+}
+
+uint64_t NodeHealthMonitor::logged() const { return data_plane_.log().end().value; }
+
+void NodeHealthMonitor::begin_survey(Instant now) {
+  survey_.emplace();
+  surveyed_at_ = now;
+  surveyed_log_ = logged();
+  // What changes during a survey of several ticks may be behind its place already.
+  own_leaderships_ = leaderships();
+}
+
+void NodeHealthMonitor::look_on(Instant now) {
+  auto at = data_plane_.replicas().lower_bound(survey_->next);
+  for (size_t seen = 0; at != data_plane_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
+    look_at(*at->second, now);
+  if (at == data_plane_.replicas().end()) return send(now);
+  survey_->next = at->first;
+}
+
+void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
+  const RangeId range = replica.range();
+  const consensus::ReplicatedLog& core = replica.core();
+  if (look_at_pause(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
+  if (core.suspect() || core.damaged()) {
+    survey_->unwell[CopyState::kDamaged].push_back(range);
+  } else if (!replica.writable()) {
+    survey_->unwell[CopyState::kReadOnly].push_back(range);
+  }
+  if (core.role() != consensus::Role::kLeader) return;
+  if (replica.convergent()) return survey_->led[data_plane_.convergent().copies(range)].push_back(range);
+  const consensus::Status status = core.status();
+  std::vector<HealthReport::Copy> copies;
+  for (const consensus::Member& voter : status.configuration.voters) {
+    const auto peer =
+        std::ranges::find(status.peers, voter.node, [](const consensus::PeerStatus& p) { return p.member.node; });
+    CopyState state = CopyState::kWhole;
+    if (peer != status.peers.end()) {
+      state = peer->snapshotting ? CopyState::kSnapshot
+                                 : look_at_copy(replica, voter.node, peer->match, status.last_index, now);
+      if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
+      if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
+    }
+    copies.push_back({voter.node, state});
+  }
+  survey_->led[std::move(copies)].push_back(range);
+}
+
+// It asks what the router asks before it hands a command to the replica, so it sees every cause.
+bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
+  if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
+  Pause pause{replica.shape().generation, replica.shape().serial, now};
+  const auto known = pauses_.find(replica.range());
+  if (known != pauses_.end() && known->second.generation == pause.generation && known->second.serial == pause.serial)
+    pause = known->second;
+  survey_->pauses[replica.range()] = pause;
+  return now >= pause.since + kReportGood;
+}
+
+// Some entries are always on their way. A copy lags if it still lacks one that was the newest some seconds ago.
+CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
+                                          Instant now) {
+  if (match >= last) return CopyState::kWhole;
+  const std::pair key{replica.range(), node};
+  const auto known = marks_.find(key);
+  const bool same = known != marks_.end() && match < known->second.entry;
+  const Mark mark = same ? known->second : Mark{last, now};
+  survey_->marks[key] = mark;
+  if (now < mark.since + kLagAfter) return CopyState::kWhole;
+  HealthReport::Lag& lag = survey_->lags[node];
+  lag = {node, std::max(lag.entries, last.value - match.value),
+         std::max<uint64_t>(lag.ms, (now - mark.since) / kMillisecond)};
+  return CopyState::kLagging;
+}
+
+void NodeHealthMonitor::send(Instant now) {
+  HealthReport report;
+  report.has_room = !state_.full.own;
+  report.log_full = refuses_entries();
+  report.draining = state_.draining;
+  report.disk = disk_pace(state_.identity.node);
+  for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
+  for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
+  for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
+  marks_ = std::move(survey_->marks);
+  pauses_ = std::move(survey_->pauses);
+  survey_.reset();
+  own_ = std::move(report);
+  tell(now);
+}
+
+void NodeHealthMonitor::tell(Instant now) {
+  own_.wall_ms = env_.clock->wall_ms();
+  own_.facts = own_facts_;
+  if (own_.facts) own_.facts->users = data_plane_.user_row().facts();
+  own_.tls = own_tls_;
+  own_at_ = now;
+  next_survey_ = now + kReportEvery;
+  summary_.reset();
+  const std::string frame = own_.encode();
+  const uint64_t rounds = repeats_itself(now) ? rest_rounds() : 1;
+  const NodeId self = state_.identity.node;
+  ++round_;
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    const bool has_turn = (round_ + self.value + id.value) % rounds == 0;
+    if (has_turn && id != self && state_.peer(id).reachable) data_plane_.sender().send(id, frame);
+  }
+}
+
+// ClusterWallClock counts a report for five seconds. With rarer ones, the busy nodes alone would vote on the time.
+uint64_t NodeHealthMonitor::rest_rounds() const {
+  const uint32_t rounds = state_.rest_rounds();
+  constexpr uint64_t kReportRoundsMax = 4;
+  return rounds == 1 ? 1 : std::min<uint64_t>({rounds, kReportRoundsMax, state_.directory.nodes().size() - 1});
+}
+
+Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds() * kReportEvery; }
+
+// True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
+bool NodeHealthMonitor::repeats_itself(Instant now) {
+  if (rest_rounds() == 1) return false;
+  uint64_t heard = hearings_ << 32;  // A cut between two peers is news too, because they need this node as a witness.
+  for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
+  std::pair gist(own_, heard);
+  gist.first.wall_ms = 0;
+  if (own_.facts) gist.first.facts = NodeFacts{.version = {}, .users = own_.facts->users};
+  const bool serves = own_.facts && own_.facts->commands_per_s != 0;
+  if (serves || !tells_of_no_trouble(own_) || gist != gist_) news_at_ = now;
+  gist_ = std::move(gist);
+  return now >= news_at_ + kNewsRepeatedFor;
+}
+
+// A peer sends every change at once. So its last report holds for as long as the link hears the process that sent it.
+void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
+  const uint64_t rounds = rest_rounds();
+  if (rounds == 1) return;
+  for (auto& [id, peer] : peers_) {
+    const consensus::PeerLiveness& link = state_.peer(id);
+    const bool overdue = now > peer.reported_at + kMissedTurnsMax * rounds * kReportEvery;
+    if (peer.well && !overdue && link.reachable && link.incarnation == peer.incarnation) peer.unchanged_at = now;
+  }
+}
+
+// At once: an operator who has taken a step on all nodes goes on with the next one.
+void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
+  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) tell(loop_.now());
+}
+
+void NodeHealthMonitor::greet(NodeId node) {
+  own_.wall_ms = env_.clock->wall_ms();
+  if (own_at_ != 0) data_plane_.sender().send(node, own_.encode());
+}
+
+// ---- the others' reports ----
+
+void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame, bool delayed) {
+  auto report = HealthReport::decode(frame);
+  Peer& peer = peers_[from.node];
+  if (!report || from.incarnation < peer.incarnation) return;
+  if (from.incarnation != peer.incarnation) peer.clocks.clear();
+  peer.incarnation = from.incarnation;
+  peer.reported_at = loop_.now();
+  if (!delayed) {
+    state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
+    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
+  }
+  if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
+  state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
+  state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
+  if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
+  peer.well = tells_of_no_trouble(*report);
+  peer.report = std::move(*report);
+  summary_.reset();
+}
+
+const NodeHealthMonitor::Peer* NodeHealthMonitor::fresh(NodeId node) const {
+  const auto found = peers_.find(node);
+  if (found == peers_.end()) return nullptr;
+  const Peer& peer = found->second;
+  return loop_.now() <= std::max(peer.reported_at, peer.unchanged_at) + kReportGood ? &peer : nullptr;
+}
+
+const NodeFacts* NodeHealthMonitor::facts(NodeId node) const {
+  const auto found = peers_.find(node);
+  return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
+}
+
+std::optional<DiskFacts> NodeHealthMonitor::disk_facts(NodeId node) const {
+  if (node == state_.identity.node) return own_facts_ ? own_facts_->disk : std::nullopt;
+  const NodeFacts* told = facts(node);
+  return told != nullptr ? told->disk : std::nullopt;
+}
+
+std::optional<TlsFacts> NodeHealthMonitor::tls(NodeId node) const {
+  if (node == state_.identity.node) return own_tls_;
+  const auto found = peers_.find(node);
+  const bool current = found != peers_.end() && found->second.incarnation >= state_.peer(node).incarnation;
+  return current ? std::optional(found->second.report.tls) : std::nullopt;
+}
+
+uint32_t NodeHealthMonitor::level(NodeId node) const {
+  if (node == state_.identity.node) return kBuildLevel;
+  const Peer* peer = fresh(node);
+  const consensus::PeerLiveness& link = state_.peer(node);
+  const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
+  return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
+}
+
+// The one in the middle: a report that was long under way says little.
+std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
+  const Peer* peer = fresh(node);
+  if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
+  std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
+  std::ranges::sort(clocks);
+  return clocks[clocks.size() / 2] - static_cast<int64_t>(env_.clock->wall_ms() - loop_.now() / kMillisecond);
+}
+
+// What a process has said last holds, however long ago: its disk may keep it from saying more.
+DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
+  DiskPace worst = DiskPace::kFine;
+  if (node == state_.identity.node) {
+    worst = data_plane_.disk_pace();
+  } else if (const auto peer = peers_.find(node);
+             peer != peers_.end() && peer->second.incarnation == state_.peer(node).incarnation) {
+    worst = peer->second.report.disk;
+  }
+  return worst;
+}
+
+bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
+  if (state_.on_probation(node)) return true;
+  const DiskPace there = disk_pace(node);
+  return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
+}
+
+bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
+  const Peer* peer = fresh(node);
+  if (peer == nullptr) return true;  // of a build that says nothing
+  if (!peer->report.has_room || peer->report.draining) return false;
+  return std::ranges::none_of(peer->report.unwell,
+                              [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
+}
+
+// ---- full and slow disks ----
+
+// To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
+// the load, a change of leaders helps nobody.
+void NodeHealthMonitor::hand_away(Instant now) {
+  // The disk counts as the others have heard it.
+  const bool slow = own_.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
+  if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
+  if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
+  std::map<RangeId, Instant> again;
+  for (const auto& [id, replica] : data_plane_.replicas()) {
+    const bool must = state_.full.own || !replica->writable();
+    if (!replica->core().may_propose() || (!must && !slow)) continue;
+    const auto tried = away_at_.find(id);
+    if (tried != away_at_.end() && now < tried->second) {
+      again.insert(*tried);
+      continue;
+    }
+    again[id] = now + kAwayPause;
+    if (const NodeId to = relief_for(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
+  }
+  away_at_ = std::move(again);
+}
+
+// `must`: this node cannot lead the range at all, so even a poor leader is better. 0: no voter is fit.
+NodeId NodeHealthMonitor::relief_for(const Replica& replica, bool must) const {
+  const consensus::Status status = replica.core().status();
+  NodeId best;
+  std::pair<bool, LogIndex> best_rank;
+  for (const consensus::PeerStatus& peer : status.peers) {
+    const NodeId node = peer.member.node;
+    if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, replica.range()))
+      continue;
+    if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+    // A build without findings knows of no probation, and would hand the range straight back.
+    const bool keeps_it = own_.disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
+    const std::pair rank(keeps_it && disk_pace(node) == DiskPace::kFine && !is_poor_leader(node), peer.match);
+    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
+    best = node;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// A write that a majority cannot store would only wait: it is refused with the reason.
+void NodeHealthMonitor::refuse_writes() {
+  std::vector<NodeId> full;
+  for (const auto& [id, peer] : peers_) {
+    if (state_.peer(id).reachable && !state_.has_room(id, loop_.now())) full.push_back(id);
+  }
+  if (full.empty() && !refusing_) return;
+  refusing_ = !full.empty();
+  for (const auto& [id, replica] : data_plane_.replicas()) {
+    size_t reachable = 0, with_room = 0;
+    const auto& voters = replica->core().configuration().voters;
+    for (const consensus::Member& voter : voters) {
+      if (!state_.reaches(voter.node)) continue;
+      ++reachable;
+      with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
+    }
+    // A copy that waits for a snapshot stores nothing either, so the full one would have to.
+    if (with_room < reachable && replica->leads()) {
+      for (const consensus::PeerStatus& peer : replica->core().status().peers) {
+        const NodeId node = peer.member.node;
+        if (peer.voter && (peer.snapshotting || (peer.match.value != 0 && !follows_log(*replica, peer))) &&
+            state_.peer(node).reachable && std::ranges::find(full, node) == full.end())
+          --with_room;
+      }
+    }
+    const size_t majority = voters.size() / 2 + 1;
+    replica->set_copies_full(reachable >= majority && with_room < majority);
+  }
+}
+
+// ---- the whole ----
+
+HealthView NodeHealthMonitor::view() const {
+  HealthView view;
+  view.now = loop_.now();
+  view.self = state_.identity.node;
+  view.settled_at = settled_at_;
+  // A node that is cut off has only old news of the links between the others.
+  if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.ill_links();
+  const Directory& directory = state_.directory;
+  view.copies = directory.replication_factor();
+  for (const auto& [id, record] : directory.nodes()) {
+    HealthView::Node& node = view.nodes.emplace_back();
+    node.id = id;
+    node.address = record.addresses.any_client();
+    node.peer_address = record.addresses.peer;
+    node.leaves = record.leaves();
+    node.given_up = state_.given_up(id) || record.membership == Membership::kLost;
+    const auto heard = heard_.find(id);
+    node.reachable = state_.reaches(id);
+    const auto link = state_.liveness.find(id);
+    node.stands_still = link != state_.liveness.end() && link->second.stands_still;
+    node.ailment = state_.network.of(id);
+    node.on_probation = state_.on_probation(id);
+    node.keeps_restarting = state_.network.keeps_restarting(id);
+    if (link != state_.liveness.end()) {
+      node.contact = link->second.contact;
+      if (link->second.heard() && link->second.findings) {
+        node.outcomes = link->second.findings->outcomes;
+        node.bypasses = link->second.findings->bypassed;
+      }
+    }
+    if (heard != heard_.end()) node.changed_at = heard->second.second;
+    if (id == view.self) {
+      if (own_at_ != 0) node.report = &own_;
+      node.reported_at = own_at_;
+      node.outcomes = state_.outcomes;
+      node.bypasses = state_.findings.told.bypassed;
+    } else if (const auto peer = peers_.find(id); peer != peers_.end()) {
+      node.report = &peer->second.report;
+      node.reported_at = peer->second.reported_at;
+      node.unchanged_at = peer->second.unchanged_at;
+      node.clock_ms = clock_ms(id);
+    }
+  }
+  const auto add = [&](RangeId id) -> HealthView::Range& {
+    HealthView::Range& range = view.ranges.emplace_back();
+    range.id = id;
+    if (const Replica* replica = data_plane_.ranges().find(id); replica != nullptr && !replica->convergent()) {
+      range.leader = replica->core().leader();
+      for (const auto& member : replica->core().configuration().voters) range.members.push_back(member.node);
+    }
+    return range;
+  };
+  if (data_plane_.replicas().contains(kSystemRange)) add(kSystemRange);
+  for (const auto& [id, descriptor] : directory.ranges()) {
+    HealthView::Range& range = add(id);
+    range.copies = directory.replication_factor(descriptor.keyspace_id);
+    range.replication = directory.keyspace(descriptor.keyspace_id).replication;
+    if (!range.members.empty()) continue;
+    for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
+    const NodeId hint = data_plane_.range_router().last_leader(id);
+    range.hint = hint.value != 0 ? hint : directory.owner(id);
+  }
+  return view;
+}
+
+const HealthSummary& NodeHealthMonitor::summary() const {
+  const Instant now = loop_.now();
+  if (!summary_ || now > summary_at_ + kSummaryGood) {
+    summary_ = summarize(view());
+    summary_at_ = now;
+  }
+  return *summary_;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,138 @@
+// Exchanges health reports with the other nodes: about disks, clocks, and the replicas of the ranges that each node
+// leads. So every node can say how the cluster is. It also hands leaderships away if the local disk is full or slow
+// or this node is on probation, and has writes refused that no majority has room for.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "base/clock.h"
+#include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/wire/transport.h"
+#include "server/node/duties/node_part.h"
+
+namespace cairn::server {
+
+class NodeHealthMonitor : NodePart {
+ public:
+  explicit NodeHealthMonitor(const NodePart& part) : NodePart(part) {}
+
+  void tick(Instant now);
+  // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
+  void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed);
+  // Sends the last report to a node that has just started, so that it learns the time before it leads.
+  void greet(NodeId node);
+
+  // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
+  bool takes_leadership(NodeId node, RangeId range = {}) const;
+  // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
+  // local one.
+  bool is_poor_leader(NodeId node) const;
+
+  // The health of the whole cluster. The result is cached for up to 100 ms.
+  const HealthSummary& summary() const;
+  // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
+  std::optional<int64_t> clock_ms(NodeId node) const;
+  // What another node has last said of itself, however long ago; null: nothing.
+  const NodeFacts* facts(NodeId node) const;
+  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Of this node too.
+  // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
+  // reported lately.
+  uint32_t level(NodeId node) const;
+  Duration longest_report_interval() const;  // So rarely may a healthy peer report.
+  void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
+  std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
+  void set_own_tls(TlsFacts facts);
+
+ private:
+  struct Peer {
+    Incarnation incarnation;
+    HealthReport report;
+    Instant reported_at = 0;
+    bool well = false;         // The report tells of no trouble.
+    Instant unchanged_at = 0;  // See HealthView::Node.
+    std::deque<int64_t>
+        clocks;  // How far the peer's clock was ahead of the monotonic one here in its last reports, in ms.
+  };
+  struct Mark {  // A log entry that a follower lacked, and since when.
+    LogIndex entry;
+    Instant since = 0;
+  };
+  using Marks = std::map<std::pair<RangeId, NodeId>, Mark>;
+  struct Pause {  // An elected replica takes no commands, as during a split or a merge.
+    // The range's version and the number of its planned change when the pause began. If either changes, a new pause
+    // begins.
+    uint64_t generation = 0, serial = 0;
+    Instant since = 0;
+  };
+  using Pauses = std::map<RangeId, Pause>;
+  // A pass over all local replicas that builds the next report. It may take several ticks.
+  struct Survey {
+    RangeId next;
+    std::map<std::vector<HealthReport::Copy>, std::vector<RangeId>> led;
+    std::map<NodeId, HealthReport::Lag> lags;
+    std::map<CopyState, std::vector<RangeId>> unwell;
+    Marks marks;
+    Pauses pauses;
+  };
+
+  const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
+  DiskPace disk_pace(NodeId node) const;
+  void watch_nodes(Instant now);
+  bool changed() const;
+  uint64_t leaderships() const;
+  bool nothing_happened(Instant now) const;
+  uint64_t logged() const;
+  void begin_survey(Instant now);
+  void look_on(Instant now);
+  void look_at(const Replica& replica, Instant now);
+  bool look_at_pause(const Replica& replica, Instant now);  // True: the replica has taken no commands for too long.
+  CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
+  void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
+  void tell(Instant now);
+  uint64_t rest_rounds() const;  // An unchanged report goes to each peer in one of so many rounds.
+  bool repeats_itself(Instant now);
+  void extend_unchanged_reports(Instant now);
+  bool refuses_entries() const;  // See HealthReport::log_full.
+  void look_for_room(Instant now);
+  void hand_away(Instant now);
+  NodeId relief_for(const Replica& replica, bool must) const;
+  void refuse_writes();
+  HealthView view() const;
+
+  std::map<NodeId, Peer> peers_;
+  struct Heard {
+    bool reachable = false;
+    Incarnation life;
+    friend bool operator==(const Heard&, const Heard&) = default;
+  };
+  std::map<NodeId, std::pair<Heard, Instant>> heard_;  // What was last seen of each node, and since when.
+  uint64_t hearings_ = 0;                              // How often an entry of `heard_` has changed.
+  HealthReport own_;
+  std::optional<NodeFacts> own_facts_;
+  TlsFacts own_tls_;
+  Instant own_at_ = 0;
+  uint64_t round_ = 0;  // Counts the reports that were sent.
+  // What the last report has said apart from its clock and figures, and `hearings_` at that time.
+  std::pair<HealthReport, uint64_t> gist_;
+  Instant news_at_ = 0;  // When a report has last been worth sending to all peers.
+  uint64_t own_leaderships_ = 0;
+  std::optional<Survey> survey_;
+  Instant next_survey_ = 0;
+  Instant surveyed_at_ = 0;
+  uint64_t surveyed_log_ = 0;
+  Marks marks_;
+  Pauses pauses_;
+  RangeId newest_range_;
+  Instant settled_at_ = 0;
+  std::map<RangeId, Instant> away_at_;  // The leaderships that are being handed away, and when to try again.
+  Instant room_at_ = 0;                 // From then on the local disk counts as having room, unless it is full again.
+  bool refusing_ = false;  // Some peer's disk was full at the last tick, so replicas may be refusing writes.
+  mutable std::optional<HealthSummary> summary_;
+  mutable Instant summary_at_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,44 @@
+#include "server/node/duties/outcome_monitor.h"
+
+#include <utility>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kOutcomeLookEvery = 250 * kMillisecond;
+constexpr Duration kCommitsStallAfter = 3 * kSecond;
+}  // namespace
+
+void OutcomeMonitor::tick(Instant now) {
+  if (now < look_at_) return;
+  look_at_ = now + kOutcomeLookEvery;
+  // A client whose commands wait for a leader fails only once in that time.
+  const uint64_t failed = failed_commands();
+  if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
+  state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = commits_stall(now)};
+}
+
+uint64_t OutcomeMonitor::failed_commands() const { return data_plane_.router().hub().failures.get(); }
+
+bool OutcomeMonitor::commits_stall(Instant now) {
+  std::map<RangeId, Waiting> waiting;
+  bool stall = false;
+  for (Replica* replica : data_plane_.ranges().attended()) {
+    const consensus::ReplicatedLog& core = replica->core();
+    const TransactionParticipant* participant = replica->participant();
+    const bool holds_writes = participant != nullptr && participant->write_holder() != 0;
+    if (core.role() != consensus::Role::kLeader || (core.commit_index() >= core.last_index() && !holds_writes))
+      continue;
+    const auto known = waiting_.find(replica->range());
+    const bool same = known != waiting_.end() && known->second.commit == core.commit_index();
+    const Waiting& wait = waiting[replica->range()] = same ? known->second : Waiting{core.commit_index(), now};
+    stall = stall || now >= wait.since + kCommitsStallAfter;
+  }
+  waiting_ = std::move(waiting);
+  return stall;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,115 @@
+#include "server/node/duties/path_prober.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/link_driver.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kPaddedIntervalMin = 4 * kSecond;
+constexpr Duration kPaddedIntervalPerPeer = 400 * kMillisecond;  // So a large cluster sends no more padding.
+constexpr size_t kSideProbedPeersMax = 16;  // With more peers, these connections would take too many descriptors.
+constexpr Duration kClockDelayMax = 500 * kMillisecond;
+}  // namespace
+
+void PathProber::tick(Instant now) {
+  if (!links_) return;
+  loop_lags_ = links_->note_tick(now);
+  for (const auto& [node, report] : state_.liveness) {
+    Peer& peer = peer_of(node, report.liveness.incarnation);
+    probe(now, report, peer);
+    follow_bypasses(now, node, peer);
+  }
+  env_.data->flush();
+  tell_links();
+}
+
+PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
+  Peer& peer = peers_[node];
+  if (life > peer.life) {
+    peer = {.life = life, .path = {}};
+    peer.path.connection_lost(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
+    // The new process may be of a build that knows no bypass. What has taken one to the old process is in doubt.
+    const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
+    if (std::erase_if(data_plane_.sender().bypasses(), is_to_node) > 0) data_plane_.peer_lost(node);
+  }
+  return peer;
+}
+
+void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
+  const bool takes_probes = report.heard() && report.findings && !state_.given_up(report.node);
+  const Findings& theirs = report.findings ? *report.findings : Findings();
+  const uint32_t rounds = state_.rest_rounds();
+  const DataPath::Situation situation{
+      .now = now,
+      .traffic = env_.data->traffic(report.node, Channel::kData),
+      .distance = report.distance,
+      .interval =
+          std::min(DataPath::kInterval * rounds * (data_plane_.storage().log_rests() ? 2 : 1), DataPath::kIntervalMax),
+      .padded_interval = std::max(kPaddedIntervalMin, kPaddedIntervalPerPeer * state_.liveness.size()),
+      .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
+      .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
+      .probes_side_channels = state_.liveness.size() <= kSideProbedPeersMax};
+  if (!takes_probes) return peer.path.pause(situation);
+  for (const ProbeFrame& frame : peer.path.tick(situation)) env_.data->send(report.node, frame.channel, frame.encode());
+}
+
+void PathProber::on_frame(const PeerIdentity& from, std::string_view frame) {
+  Peer& peer = peer_of(from.node, from.incarnation);
+  if (from.incarnation != peer.life) return;
+  if (const auto answer = ProbeAnswerFrame::decode(frame)) return peer.path.on_answer(loop_.now(), *answer);
+  const auto probe = ProbeFrame::decode(frame);
+  if (!probe) return;
+  env_.data->send(from.node, Channel::kData, peer.path.on_probe(loop_.now(), *probe).encode());
+  env_.data->flush();
+}
+
+void PathProber::connection_lost(NodeId peer, Channel channel) {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end()) return;
+  found->second.path.connection_lost(loop_.now(), channel, env_.data->traffic(peer, Channel::kData));
+  // At once: what is sent again after the loss must not take the same way.
+  follow_bypasses(loop_.now(), peer, found->second);
+}
+
+bool PathProber::is_delayed(NodeId peer) const {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end()) return false;
+  return found->second.path.delay(loop_.now()) > kClockDelayMax || state_.is_slow(state_.identity.node, peer);
+}
+
+// A bypass ends only when the peer has read all that took it. Otherwise a later frame could overtake an earlier one.
+void PathProber::follow_bypasses(Instant now, NodeId node, Peer& peer) {
+  FrameSender::Bypasses& bypasses = data_plane_.sender().bypasses();
+  for (const Channel channel : {Channel::kBulk, Channel::kLarge}) {
+    if (peer.path.blocked(channel) && bypasses.try_emplace({node, channel}, false).second) {
+      loop_.note(LogLevel::kWarn, fmt::format("the connection for {} to node {} is blocked: they take another one",
+                                              channel == Channel::kBulk ? "snapshots" : "large commands", node.value));
+    }
+    const auto bypass = bypasses.find({node, channel});
+    if (bypass == bypasses.end()) continue;
+    if (std::exchange(bypass->second, false)) peer.bypassed_at = now;
+    if (peer.path.works(channel) && peer.path.answered_up_to() > peer.bypassed_at) bypasses.erase(bypass);
+  }
+}
+
+void PathProber::tell_links() {
+  LoopFindings findings{
+      .told = {.on_probation = state_.network.on_probation(state_.identity.node), .outcomes = state_.outcomes},
+      .late = {}};
+  for (const auto& [node, peer] : peers_) {
+    if (!state_.hears(node)) continue;
+    if (peer.path.stalled()) findings.told.stalled.push_back(node);
+    if (peer.path.blocked(Channel::kBulk) || peer.path.blocked(Channel::kLarge)) findings.told.bypassed.push_back(node);
+    if (peer.path.late()) findings.late.push_back(node);
+  }
+  if (findings == state_.findings) return;
+  state_.findings = findings;
+  links_->set_findings(std::move(findings));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,194 @@
+#include "server/node/duties/planner_driver.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/assert.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/coordination/clients/prefix_search.h"
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/node_health_monitor.h"
+#include "server/node/duties/range_stats_reporter.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kRequestsMax = 1000;
+constexpr Duration kGatherMovesPerRound = 40 * kMillisecond;  // This gives 400 ms with 100 nodes.
+constexpr std::string_view kNotLeading =
+    "-CLUSTERDOWN the leader of the system range has changed; nothing was done\r\n";
+constexpr std::string_view kOutcomeUnknown =
+    "-INDETERMINATE the leader of the system range has changed; the request may have been granted\r\n";
+}  // namespace
+
+void PlannerDriver::tick() {
+  watch_silence();
+  go_on();
+}
+
+// On every node, so that a new leader of group 0 need not begin to count.
+void PlannerDriver::watch_silence() {
+  const Instant now = loop_.now();
+  const bool cut_off = !data_plane_.hears_system_leader();  // then all the others seem silent
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    const auto hears_it = [&](const auto& peer) {
+      return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
+    };
+    Instant& heard = heard_at_.try_emplace(id, now).first->second;
+    if (cut_off || state_.reaches(id) || std::ranges::any_of(state_.liveness, hears_it)) heard = now;
+  }
+}
+
+void PlannerDriver::go_on() {
+  if (writing_) return;
+  if (!data_plane_.leads_system() || !state_.directory_loaded || state_.draining) {
+    for (const auto& [request, target] : std::exchange(requests_, {}))
+      data_plane_.range_router().deliver(target, kNotLeading);
+    return;
+  }
+  Replica* const replica = data_plane_.system_replica();
+  const consensus::Status group0 = replica->core().status();
+  PlannerFacts known = facts();
+  known.group0 = &group0;
+  if (const auto checked = std::exchange(checked_, {}); checked && checked->term == group0.term) {
+    DirectoryChange change = conclude_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
+    if (!change.empty()) return write(planner_.rows_of(std::move(change), known));
+  }
+  check_rule();
+  PlannedStep step = planner_.next(known);
+  if (auto* rows = std::get_if<SystemRows>(&step)) return write(std::move(*rows));
+  if (!requests_.empty()) {
+    const auto [request, target] = requests_.front();
+    requests_.pop_front();
+    serve(request, target, known);
+    go_on_later();
+  }
+  if (auto* change = std::get_if<consensus::ChangeConfig>(&step)) replica->step(std::move(*change));
+  if (const auto* transfer = std::get_if<consensus::Transfer>(&step)) replica->step(*transfer);
+}
+
+// After an error it looks again.
+void PlannerDriver::check_rule() {
+  const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
+  if (!due) return;
+  checking_ = true;
+  const Checked asked{data_plane_.system_replica()->core().term(), due->first, due->second};
+  find_key_with_prefix(data_plane_.router(), asked.rule.from, asked.rule.prefix,
+                       [this, asked](const Result<std::optional<std::string>>& key) {
+                         checking_ = false;
+                         if (key) checked_.emplace(asked).found = key->has_value();
+                         if (key) go_on_later();
+                       });
+}
+
+void PlannerDriver::go_on_later() {
+  if (std::exchange(later_, true)) return;
+  loop_.run_later([this] {
+    later_ = false;
+    go_on();
+  });
+}
+
+void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target) {
+  const auto request = Request::decode(encoded);
+  RangeRouter& router = data_plane_.range_router();
+  if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
+  go_on_later();
+  if (request->kind == Request::Kind::kCarriedOut) {
+    planner_.carried_out(*request);
+    return router.deliver(target, "+OK\r\n");
+  }
+  if (request->kind == Request::Kind::kSurvivors) {
+    if (auto replicas = decode_survivors(request->text)) planner_.recovery().told(request->node, std::move(*replicas));
+    return router.deliver(target, "+OK\r\n");
+  }
+  if (requests_.size() == kRequestsMax)
+    return router.deliver(target, "-BUSY too many requests wait; nothing was done\r\n");
+  requests_.emplace_back(*request, target);
+}
+
+void PlannerDriver::serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts) {
+  Result<DirectoryChange> granted = grant(request, facts);
+  const auto answer = [this, target, reply = reply_of(granted)](bool written) {
+    data_plane_.range_router().deliver(target, written ? reply : kOutcomeUnknown);
+  };
+  if (!granted || granted->empty()) return answer(true);
+  write(planner_.rows_of(std::move(*granted), facts), answer);
+}
+
+PlannerFacts PlannerDriver::facts() const {
+  const NodeOptions& options = state_.options;
+  PlannerFacts facts;
+  facts.self = state_.identity.node;
+  facts.now = loop_.now();
+  facts.wall_ms = env_.clock->wall_ms();
+  facts.directory = &state_.directory;
+  facts.settings = &options;
+  facts.given_up = &state_.identity.given_up;
+  if (options.bootstrap && facts.self == NodeId{1} && !state_.directory.cluster()) {
+    ClusterRecord cluster;
+    cluster.uuid = state_.identity.cluster;
+    cluster.initial_nodes = options.initial_nodes;
+    cluster.whole = options.whole;
+    cluster.ranges = options.whole ? 1 : options.ranges;
+    cluster.ranges_min = options.whole || options.ranges_named ? 0 : 1;
+    cluster.replication_factor = options.replication_factor;
+    cluster.level = kBuildLevel;
+    cluster.rebalancing = options.rebalancing;
+    cluster.cluster_ports = !options.whole;
+    NodeRecord founder{facts.self, state_.identity.uuid, options.addresses};
+    if (cluster.cluster_ports) founder.cluster_address = options.cluster_address;
+    facts.founding = {std::move(cluster), std::move(founder)};
+  }
+  std::set<NodeId> heard_by_peers;
+  for (const auto& [id, report] : state_.liveness) {
+    if (report.heard() && report.findings)
+      heard_by_peers.insert(report.findings->unreached.begin(), report.findings->unreached.end());
+    facts.nodes[id] = {report.liveness.reachable, state_.leaving.leaving(id), true, report.reachable};
+  }
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    PlannedNode& node = facts.nodes[id];
+    node.has_room = state_.has_room(id, facts.now);
+    if (const auto disk = health_.disk_facts(id)) {
+      // In whole percent, so that not every write calls for a new plan.
+      const uint64_t percent = std::max<uint64_t>(disk->scale_bytes / 100, 1);
+      node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
+      node.disk_bytes = disk->scale_bytes;
+    }
+    node.on_probation = state_.on_probation(id);
+    node.heard = state_.hears(id) || heard_by_peers.contains(id);
+    node.level = health_.level(id);
+    if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
+    if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {
+      node.zone = told->second.zone;
+      if (state_.directory.level() >= kMachinesLevel) node.machine = told->second.machine;
+    }
+  }
+  facts.leader_of = [this](RangeId range) { return data_plane_.range_router().last_leader(range); };
+  facts.ranges = &reports_.facts();
+  facts.traffic = &reports_.traffic();
+  facts.ranges_version = reports_.version();
+  facts.gather_moves_for = (state_.rest_rounds() - 1) * kGatherMovesPerRound;
+  return facts;
+}
+
+void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
+  CAIRN_ASSERT_MSG(!writing_, "one write to the system range is under way at a time");
+  writing_ = true;
+  CAIRN_ASSERT(data_plane_.leads_system());
+  const auto effects = [&](RowView& rows) {
+    for (const auto& [key, value] : step.rows) rows.put(key, value);
+    for (const std::string& key : step.removed) rows.remove(key);
+  };
+  auto answered = [this, done = std::move(done)](std::string_view reply) {
+    const bool written = reply == "+OK\r\n";
+    writing_ = false;
+    if (written) go_on_later();
+    if (done) done(written);
+  };
+  data_plane_.system_replica()->write(effects, {data_plane_.range_router().callback(std::move(answered))});
+  for (const std::string& event : step.events) loop_.note(LogLevel::kInfo, event);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,102 @@
+#include "server/node/duties/sentinel_monitor.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "server/cluster/wire/address.h"
+#include "server/node/data_plane/data_plane.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+
+// Most clients find another node by themselves as soon as their connection breaks, and ioredis gives up for good if
+// +switch-master reaches it during that search. So every message waits this long, which also keeps them in order.
+constexpr Duration kAnnouncementDelay = kSecond;
+
+// An application that listens to `*` must not get messages that it has never had. So patterns count only where the
+// operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
+bool patterns_hear_sentinel(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
+
+bool has_sentinel_listeners(const SessionHub& hub) {
+  const Subscriptions& subscriptions = hub.listeners.subscriptions();
+  const auto is_heard = [&](std::string_view name) { return subscriptions.names(Topic::kChannel).contains(name); };
+  return is_heard("+switch-master") || is_heard("+sdown") || is_heard("-sdown") ||
+         ((patterns_hear_sentinel(hub) || hub.has_sentinel_port) && !subscriptions.names(Topic::kPattern).empty());
+}
+
+}  // namespace
+
+SentinelView SentinelMonitor::view(bool tls) const {
+  SentinelView view{state_.identity.node, {}};
+  const auto add = [&](NodeId id, const NodeAddresses& addresses, SentinelNode::State state) {
+    SentinelNode node{.id = id, .run_id = node_name(state_.identity.cluster, id), .state = state};
+    std::tie(node.host, node.port) = split_address(tls ? addresses.tls : addresses.client);
+    node.host_is_guessed = node.host.find_first_not_of("0.:") == std::string::npos;
+    if (node.host_is_guessed) node.host = split_address(addresses.peer).first;
+    if (node.port != 0) view.nodes.push_back(std::move(node));
+  };
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    // The record of this node may still have the addresses of its last start.
+    if (record.membership != Membership::kLost)
+      add(id, id == view.self ? state_.options.addresses : record.addresses, state_of(record));
+  }
+  if (state_.directory.nodes().empty()) add(view.self, state_.options.addresses, SentinelNode::State::kDown);
+  return view;
+}
+
+SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
+  using State = SentinelNode::State;
+  const NodeId id = record.id;
+  const bool is_self = id == state_.identity.node;
+  if (is_self ? state_.draining : state_.leaving.leaving(id)) return State::kDown;
+  if (state_.network.of(id) != Ailment::kNone) return State::kDown;
+  if (!state_.reaches(id)) return is_heard_by_a_peer(id) ? State::kUnseen : State::kDown;
+  const auto hears = [&](NodeId other) {
+    if (is_self) return state_.reaches(other);
+    return other == id || std::ranges::count(state_.liveness.at(id).reachable, other) != 0;
+  };
+  if (!is_with_majority(hears)) return State::kDown;
+  return record.membership == Membership::kUp ? State::kUp : State::kDrained;
+}
+
+// The voters of group 0 stand for the cluster, because dead ones are replaced. Keys need no group 0, so a majority of
+// every range is enough too. A single range without a leader is no reason to send clients away: no node could serve it.
+bool SentinelMonitor::is_with_majority(const std::function<bool(NodeId)>& hears) const {
+  const Directory& directory = state_.directory;
+  const Replica* system = data_plane_.system_replica();
+  if (system == nullptr || !state_.directory_loaded || directory.foreign() || directory.ranges().empty()) return false;
+  const auto hears_most = [&](const auto& members, auto node_of) {
+    return 2 * std::ranges::count_if(members, std::cref(hears), node_of) > std::ssize(members);
+  };
+  const auto hears_range = [&](const auto& range) {
+    return hears_most(range.second.members, [](const auto& member) { return member.first; });
+  };
+  return hears_most(system->core().configuration().voters, &consensus::Member::node) ||
+         std::ranges::all_of(directory.ranges(), hears_range);
+}
+
+bool SentinelMonitor::is_heard_by_a_peer(NodeId node) const {
+  return std::ranges::any_of(state_.liveness, [node](const auto& peer) {
+    return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, node) != 0;
+  });
+}
+
+void SentinelMonitor::tick() {
+  const SessionHub& own = data_plane_.router().hub();
+  if (!has_sentinel_listeners(own)) {
+    for (SentinelEvents& events : events_) events.forget();
+    return;
+  }
+  const std::vector<std::string_view> names = sentinel_names(own.settings.sentinel_names);
+  for (const bool tls : {false, true}) {
+    std::vector<SentinelEvents::Message> messages = events_[tls ? 1 : 0].follow(view(tls), names);
+    if (messages.empty()) continue;
+    const Listeners::SentinelAudience audience{.tls = tls, .patterns = patterns_hear_sentinel(own)};
+    loop_.run_after(kAnnouncementDelay, [this, audience, messages = std::move(messages)] {
+      for (const auto& [channel, text] : messages) data_plane_.router().hub().listeners.post(channel, text, audience);
+    });
+  }
+}
+
+}  // namespace cairn::server

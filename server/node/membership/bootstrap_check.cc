@@ -1,0 +1,93 @@
+#include "server/node/membership/bootstrap_check.h"
+
+#include <fmt/format.h>
+
+#include <set>
+
+#include "base/text.h"
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/membership/cluster_join.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kFoundingPause = 100 * kMillisecond;  // between two rounds of questions
+constexpr size_t kRoundsALine = 100;                     // of the log
+constexpr Duration kFounderYields = 5 * kSecond;         // longer than a round
+constexpr Duration kClusterIsNew = 3600 * kSecond;
+}  // namespace
+
+std::string BootstrapCheck::claim_path() const { return storage::join_path(state_.options.data_dir, "CLAIMED"); }
+
+Result<void> BootstrapCheck::load() const {
+  CAIRN_TRY(const bool is_claimed, env_.fs->exists(claim_path()));
+  if (!is_claimed) return {};
+  CAIRN_TRY(std::string why, storage::read_file(*env_.fs, claim_path()));
+  return Error{ErrorCode::kInvalidArgument, std::move(why)};
+}
+
+Result<void> BootstrapCheck::begin() {
+  if (state_.options.join.empty()) return found();
+  loop_.run_later([this] { ask(); });
+  return {};
+}
+
+Result<void> BootstrapCheck::found() {
+  new_until_ = loop_.now() + kClusterIsNew;
+  return joining_.bootstrap();
+}
+
+void BootstrapCheck::ask() {
+  const std::set<std::string> addresses(state_.options.join.begin(), state_.options.join.end());
+  const auto round = std::make_shared<Round>();
+  round->open = addresses.size();
+  for (const std::string& address : addresses) {
+    joining_.who_is_at(address, [this, round, address](const std::optional<LifeReplyFrame>& reply) {
+      if (!reply) round->silent = address;
+      if (reply && !reply->cluster.empty()) round->member = address;
+      if (--round->open == 0) decide(*round);
+    });
+  }
+}
+
+void BootstrapCheck::decide(const Round& round) {
+  if (!round.member.empty()) {
+    loop_.note(LogLevel::kInfo, fmt::format("{} is a member of a cluster: this node joins it", round.member));
+    return joining_.ask(0);
+  }
+  if (round.silent.empty() && loop_.now() >= yields_until_) {
+    if (const auto founded = found(); !founded) env_.fatal(founded.error());
+    return;
+  }
+  if (!round.silent.empty() && rounds_++ % kRoundsALine == 0) {
+    loop_.note(LogLevel::kInfo,
+               fmt::format("{} does not answer. This node creates a cluster when all nodes of --join say that they "
+                           "have none",
+                           round.silent));
+  }
+  loop_.run_after(kFoundingPause, [this] { ask(); });
+}
+
+// Only a node that would found asks without a cluster. Of two that ask each other, the one with the lower uuid founds.
+void BootstrapCheck::asked_by(const LifeFrame& frame) {
+  if (frame.cluster.empty() && frame.uuid < state_.identity.uuid) yields_until_ = loop_.now() + kFounderYields;
+}
+
+// A cluster that has grown and serves is never stopped by a stray node that remembers an address.
+void BootstrapCheck::claimed(const std::string& cluster, NodeId caller, NodeId wanted) {
+  const bool established = state_.directory.nodes().size() > 1 && !state_.directory.ranges().empty();
+  if (loop_.now() >= new_until_ || established || cluster == state_.identity.cluster) return;
+  new_until_ = 0;
+  const std::string why = fmt::format(
+      "this node has created a new cluster, but node {} of cluster {} looks for its member {} at this address. If this "
+      "node has lost its disk, empty {} and start it with --join. If it shall be a cluster of its own, decommission "
+      "node "
+      "{} over there and remove {}",
+      caller.value, to_hex(cluster), wanted.value, state_.options.data_dir, wanted.value, claim_path());
+  // Otherwise a service manager would start it again, and it would serve.
+  if (const auto saved = storage::write_file_atomic(*env_.fs, claim_path(), why); !saved) {
+    loop_.note(LogLevel::kError, "CLAIMED could not be written: " + to_string(saved.error()));
+  }
+  env_.fatal({ErrorCode::kInvalidArgument, why});
+}
+
+}  // namespace cairn::server

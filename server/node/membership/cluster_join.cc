@@ -1,0 +1,450 @@
+#include "server/node/membership/cluster_join.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "server/cluster/planner/advice.h"
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/planner_driver.h"
+#include "server/node/membership/restore.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAnnouncePause = 200 * kMillisecond;
+constexpr Duration kCutOffPause = kSecond;
+constexpr Duration kRecordLevelPause = 10 * kSecond;
+constexpr Duration kUnansweredTold = 3 * kSecond;  // a node that waits to join asks more often
+constexpr size_t kUnansweredMax = 8;
+constexpr std::string_view kNobodyAnswers = "and nobody answers at its new address";  // nodes compare this text
+constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
+constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
+constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
+constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
+
+std::string refusal_frame(std::string cluster, std::string why) {
+  JoinReplyFrame reply;
+  reply.cluster = std::move(cluster);
+  reply.detail = std::move(why);
+  return reply.encode();
+}
+}  // namespace
+
+std::string removed_text(NodeId node) {
+  return fmt::format(
+      "node {} has been removed from the cluster. To use this machine again, start it with an empty data directory and "
+      "--join",
+      node.value);
+}
+
+Result<void> ClusterJoin::load() {
+  const Identity& identity = state_.identity;
+  if (identity.outlived.value != 0) return outlived_error(state_.options.data_dir, identity);
+  CAIRN_TRY(peers_, load_peers(*env_.fs, state_.options.data_dir));
+  state_.directory.set_own_cluster(identity.cluster);
+  life_ = std::max<uint64_t>(1, env_.random->next());
+  return {};
+}
+
+Result<void> ClusterJoin::bootstrap() {
+  state_.identity.node = {1};
+  state_.identity.cluster.clear();
+  for (int i = 0; i < 2; ++i) {
+    const uint64_t word = env_.random->next();
+    state_.identity.cluster.append(reinterpret_cast<const char*>(&word), sizeof word);
+  }
+  mark_cluster_id(state_.identity.cluster);
+  loop_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(state_.identity.cluster)));
+  return take_part();
+}
+
+void ClusterJoin::ask(size_t attempt) {
+  JoinFrame join;
+  join.uuid = state_.identity.uuid;
+  join.addresses = state_.options.addresses;
+  if (!names_tls_port_) join.addresses.tls.clear();
+  if (names_level_ || !join.addresses.tls.empty()) join.level = kBuildLevel;
+  if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
+  const std::string& address = state_.options.join[attempt % state_.options.join.size()];
+  env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
+    answered(std::move(reply), attempt);
+  }));
+}
+
+void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
+  const auto again = [&](std::string_view why) {
+    if (attempt % 20 == 0) loop_.note(LogLevel::kInfo, fmt::format("joining: {}; trying again", why));
+    loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
+  };
+  if (!reply) {
+    if (reply.error().message.contains(kNotServed)) names_tls_port_ = false;
+    tell_of_wrong_address(reply.error());
+    return again(to_string(reply.error()));
+  }
+  const auto answer = JoinReplyFrame::decode(*reply);
+  if (!answer) return again("a malformed answer");
+  if (answer->status == JoinReplyFrame::Status::kAskOther) {
+    if (!answer->detail.empty() && std::find(state_.options.join.begin(), state_.options.join.end(), answer->detail) ==
+                                       state_.options.join.end()) {
+      state_.options.join.push_back(answer->detail);
+    }
+    return again("asked a node that does not lead the system range");
+  }
+  if (answer->status == JoinReplyFrame::Status::kRefused) {
+    if (answer->detail == kLevelTooLow && !std::exchange(names_level_, true)) return ask(attempt);
+    if (answer->detail == kNameClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
+    env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
+    return;
+  }
+  addresses_accepted_ = true;
+  state_.identity.node = answer->node;
+  state_.identity.cluster = answer->cluster;
+  // Its clients need not wait for the directory to learn it.
+  (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
+  for (const auto& [id, address] : answer->peers) {
+    if (id != answer->node) hint(id).address = address;
+  }
+  save_hints();
+  if (const auto adopted = take_part(); !adopted) {
+    env_.fatal(adopted.error());
+    return;
+  }
+  loop_.note(LogLevel::kInfo,
+             fmt::format("joined cluster {} as node {}", to_hex(state_.identity.cluster), state_.identity.node.value));
+}
+
+// Once: the same answer comes many times a second.
+void ClusterJoin::tell_of_wrong_address(const Error& answer) {
+  if (answer.message.contains(kAdvertiseAdvice) && std::exchange(wrong_address_, answer.message) != answer.message)
+    loop_.note(LogLevel::kWarn, answer.message);
+}
+
+// From here on the others hear of this life.
+Result<void> ClusterJoin::take_part() {
+  CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
+  taking_part_ = true;
+  const std::string& address = state_.options.addresses.peer;
+  if (std::exchange(state_.identity.address, address) != address || state_.first_life) {
+    CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, state_.identity));
+  }
+  return adopt_identity_();
+}
+
+void ClusterJoin::announce() {
+  if (!taking_part_) return;
+  note_lives();
+  tell_life();
+  check_addresses();
+  claim_copy();
+  announce_addresses();
+  record_level();
+  settle_copy();
+}
+
+// From here on another name makes a copy of this copy.
+void ClusterJoin::settle_copy() {
+  if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
+      state_.directory.foreign()) {
+    return;
+  }
+  copy_settled_ = true;
+  if (const auto done = forget_original(*env_.fs, state_.options.data_dir); !done)
+    loop_.note(LogLevel::kWarn, to_string(done.error()));
+}
+
+void ClusterJoin::note_unanswered(const std::string& address) {
+  std::erase_if(unanswered_, [&](const auto& entry) { return loop_.now() > entry.second + kUnansweredTold; });
+  if (unanswered_.size() < kUnansweredMax || unanswered_.contains(address)) unanswered_[address] = loop_.now();
+}
+
+void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
+  const auto& nodes = state_.directory.nodes();
+  for (const auto& [address, called_at] : unanswered_) {
+    const auto has_joined = [&, &at = address](const auto& node) {
+      return node.second.addresses.peer == at && state_.reaches(node.first);
+    };
+    if (loop_.now() <= called_at + kUnansweredTold && std::ranges::none_of(nodes, has_joined))
+      facts.unanswered.push_back(address);
+  }
+  const std::string& own = state_.options.addresses.peer;
+  const auto self = nodes.find(state_.identity.node);
+  const bool moved = self != nodes.end() && self->second.addresses.peer != own;
+  if (moved || state_.identity.node.value == 0) facts.own_address_doubt = wrong_address_;
+  const auto is_heard = [&](const auto& node) {
+    return node.first != state_.identity.node && state_.hears(node.first);
+  };
+  facts.own_address = own;
+  facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
+  if (self != nodes.end() || data_plane_.hears_system_leader()) return;
+  for (const PeerHint& peer : peers_) {
+    if (peer.address.empty() || state_.reaches(peer.node)) continue;
+    facts.silent_peers[peer.node] = peer.address;
+    const auto link = state_.liveness.find(peer.node);
+    if (link != state_.liveness.end() && link->second.contact == PeerReport::Contact::kRejected)
+      facts.rejecting_peers.insert(peer.node);
+  }
+}
+
+void ClusterJoin::record_level() {
+  if (state_.directory.level() <= state_.identity.level || loop_.now() < record_level_at_) return;
+  record_level_at_ = loop_.now() + kRecordLevelPause;
+  Identity raised = state_.identity;
+  raised.level = state_.directory.level();
+  if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, raised); !saved) {
+    return loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
+  }
+  state_.identity.level = raised.level;
+}
+
+NodeAddresses ClusterJoin::own_addresses() const {
+  NodeAddresses addresses = state_.options.addresses;
+  if (state_.level() < kUsersLevel) addresses.tls.clear();
+  return addresses;
+}
+
+// A node that was restarted with other addresses than group 0 has of it says so to one member after the other, until
+// its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for its
+// peers may be unable to tell it.
+void ClusterJoin::announce_addresses() {
+  const auto self = state_.directory.nodes().find(state_.identity.node);
+  const bool known = self != state_.directory.nodes().end();
+  const auto is_right = [&](const NodeRecord& own) {
+    return own.addresses == own_addresses() &&
+           (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
+  };
+  const bool recorded = known ? is_right(self->second) : addresses_accepted_;
+  // Nobody tells a node that was removed. It learns that by asking.
+  if (recorded && (state_.draining || hears_the_cluster())) return;
+  const Replica* system = data_plane_.system_replica();
+  const bool loads = !state_.directory_loaded && (system == nullptr || !system->core().damaged());
+  if (loads || loop_.now() < announce_at_) return;
+  announce_at_ = loop_.now() + (recorded ? kCutOffPause : kAnnouncePause);
+  JoinFrame frame;
+  frame.uuid = state_.identity.uuid;
+  frame.cluster = state_.identity.cluster;
+  frame.addresses = own_addresses();
+  frame.cluster_address = state_.cluster_address;
+  if (frame.cluster_address || !frame.addresses.tls.empty()) frame.level = kBuildLevel;
+  if (data_plane_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
+  std::vector<std::string> members = state_.options.join;
+  for (const PeerHint& peer : peers_) {
+    if (!peer.address.empty()) members.push_back(peer.address);
+  }
+  std::erase(members, state_.options.addresses.peer);
+  if (members.empty()) return;
+  const std::string to =
+      announce_to_.empty() ? members[announcements_++ % members.size()] : std::exchange(announce_to_, {});
+  if (known && !recorded && announced_to_.insert(to).second) {
+    loop_.note(LogLevel::kInfo, fmt::format("announcing new addresses to {}", to));
+  }
+  const auto answered = [this, to](const Result<std::string>& reply) {
+    if (!reply) return tell_of_wrong_address(reply.error());
+    const auto answer = JoinReplyFrame::decode(*reply);
+    if (!answer) return;
+    if (answer->status == JoinReplyFrame::Status::kRefused) {
+      if (answer->cluster == state_.identity.cluster) {
+        env_.fatal(Error{answer->detail.contains(kNobodyAnswers) ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
+                         to + " has refused this node: " + answer->detail});
+      } else if (strangers_.insert(to).second) {
+        loop_.note(LogLevel::kWarn,
+                   fmt::format("{} belongs to another cluster: {}{}", to, answer->detail,
+                               state_.directory.foreign() ? mistyped_name_advice(state_.identity) : ""));
+      }
+      return;
+    }
+    if (answer->status == JoinReplyFrame::Status::kAskOther) announce_to_ = answer->detail;
+    if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
+    learn(*answer);
+  };
+  env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
+}
+
+// The node that it takes for the leader of group 0 may have been deposed by one that it does not hear.
+bool ClusterJoin::hears_the_cluster() const {
+  const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
+  return data_plane_.leads_system() ||
+         (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
+}
+
+void ClusterJoin::claim_copy() {
+  if (!state_.directory.foreign() || !state_.directory_loaded || planner_.writing() || state_.draining ||
+      !data_plane_.leads_system()) {
+    return;
+  }
+  ClusterRecord cluster = *state_.directory.cluster();
+  cluster.uuid = state_.identity.cluster;
+  SystemRows step;
+  step.rows.emplace_back(cluster_row_key(), cluster.encode());
+  for (auto [id, record] : state_.directory.nodes()) {
+    const auto announced = announced_.find(id);
+    if (id == state_.identity.node) {
+      record.addresses = own_addresses();
+    } else if (announced != announced_.end()) {
+      record.addresses = announced->second.addresses;
+    }  // others announce themselves when they come
+    step.rows.emplace_back(node_row_key(id), record.encode());
+  }
+  step.events = {fmt::format("this copy of a cluster is cluster {} now", to_hex(cluster.uuid))};
+  planner_.write(std::move(step));
+}
+
+void ClusterJoin::serve(std::string_view request, Transport::CallDone done) {
+  if (const auto life = LifeFrame::decode(request)) return serve_life(*life, std::move(done));
+  if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
+  done(Error{ErrorCode::kInvalidArgument, std::string(kNotServed)});
+}
+
+void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
+  if (!frame.cluster.empty() && !state_.identity.cluster.empty() && frame.cluster != state_.identity.cluster) {
+    return done(refusal_frame(state_.identity.cluster, "this is cluster " + to_hex(state_.identity.cluster)));
+  }
+  for (const auto& [id, record] : state_.directory.all_nodes()) {
+    if (record.uuid != frame.uuid || (record.membership < Membership::kLost && !state_.given_up(id))) continue;
+    return done(refusal_frame(state_.identity.cluster, removed_text(id)));
+  }
+  const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
+  if (known != nullptr) look_for(known->id, frame.addresses.peer, NamedBy::kItself);
+  const std::string old = known == nullptr ? std::string() : known->addresses.peer;
+  if (known == nullptr || old.empty() || known->id == state_.identity.node || old == frame.addresses.peer) {
+    return answer_join(frame, std::move(done));
+  }
+  serve_move(frame, *known, std::move(done));
+}
+
+// A member that has moved gets no address at which another node answers. A copy of it gets none while the member itself
+// is still there.
+void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
+  const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
+  const std::string old = known.addresses.peer;
+  who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
+    if (now && now->uuid != frame.uuid) return (*answer)(address_taken(frame, *now));
+    who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
+      const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
+      // The same process may have two addresses, say a number and a name.
+      if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
+      if (!now) {  // Most likely it is the member itself, which names a wrong address.
+        const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
+                                            frame.addresses.peer, kAdvertiseAdvice);
+        loop_.note(LogLevel::kWarn, why);
+        return (*answer)(refusal_frame(state_.identity.cluster, why));
+      }
+      loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
+                                               id.value, old, frame.addresses.peer));
+      (*answer)(
+          refusal_frame(state_.identity.cluster, fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
+    });
+  });
+}
+
+// A new node counts, and replaces a member, only if it answers at the address that it names.
+void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
+  const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
+  who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
+    if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
+    // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
+    if (there || state_.directory.level() == kFirstLevel) return answer_join(frame, std::move(*answer), true);
+    note_unanswered(frame.addresses.peer);
+    (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
+                                                         frame.addresses.peer, kAdvertiseAdvice)});
+  });
+}
+
+// The address of a member is refused for good. Otherwise a name may still lead to the machine that had it before.
+Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const {
+  const NodeRecord* owner = state_.directory.node_by_uuid(there.uuid);
+  if (owner == nullptr || owner->addresses.peer != frame.addresses.peer) {
+    return Error{ErrorCode::kUnavailable,
+                 fmt::format("another node answers at {}: {}", frame.addresses.peer, kAdvertiseAdvice)};
+  }
+  return refusal_frame(state_.identity.cluster,
+                       fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
+}
+
+std::string ClusterJoin::ask_other() const {
+  JoinReplyFrame reply;
+  reply.status = JoinReplyFrame::Status::kAskOther;
+  reply.cluster = state_.identity.cluster;
+  for (const PeerHint& peer : peers_) {
+    if (!peer.address.empty()) reply.peers.emplace_back(peer.node, peer.address);
+  }
+  if (state_.identity.node.value != 0) reply.peers.emplace_back(state_.identity.node, state_.options.addresses.peer);
+  if (const Replica* replica = data_plane_.system_replica()) {
+    const NodeId leader = replica->core().leader();
+    const auto found = std::ranges::find(reply.peers, leader, [](const auto& peer) { return peer.first; });
+    if (leader != state_.identity.node && found != reply.peers.end()) reply.detail = found->second;
+  }
+  return reply.encode();
+}
+
+void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
+  const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
+  // A member that has moved, or moved back, may be needed to write its record. So what it says counts before that.
+  if (known != nullptr && known->id != state_.identity.node && frame.cluster == state_.identity.cluster &&
+      (known->addresses.peer != frame.addresses.peer || announced_.contains(known->id))) {
+    announced_[known->id] = {known->addresses.peer, frame.addresses};
+    update_peers();
+  }
+  if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
+      state_.directory.foreign())
+    return done(ask_other());
+  if (known == nullptr && frame.level < state_.directory.level())
+    return done(refusal_frame({}, std::string(kLevelTooLow)));
+  if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
+    return done(refusal_frame({}, std::string(kNameClusterPort)));
+  const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
+  NodeAddresses addresses = frame.addresses;
+  if (state_.directory.level() < kUsersLevel) addresses.tls.clear();
+  if (known != nullptr && known->addresses == addresses && known->cluster_address == cluster_address)
+    return done(acceptance(known->id));
+  if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
+    return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
+  if (known == nullptr && !called_back) return call_back(frame, std::move(done));
+  if (planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
+  NodeRecord record =
+      known != nullptr ? *known : NodeRecord{state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
+  record.addresses = std::move(addresses);
+  record.cluster_address = cluster_address;
+  admit(std::move(record), std::move(done));
+}
+
+// A new node at the address of a member has taken its place: that one's disk is lost.
+void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
+  const Directory& directory = state_.directory;
+  SystemRows step{{{node_row_key(record.id), record.encode()}}};
+  const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
+  for (auto [id, other] : directory.nodes()) {
+    if (!replaces || other.addresses.peer != record.addresses.peer || other.membership == Membership::kLost) continue;
+    if (state_.hears(id)) return done(ask_other());
+    other.membership = Membership::kLost;
+    other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
+        directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
+    step.rows.emplace_back(node_row_key(id), other.encode());
+    step.events.push_back(
+        fmt::format("node {} replaces node {} at {}", record.id.value, id.value, record.addresses.peer));
+  }
+  planner_.write(std::move(step),
+                 [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
+                   if (!written)
+                     return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
+                   (*shared)(acceptance(id));
+                 });
+}
+
+std::string ClusterJoin::acceptance(NodeId node) const {
+  JoinReplyFrame accepted;
+  accepted.status = JoinReplyFrame::Status::kAccepted;
+  accepted.cluster = state_.identity.cluster;
+  accepted.node = node;
+  accepted.detail = std::to_string(state_.directory.level());
+  accepted.system_replica = {node.value};
+  for (const auto& [other, record] : state_.directory.nodes()) {
+    if (record.membership != Membership::kLost) accepted.peers.emplace_back(other, record.addresses.peer);
+  }
+  return accepted.encode();
+}
+
+}  // namespace cairn::server

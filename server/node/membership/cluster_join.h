@@ -1,0 +1,145 @@
+// The membership of this node: how it joins a cluster, comes back after a restart, and tells the others its addresses.
+// It also answers the nodes that do the same.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+#include "server/cluster/state/identity.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/transport.h"
+#include "server/node/duties/node_part.h"
+
+namespace cairn::server {
+
+class BootstrapCheck;
+class LinkDriver;
+class PlannerDriver;
+struct AdviceFacts;
+struct NodeRecord;
+
+std::string removed_text(NodeId node);  // The message of a node that was removed from its cluster.
+
+class ClusterJoin : NodePart {
+ public:
+  // `adopt_identity` runs once, when the node begins to act as a member of its cluster. It must create `links`.
+  ClusterJoin(const NodePart& part, BootstrapCheck& bootstrap_check, PlannerDriver& planner,
+              const std::unique_ptr<LinkDriver>& links, std::function<Result<void>()> adopt_identity)
+      : NodePart(part),
+        bootstrap_check_(bootstrap_check),
+        planner_(planner),
+        links_(links),
+        adopt_identity_(std::move(adopt_identity)) {}
+
+  // Loads the peers that this node knew before its restart. kInvalidArgument: the data directory was found to be an
+  // outdated copy, and must never run again.
+  Result<void> load();
+  Result<void> bootstrap();  // Creates a cluster, with this node as its first member.
+  // Asks the addresses of --join in turn to admit this node, until one has accepted or refused it.
+  void ask(size_t attempt);
+  // Rejoins the cluster after a restart. The node first makes sure that no other process runs as this node, and that
+  // its data directory is not an outdated copy. Only then does it act as a member.
+  Result<void> come_back();
+  void announce();      // Tells the other nodes what they have to know about this one. Call it in every tick.
+  void update_peers();  // Gives the present addresses of the peers to the links and the transport.
+  void serve(std::string_view request, Transport::CallDone done);
+  // who_is_at() asks which node listens at an address. It gives nullopt if nobody answers in time, or nobody who
+  // understands the question.
+  static constexpr Duration kAnswerLimit = kSecond;  // The usual time to wait for that answer.
+  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                 Duration patience = kAnswerLimit);
+  void add_address_facts(AdviceFacts& facts) const;
+
+ private:
+  struct ReturnCheck;
+  enum class NamedBy : uint8_t { kItself, kOthers };  // Who has named the address of a peer.
+  // Where a member says that it is, while its record has another address or none.
+  struct Announced {
+    std::string recorded;  // The recorded address. The announcement is void once the record has another one.
+    NodeAddresses addresses;
+  };
+
+  // cluster_join.cc
+  void answered(Result<std::string> reply, size_t attempt);
+  void tell_of_wrong_address(const Error& answer);
+  Result<void> take_part();
+  NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
+  void announce_addresses();
+  bool hears_the_cluster() const;
+  void admit(NodeRecord record, Transport::CallDone done);
+  std::string acceptance(NodeId node) const;
+  void record_level();
+  void settle_copy();
+  void note_unanswered(const std::string& address);
+  // In a cluster that was restored from copied data directories, the leader of the system range calls this to record
+  // the new cluster id and addresses.
+  void claim_copy();
+  void serve_join(const JoinFrame& frame, Transport::CallDone done);
+  void serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
+  void answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back = false);
+  void call_back(const JoinFrame& frame, Transport::CallDone done);
+  // The answer to a joining node if another node, `there`, has answered at the address that it names.
+  Result<std::string> address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const;
+  std::string ask_other() const;
+
+  // cluster_join_addresses.cc
+  void learn(const JoinReplyFrame& answer);
+  void check_addresses();  // Checks each recorded peer address that differs from the one in use.
+  void look_for(NodeId node, const std::string& address, NamedBy named_by);
+  void follow(NodeId node, const std::string& address);  // From now on the node is called at this address.
+  bool recorded(NodeId node) const;                      // Whether the system range has a peer address for the node.
+  void found_peers();
+  void save_hints();
+  PeerHint& hint(NodeId node);
+
+  // cluster_join_lives.cc
+  LifeFrame own_life(bool takes_part) const;
+  // Whether the reply is from another process that claims to be this node.
+  bool is_this_node(const LifeReplyFrame& reply) const;
+  void inquire(const std::string& address, const std::shared_ptr<ReturnCheck>& check);
+  void decide(const ReturnCheck& check);
+  void refuse_start(const Error& why, Incarnation outlived);
+  void serve_life(const LifeFrame& frame, Transport::CallDone done);
+  bool note_life(const LifeFrame& frame);
+  void tell_life();
+  void note_lives();
+
+  BootstrapCheck& bootstrap_check_;
+  PlannerDriver& planner_;
+  const std::unique_ptr<LinkDriver>& links_;
+  const std::function<Result<void>()> adopt_identity_;
+  uint64_t life_ = 0;            // A random number that tells this process from every other one.
+  std::vector<PeerHint> peers_;  // The contents of the file PEERS, sorted by node. Peers are called at these addresses.
+  bool move_unsaved_ = false;    // The file PEERS still has the former address of a peer.
+  // The peers that look_for() is checking, each with the address that it tries.
+  std::set<std::pair<NodeId, std::string>> looking_;
+  Instant check_addresses_at_ = 0;
+  std::map<NodeId, Announced> announced_;
+  Instant announce_at_ = 0;     // The addresses are not announced again before this time.
+  uint64_t announcements_ = 0;  // This counter chooses the member that gets the next announcement.
+  // The addresses that were logged already, so that each is logged once.
+  std::set<std::string> announced_to_, strangers_;
+  std::string wrong_address_;        // The last logged complaint about this node's own peer address.
+  bool addresses_accepted_ = false;  // A member has answered that this node's addresses are recorded.
+  std::string announce_to_;          // The address to which the last answer has referred this node, or empty.
+  std::set<NodeId> told_;            // The peers that have been told of this run of the process and of its address.
+  Instant tell_at_ = 0;
+  // Whether the cluster has asked that requests to join include this build's format level, and this node's port for
+  // cluster clients.
+  bool names_level_ = false, names_cluster_port_ = false;
+  bool names_tls_port_ = true;  // A request to join includes the TLS port, until an older build has rejected that.
+  Instant record_level_at_ = 0;
+  bool taking_part_ = false;
+  bool copy_settled_ = false;
+  // The addresses of new nodes that did not answer, and when each was last called.
+  std::map<std::string, Instant> unanswered_;
+};
+
+}  // namespace cairn::server

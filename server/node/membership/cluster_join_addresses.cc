@@ -1,0 +1,137 @@
+// Where this node calls its peers. Rows of group 0 do not suffice: a node gets newer rows only if its answers reach
+// their leader, which may be the one that has moved. Nor do rows, answers and announcements show which of two addresses
+// is newer. So each of them is a reason to look, and an address gives way only to one at which the peer answers.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cluster/state/node_state.h"
+#include "server/node/duties/link_driver.h"
+#include "server/node/membership/cluster_join.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCheckAddressesPause = kSecond;
+// The transport gives up on a call before this, so a peer is found on every link that can carry a connection.
+constexpr Duration kSlowLinkPatience = 10 * kSecond;
+}  // namespace
+
+// Members of a restored copy find each other through any that they know: they remember no addresses, and their records,
+// if they have them yet, hold void ones.
+void ClusterJoin::learn(const JoinReplyFrame& answer) {
+  if (answer.cluster != state_.identity.cluster) return;
+  bool news = false;
+  for (const auto& [id, address] : answer.peers) {
+    look_for(id, address, NamedBy::kOthers);
+    if (id == state_.identity.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
+    hint(id).address = address;
+    news = true;
+  }
+  if (news) found_peers();
+}
+
+void ClusterJoin::check_addresses() {
+  if (loop_.now() < check_addresses_at_) return;
+  check_addresses_at_ = loop_.now() + kCheckAddressesPause;
+  for (const auto& [id, record] : state_.directory.nodes()) look_for(id, record.addresses.peer, NamedBy::kOthers);
+  if (move_unsaved_) save_hints();
+}
+
+// It changes nothing if in doubt. Whoever has named the address names it again.
+void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy named_by) {
+  const auto known = std::ranges::find(peers_, node, &PeerHint::node);
+  if (node == state_.identity.node || address.empty() || known == peers_.end() || known->address.empty() ||
+      known->address == address || !looking_.emplace(node, address).second) {
+    return;
+  }
+  const auto at_new = [this, before = *known, address, named_by,
+                       began = loop_.now()](const std::optional<LifeReplyFrame>& there) {
+    if (!there || there->cluster != state_.identity.cluster || there->node != before.node)
+      return void(looking_.erase({before.node, address}));
+    const auto at_old = [this, before, address, named_by, now = *there](const std::optional<LifeReplyFrame>& old) {
+      looking_.erase({before.node, address});
+      if (hint(before.node) != before) return;  // the answers may be those of an earlier life
+      const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
+      // One process may have two addresses, and chooses between them itself. A second process is a copy.
+      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) follow(before.node, address);
+    };
+    // The way to the old address may be as slow as that to the new one.
+    who_is_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
+  };
+  who_is_at(address, at_new, kSlowLinkPatience);
+}
+
+void ClusterJoin::follow(NodeId node, const std::string& address) {
+  loop_.note(LogLevel::kInfo, fmt::format("node {} has moved from {} to {}", node.value, hint(node).address, address));
+  if (recorded(node)) {
+    const NodeAddresses& old = state_.directory.nodes().at(node).addresses;
+    announced_[node] = {old.peer, old};
+    announced_[node].addresses.peer = address;
+  }
+  hint(node).address = address;
+  move_unsaved_ = true;
+  found_peers();
+}
+
+bool ClusterJoin::recorded(NodeId node) const {
+  const auto record = state_.directory.nodes().find(node);
+  return record != state_.directory.nodes().end() && !record->second.addresses.peer.empty();
+}
+
+void ClusterJoin::found_peers() {
+  save_hints();
+  update_peers();
+}
+
+PeerHint& ClusterJoin::hint(NodeId node) {
+  const auto at = std::ranges::lower_bound(peers_, node, {}, &PeerHint::node);
+  if (at != peers_.end() && at->node == node) return *at;
+  PeerHint fresh;
+  fresh.node = node;
+  return *peers_.insert(at, std::move(fresh));
+}
+
+void ClusterJoin::save_hints() {
+  if (const auto saved = save_peers(*env_.fs, state_.options.data_dir, peers_); !saved) {
+    return loop_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));  // a hint only
+  }
+  move_unsaved_ = false;
+}
+
+void ClusterJoin::update_peers() {
+  state_.directory.set_own_cluster(state_.identity.cluster);
+  if (!taking_part_) return;
+  const auto& records = state_.directory.nodes();
+  std::erase_if(announced_, [&](const auto& entry) {
+    const auto record = records.find(entry.first);
+    return record == records.end() || record->second.addresses.peer != entry.second.recorded;
+  });
+  std::map<NodeId, std::string> addresses;
+  for (const auto& [id, record] : records) {
+    if (!record.addresses.peer.empty()) addresses[id] = record.addresses.peer;
+  }
+  for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
+  // The first version does not say who it is. While a peer may run it, records and announcements hold unchecked.
+  const bool checks = state_.level() > kFirstLevel;
+  for (const PeerHint& peer : peers_) {
+    if (!peer.address.empty() && (checks || !addresses.contains(peer.node))) addresses[peer.node] = peer.address;
+  }
+  addresses.erase(state_.identity.node);
+  std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });
+  for (const auto& [id, record] : state_.directory.all_nodes()) {
+    const bool forgotten = state_.given_up(id) || record.membership == Membership::kLost ||
+                           (record.membership == Membership::kGone && !state_.peer(id).reachable);
+    if (forgotten && addresses.contains(id)) addresses[id].clear();
+  }
+  bool changed = false;
+  for (const auto& [id, address] : addresses) {
+    env_.data->set_address(id, address);
+    std::string& known = hint(id).address;
+    changed = changed || known != address;
+    known = address;
+  }
+  if (links_) links_->set_peers({addresses.begin(), addresses.end()});
+  if (changed) save_hints();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,180 @@
+// Lives of nodes: an older copy of a directory, or a second process that is the same node, must not take part.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/membership/bootstrap_check.h"
+#include "server/node/membership/cluster_join.h"
+#include "server/node/membership/restore.h"
+#include "server/node/membership/startup_responder.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kTellPause = kSecond;
+}  // namespace
+
+// What the peers answer to a restarted node before it takes part again.
+struct ClusterJoin::ReturnCheck {
+  size_t open = 0;    // questions without an answer
+  std::string twin;   // where another process is this node; empty: nowhere
+  Incarnation newer;  // life of this node that its directory does not know; 0: none
+};
+
+LifeFrame ClusterJoin::own_life(bool takes_part) const {
+  const Identity& self = state_.identity;
+  return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, state_.options.addresses.peer};
+}
+
+bool ClusterJoin::is_this_node(const LifeReplyFrame& reply) const {
+  const Identity& self = state_.identity;
+  return reply.uuid == self.uuid && reply.cluster == self.cluster && reply.life != life_;
+}
+
+Result<void> ClusterJoin::come_back() {
+  if (peers_.empty() && state_.identity.address == state_.options.addresses.peer) return take_part();
+  loop_.run_later([this] {
+    const auto begin = [this](const std::string& recorded) {
+      std::set<std::string> addresses{recorded};
+      for (const PeerHint& peer : peers_) addresses.insert(peer.address);
+      addresses.erase(state_.options.addresses.peer);
+      addresses.erase("");
+      const auto check = std::make_shared<ReturnCheck>();
+      check->open = addresses.size();
+      for (const std::string& address : addresses) inquire(address, check);
+      if (addresses.empty()) decide(*check);
+    };
+    if (!state_.identity.address.empty()) return begin(state_.identity.address);
+    // Earlier versions did not note it apart. The rows of a restored copy name the original's.
+    Replica* system = data_plane_.system_replica();
+    if (system == nullptr) return begin({});
+    storage::FetchRequest request;
+    request.prefixes.resize(2);
+    request.prefixes[0].prefix = cluster_row_key();
+    request.prefixes[1].prefix = node_row_key(state_.identity.node);
+    system->tablet().fetch(std::move(request),
+                           loop_.unless_stopped([this, begin](const Result<storage::FetchResult>& rows) {
+                             Directory recorded;
+                             recorded.set_own_cluster(state_.identity.cluster);
+                             for (size_t i = 0; rows && i < rows->prefixes.size(); ++i) {
+                               for (const auto& [key, value] : rows->prefixes[i]) recorded.apply(key, value);
+                             }
+                             const NodeRecord* self = recorded.node_by_uuid(state_.identity.uuid);
+                             begin(self != nullptr ? self->addresses.peer : std::string());
+                           }));
+  });
+  return {};
+}
+
+void ClusterJoin::inquire(const std::string& address, const std::shared_ptr<ReturnCheck>& check) {
+  who_is_at(address, [this, address, check](const std::optional<LifeReplyFrame>& reply) {
+    if (reply && is_this_node(*reply)) check->twin = address;
+    if (reply) check->newer = std::max(check->newer, reply->newer);
+    if (--check->open == 0) decide(*check);
+  });
+}
+
+void ClusterJoin::decide(const ReturnCheck& check) {
+  const std::string& dir = state_.options.data_dir;
+  if (!check.twin.empty()) {
+    return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,
+                                                        check.twin, kCopyAdvice)},
+                        {});
+  }
+  if (check.newer.value != 0) return refuse_start(outlived_error(dir, state_.identity), check.newer);
+  if (const auto adopted = take_part(); !adopted) return env_.fatal(adopted.error());
+}
+
+// This life was none, so its number is free again: otherwise a copy that is started often enough would get ahead.
+void ClusterJoin::refuse_start(const Error& why, Incarnation outlived) {
+  if (!taking_part_) state_.identity.incarnation = state_.identity.incarnation.prev();
+  state_.identity.outlived = outlived;
+  if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity); !saved) {
+    loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
+  }
+  env_.fatal(why);
+}
+
+void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
+  const Identity& self = state_.identity;
+  bootstrap_check_.asked_by(frame);
+  LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
+  const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
+  if (member && state_.given_up(frame.node)) {
+    reply.newer = frame.incarnation.next();  // with others of its kind it would have a majority
+  } else if (member && frame.node != self.node) {
+    PeerHint& known = hint(frame.node);
+    if (const Incarnation heard = state_.peer(frame.node).incarnation; heard > known.incarnation) {
+      known.incarnation = heard;
+      known.life = 0;
+    }
+    reply.newer = newer_life(known, frame);
+    if (reply.newer.value != 0) {
+      loop_.note(LogLevel::kError,
+                 fmt::format("node {} was started from an older copy of its directory: life {} after life {}. It is "
+                             "refused",
+                             frame.node.value, frame.incarnation.value, reply.newer.value));
+    } else if (frame.takes_part && !note_life(frame)) {
+      reply.node = {};  // so it tells its life again
+    }
+  }
+  done(reply.encode());
+}
+
+// False: PEERS does not have the address of this life yet.
+bool ClusterJoin::note_life(const LifeFrame& frame) {
+  if (PeerHint& known = hint(frame.node); frame.life != known.life) {
+    known.incarnation = frame.incarnation;
+    known.life = frame.life;
+    if (known.address.empty() && !recorded(frame.node)) known.address = frame.address;
+    found_peers();
+  }
+  look_for(frame.node, frame.address, NamedBy::kItself);
+  const std::string& address = hint(frame.node).address;
+  return address.empty() || (address == frame.address && !move_unsaved_);
+}
+
+// Every peer is told until it has answered that it knows this life and its address.
+void ClusterJoin::tell_life() {
+  if (loop_.now() < tell_at_) return;
+  tell_at_ = loop_.now() + kTellPause;
+  for (const PeerHint& peer : peers_) {
+    if (peer.address.empty() || told_.contains(peer.node)) continue;
+    const auto answered = [this, id = peer.node](const Result<std::string>& answer) {
+      const auto reply = answer ? LifeReplyFrame::decode(*answer) : std::nullopt;
+      if (!reply || reply->node != id || reply->cluster != state_.identity.cluster) return;
+      told_.insert(id);
+      if (reply->newer.value != 0) refuse_start(outlived_error(state_.options.data_dir, state_.identity), reply->newer);
+    };
+    env_.data->call(peer.address, own_life(true).encode(), loop_.unless_stopped(answered));
+  }
+}
+
+// Of peers that do not tell their lives themselves: earlier versions.
+void ClusterJoin::note_lives() {
+  if (loop_.now() < tell_at_) return;
+  bool changed = false;
+  for (const auto& [id, report] : state_.liveness) {
+    PeerHint& known = hint(id);
+    if (report.liveness.incarnation <= known.incarnation) continue;
+    known.incarnation = report.liveness.incarnation;
+    known.life = 0;
+    changed = true;
+  }
+  if (changed) save_hints();
+}
+
+void ClusterJoin::who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                            Duration patience) {
+  const auto answer = [open = std::make_shared<bool>(true),
+                       done = std::move(done)](const std::optional<LifeReplyFrame>& reply) {
+    if (std::exchange(*open, false)) done(reply);
+  };
+  loop_.run_after(patience, [answer] { answer(std::nullopt); });
+  env_.data->call(address, own_life(false).encode(), loop_.unless_stopped([answer](const Result<std::string>& reply) {
+    answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);
+  }));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,104 @@
+#include "server/node/membership/quorum_loss_recovery.h"
+
+#include <fmt/format.h>
+
+#include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/planner_driver.h"
+#include "server/node/membership/cluster_join.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "server/replica/replica.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kTellSurvivorsEvery = 200 * kMillisecond;
+
+SurvivingReplica survivor_of(const Replica& replica, NodeId self) {
+  using State = SurvivingReplica::State;
+  const consensus::Configuration& configuration = replica.core().configuration();
+  SurvivingReplica survivor{State::kUseless, replica.shape()};
+  if (!replica.applier().sound() || replica.core().suspect() || !configuration.is_voter(self)) return survivor;
+  const bool has_all = replica.core().may_propose() && replica.applied() == replica.core().last_index();
+  survivor.state = has_all || replica.leads() ? State::kLeads : State::kFollows;
+  survivor.shape.members.clear();
+  survivor.shape.joining.clear();
+  for (const auto& [node, id] : configuration.members())
+    (configuration.is_voter(node) ? survivor.shape.members : survivor.shape.joining).emplace_back(node, id);
+  return survivor;
+}
+
+// A node that was restarted without a leader does not know how far its log is committed. Its rows may be far behind it.
+Directory with_whole_log(Directory directory, const Replica& system) {
+  for (LogIndex index = system.applied().next(); const consensus::Entry* entry = system.core().held_entry(index);
+       index = index.next()) {
+    if (entry->type != consensus::EntryType::kData) continue;
+    const auto data = DataEntry::decode(entry->payload.view());
+    if (!data) break;
+    storage::BatchReader reader(data->operations);
+    for (storage::Op op; reader.next(op);) {
+      if (op.kind == storage::OpKind::kPut) directory.apply(op.key, op.value);
+      if (op.kind == storage::OpKind::kDelete) directory.apply(op.key, std::nullopt);
+    }
+  }
+  return directory;
+}
+}  // namespace
+
+Result<Losses> QuorumLossRecovery::losses(const std::set<NodeId>& lost) const {
+  PlannerFacts facts = planner_.facts();
+  std::optional<consensus::Status> group0;
+  std::optional<Directory> directory;
+  if (state_.directory_loaded) {
+    facts.group0 = &group0.emplace(data_plane_.system_replica()->core().status());
+    facts.directory = &directory.emplace(with_whole_log(state_.directory, *data_plane_.system_replica()));
+  }
+  std::set<NodeId> all = state_.identity.given_up;
+  all.insert(lost.begin(), lost.end());
+  return server::losses(all, facts);
+}
+
+Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
+  Identity identity = state_.identity;
+  identity.given_up.insert(lost.begin(), lost.end());
+  CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, identity));
+  state_.identity = std::move(identity);
+  joining_.update_peers();
+  for (const NodeId id : lost) {
+    loop_.note(LogLevel::kWarn, fmt::format("the operator has given node {} up for good", id.value));
+    data_plane_.liveness_changed(id, false);
+  }
+  return {};
+}
+
+bool QuorumLossRecovery::recovers() const {
+  const std::set<NodeId>& given_up = state_.identity.given_up;
+  if (given_up.empty() || !state_.directory_loaded) return false;
+  if (state_.directory.cluster()) return recovery_is_due(given_up, state_.directory);
+  return recovery_is_due(given_up, with_whole_log(state_.directory, *data_plane_.system_replica()));
+}
+
+void QuorumLossRecovery::tick(Instant now) {
+  if (state_.identity.given_up.empty() || now < tell_at_ || !state_.directory_loaded ||
+      !recovery_is_due(state_.identity.given_up, state_.directory)) {
+    return;
+  }
+  std::vector<SurvivingReplica> replicas;
+  for (const auto& [id, replica] : data_plane_.replicas()) {
+    const sharding::RangeDescriptor* row = state_.directory.find_range(id);
+    if (replica->convergent()) {
+      using State = SurvivingReplica::State;
+      const bool newer = row != nullptr && row->serial >= replica->shape().serial;
+      replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
+    } else if (id != kSystemRange) {
+      replicas.push_back(survivor_of(*replica, state_.identity.node));
+    }
+  }
+  tell_at_ = kNever;
+  const Request report{
+      .kind = Request::Kind::kSurvivors, .node = state_.identity.node, .text = encode_survivors(replicas)};
+  data_plane_.range_router().ask_leader(
+      kRequestCommand, kSystemRange, [this](std::string_view) { tell_at_ = loop_.now() + kTellSurvivorsEvery; },
+      report.encode());
+}
+
+}  // namespace cairn::server

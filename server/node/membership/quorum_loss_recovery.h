@@ -1,0 +1,32 @@
+// What a surviving node does when its operator declares other nodes lost for good (planner/recovery.h).
+#pragma once
+
+#include <set>
+
+#include "server/cluster/planner/quorum_loss_planner.h"
+#include "server/node/duties/node_part.h"
+
+namespace cairn::server {
+
+class PlannerDriver;
+class ClusterJoin;
+
+class QuorumLossRecovery : NodePart {
+ public:
+  QuorumLossRecovery(const NodePart& part, const PlannerDriver& planner, ClusterJoin& joining)
+      : NodePart(part), planner_(planner), joining_(joining) {}
+
+  Result<Losses> losses(const std::set<NodeId>& lost) const;
+  // Declares the nodes lost for good. Requires: losses() has no objection.
+  Result<void> give_up(const std::set<NodeId>& lost);
+  // Whether the operator has declared nodes lost on this node, and the cluster's metadata does not record that yet.
+  bool recovers() const;
+  void tick(Instant now);
+
+ private:
+  const PlannerDriver& planner_;
+  ClusterJoin& joining_;
+  Instant tell_at_ = 0;
+};
+
+}  // namespace cairn::server

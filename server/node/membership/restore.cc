@@ -1,0 +1,121 @@
+#include "server/node/membership/restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "base/text.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kNameMax = 64;
+
+bool is_name(std::string_view text) {
+  const auto plain = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' ||
+           c == '.';
+  };
+  return !text.empty() && text.size() <= kNameMax && std::ranges::all_of(text, plain) && text.front() != '-' &&
+         text.front() != '.';
+}
+
+// An identity is never made here.
+class NoRandom final : public Random {
+ public:
+  uint64_t next() override { return 0; }
+};
+
+std::string original_path(const std::string& data_dir) { return storage::join_path(data_dir, "ORIGINAL"); }
+
+// The id of the cluster that the directory has last served in. The file keeps it while IDENTITY has that of a copy.
+Result<std::string> keep_original(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
+  const std::string path = original_path(data_dir);
+  CAIRN_TRY(const bool exists, fs.exists(path));
+  if (!exists) {
+    CAIRN_TRY_VOID(storage::write_file_atomic(fs, path, to_hex(identity.cluster)));
+    return identity.cluster;
+  }
+  CAIRN_TRY(const std::string text, storage::read_file(fs, path));
+  const auto cluster = from_hex(text);
+  if (!cluster || cluster->size() != identity.cluster.size())
+    return Error{ErrorCode::kCorruption, path + " is damaged"};
+  return *cluster;
+}
+
+}  // namespace
+
+Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir) {
+  CAIRN_TRY(const bool exists, fs.exists(original_path(data_dir)));
+  if (!exists) return {};
+  CAIRN_TRY_VOID(fs.remove(original_path(data_dir)));
+  return fs.sync_dir(data_dir);
+}
+
+std::string mistyped_name_advice(const Identity& identity) {
+  return fmt::format(
+      ". This directory is of the copy '{}'. If that name is mistyped, stop this node and run `cairnd restore` with "
+      "the "
+      "right one",
+      identity.copy);
+}
+
+Error outlived_error(const std::string& data_dir, const Identity& identity) {
+  return {ErrorCode::kInvalidArgument,
+          fmt::format(
+              "{} is an older copy of the directory of node {}: the other nodes have seen a newer one, or have given "
+              "it up. What the "
+              "node has promised since is not in it, so it is refused for good. The other nodes serve without it. "
+              "To use copies of all nodes as a cluster of their own, run `cairnd restore --data-dir DIR --name NAME` "
+              "on each",
+              data_dir, identity.node.value)};
+}
+
+std::string copy_cluster_id(std::string_view cluster, std::string_view name) {
+  const std::string text = fmt::format("{}/{}", to_hex(cluster), name);
+  std::string id;
+  for (uint64_t seed : {1, 2}) {
+    const uint64_t word = hash64(text, seed);
+    id.append(reinterpret_cast<const char*>(&word), sizeof word);
+  }
+  mark_cluster_id(id);
+  return id;
+}
+
+Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name) {
+  if (!is_name(name)) {
+    return Error{
+        ErrorCode::kInvalidArgument,
+        fmt::format("'{}' is no name for a copy: 1 to {} letters, digits, '-', '_' and '.', and a letter, digit "
+                    "or '_' first",
+                    name, kNameMax)};
+  }
+  const Error empty{ErrorCode::kNotFound, data_dir + " holds no node of a cluster"};
+  CAIRN_TRY(const bool exists, fs.exists(storage::join_path(data_dir, "IDENTITY")));
+  if (!exists) return empty;
+  auto lock = fs.lock(storage::join_path(data_dir, "LOCK"));
+  if (!lock && lock.error().code == ErrorCode::kInUse) {
+    return Error{ErrorCode::kInUse, data_dir + " is in use: a node runs on it. Restore a copy, not the original"};
+  }
+  if (!lock) return lock.error();
+  NoRandom random;
+  bool fresh = false;
+  RestoredCopy copy;
+  CAIRN_TRY(copy.identity, load_identity(fs, data_dir, random, &fresh));
+  if (copy.identity.node.value == 0) return empty;
+  if (copy.identity.copy == name) return copy;
+  // The addresses go first: with the new id and the old addresses the copy would call the original.
+  CAIRN_TRY_VOID(save_peers(fs, data_dir, {}));
+  CAIRN_TRY(const std::string original, keep_original(fs, data_dir, copy.identity));
+  if (original != copy.identity.cluster) copy.corrected = copy.identity.copy;
+  copy.identity.cluster = copy_cluster_id(original, name);
+  copy.identity.copy = name;
+  copy.identity.address.clear();
+  copy.identity.outlived = {};
+  CAIRN_TRY_VOID(save_identity(fs, data_dir, copy.identity));
+  copy.changed = true;
+  return copy;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,248 @@
+#include "server/node/node_admin.h"
+
+#include <algorithm>
+
+#include "server/call/outcome.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/state/retention_rules.h"
+#include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/node.h"
+#include "server/ranges/convergent/values/wait_group.h"
+#include "server/replica/replica.h"
+#include "storage/compaction/strategy.h"
+#include "storage/io/paced_deleter.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSeenHere = 3 * kSecond;  // what the leader of group 0 has acknowledged reaches a healthy follower
+constexpr Duration kRulesAwaited = 3 * kSecond;
+}  // namespace
+
+const std::string& NodeAdmin::data_dir() const { return state_.options.data_dir; }
+Instant NodeAdmin::now() const { return loop_.now(); }
+uint64_t NodeAdmin::wall_ms() const { return env_.clock->wall_ms(); }
+const Identity& NodeAdmin::identity() const { return state_.identity; }
+const Directory& NodeAdmin::directory() const { return state_.directory; }
+bool NodeAdmin::ready(std::string* why) const { return node_.ready(why); }
+bool NodeAdmin::cluster_ready(std::string* why) const { return node_.cluster_ready(why); }
+const HealthSummary& NodeAdmin::health() const { return health_.summary(); }
+std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
+
+PeerReportFacts NodeAdmin::report_of(NodeId node) const {
+  const NodeFacts* facts = health_.facts(node);
+  return {state_.has_room(node, now()), health_.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt,
+          health_.tls(node), health_.longest_report_interval()};
+}
+
+const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
+  const auto found = reports_.facts().find(range);
+  return found == reports_.facts().end() ? nullptr : &found->second;
+}
+
+KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
+  const Sharding sharding =
+      is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding;
+  const bool merges = sharding != Sharding::kWhole && consensus::protocol_of(id) == consensus::Protocol::kRaft;
+  return {.consensus = to_string(consensus::protocol_of(id)),
+          .sharding = sharding,
+          .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,
+          .ranges = directory().range_map().spans(id).size(),
+          .strategy = state_.compaction_strategy(id),
+          .compression = state_.compression(id),
+          .rebalancing = directory().rebalancing(id),
+          .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
+          .chosen = directory().keyspace(id),
+          .ranges_min = merges ? directory().ranges_min(id) : 0,
+          .used_bytes = data_plane_.size_limits().size_of(id)};
+}
+
+KeyspaceFacts NodeAdmin::system_keyspace() const {
+  const Replica* system = data_plane_.system_replica();
+  return {.consensus = to_string(consensus::Protocol::kRaft),
+          .sharding = Sharding::kWhole,
+          .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
+          .ranges = 1,
+          .strategy = state_.options.store.strategy,
+          .compression = state_.options.store.compression,
+          .chosen = {}};
+}
+
+KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) const {
+  return keyspace_choices().keyspace_of({.keyspace = selected}, key);
+}
+
+// ---- data ----
+
+std::vector<RangeId> NodeAdmin::local_ranges() const {
+  std::vector<RangeId> ranges;
+  for (const auto& [range, replica] : data_plane_.replicas()) ranges.push_back(range);
+  return ranges;
+}
+
+std::optional<RangeStatus> NodeAdmin::replica(RangeId range) const {
+  const Replica* found = data_plane_.ranges().find(range);
+  return found != nullptr ? std::optional(found->status()) : std::nullopt;
+}
+
+TabletFacts NodeAdmin::tablet(RangeId range) const {
+  storage::Tablet& tablet = data_plane_.replicas().at(range)->tablet();
+  TabletFacts facts{tablet.stats(), tablet.shape(), tablet.tables(), {}};
+  const auto strategy =
+      storage::make_strategy(facts.stats.strategy, state_.options.store.compaction, facts.stats.windows);
+  facts.next = strategy->pick({facts.tables, {}, facts.stats.applied.time_ms});
+  return facts;
+}
+
+std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
+  return data_plane_.convergent().copies(range);
+}
+
+std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return data_plane_.convergent().digest(range); }
+
+std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const { return data_plane_.reports().own(range); }
+
+void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
+  data_plane_.reports().gather(range, std::move(done));
+}
+
+DataPlaneFacts NodeAdmin::data_plane_facts() const {
+  const SessionHub& hub = data_plane_.router().hub();
+  storage::TabletStore& store = data_plane_.store();
+  const storage::PacedDeleter& deleter = store.deleter();
+  return {.own = data_plane_.counters(),
+          .forwarding = data_plane_.range_router().forwarding().metrics(),
+          .follower_reads = data_plane_.range_router().follower_reads().metrics(),
+          .convergent = data_plane_.convergent().metrics(),
+          .hint_bytes = data_plane_.convergent().hint_bytes(),
+          .snapshots = data_plane_.snapshots().metrics(),
+          .closed_clients = hub.limits,
+          .keyspace_times = hub.keyspace_times,
+          .paused_clients = hub.postponed(),
+          .slow_commands = hub.slow_log.entries().size(),
+          .log = data_plane_.log().metrics(),
+          .store = store.metrics(),
+          .gauges = store.gauges(),
+          .amplification = store.amplification(),
+          .deletions = {deleter.waiting(), deleter.removed().get(), deleter.removed_bytes().get(),
+                        deleter.failures().get()}};
+}
+
+std::vector<SnapshotTransfer> NodeAdmin::transfers() const { return data_plane_.snapshots().transfers(); }
+
+storage::ScrubStatus NodeAdmin::scrub_status() const { return scrubs_.status(); }
+Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
+uint64_t NodeAdmin::disk_bytes() const { return disk_footprint(node_).disk(); }
+bool NodeAdmin::has_room() const { return data_plane_.admission().has_room(); }
+
+bool NodeAdmin::has_memory() const { return data_plane_.store().has_memory(); }
+
+// ---- requests ----
+
+DiskFacts NodeAdmin::disk_facts() const { return node_.disk().facts(); }
+void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
+void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
+
+void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
+  data_plane_.range_router().ask_leader(kRangeStatusCommand, range, [done = std::move(done)](std::string_view reply) {
+    done(decode_bulk<RangeStatus>(reply));
+  });
+}
+
+void NodeAdmin::probe(std::function<void(std::string)> done) {
+  const auto error = std::make_shared<std::string>();
+  const auto all = std::make_shared<WaitGroup>([error, done = std::move(done)](bool /*ok*/) { done(*error); });
+  const auto arrived = [error, all](std::string_view reply) {
+    if (reply != "+OK\r\n" && error->empty()) *error = reply;
+    all->end(true);
+  };
+  const std::string value = std::to_string(identity().node.value);
+  for (const auto& [range, descriptor] : directory().ranges()) {
+    all->begin();
+    data_plane_.range_router().ask_leader(kProbeCommand, range, arrived, value);
+  }
+  all->end(true);
+}
+
+void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done) {
+  const std::string key = keyspace_row_key(), value = record.encode();
+  const std::string_view argv[] = {kPutRowCommand.name, key, value};
+  data_plane_.range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
+                                 [this, record, done = std::move(done)](std::string_view reply) mutable {
+                                   if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
+                                   if (loop_.stopped()) return done("-INDETERMINATE the node is shutting down");
+                                   // The next question to this node shall see it.
+                                   loop_.poll_until(
+                                       now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
+                                       [done = std::move(done)] { done(""); });
+                                 });
+}
+
+void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
+  if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
+  data_plane_.shared_rows().request(request,
+                                    [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
+}
+
+Result<DirectoryChange> NodeAdmin::preview(const Request& request) const { return grant(request, planner_.facts()); }
+
+void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
+  server::find_key_with_prefix(data_plane_.router(), keyspace, prefix, std::move(done));
+}
+
+void NodeAdmin::await_rules(std::function<void()> done) {
+  const auto settled = [this] {
+    return std::ranges::all_of(directory().keyspaces(), [this](const auto& keyspace) {
+      return std::ranges::all_of(keyspace.second.rules, &PrefixRule::active) &&
+             fences_stand(directory(), keyspace.first);
+    });
+  };
+  if (settled()) return done();
+  loop_.poll_until(now() + kRulesAwaited, settled, [this, done = std::move(done)] {
+    data_plane_.shared_rows().spread([done](std::string_view) { done(); });
+  });
+}
+
+void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
+                     std::function<void(Result<Elements>)> done) {
+  const std::vector<std::string_view> argv(words.begin(), words.end());
+  data_plane_.router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) return done(error_in(reply));
+    Elements elements(take_head(reply).children);
+    for (auto& element : elements) {
+      if (const ReplyHead head = take_head(reply); head.number >= 0) element = head.text;
+    }
+    done(std::move(elements));
+  });
+}
+
+TimeSeriesCommandRunner& NodeAdmin::series() { return data_plane_.router().series(); }
+AdminCommandRunner& NodeAdmin::admin_commands() { return data_plane_.admin_commands(); }
+
+bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
+
+uint32_t NodeAdmin::level() const { return state_.level(); }
+const KeyspaceChoices& NodeAdmin::keyspace_choices() const { return data_plane_.router().hub().keyspaces; }
+
+Users& NodeAdmin::users() const { return data_plane_.router().hub().users; }
+
+void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {
+  data_plane_.reports().gather_denials(std::move(done));
+}
+
+Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return recovery_.losses(lost); }
+
+Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return recovery_.give_up(lost); }
+
+void NodeAdmin::flush(RangeId range) { data_plane_.replicas().at(range)->tablet().flush(); }
+
+void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {
+  data_plane_.replicas().at(range)->tablet().compact(std::move(done));
+}
+
+bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.start(ranges); }
+bool NodeAdmin::cancel_scrub() { return scrubs_.cancel(); }
+
+}  // namespace cairn::server

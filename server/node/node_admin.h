@@ -1,0 +1,188 @@
+// What operators can learn about a node, and what they can ask it to do. The answers are facts: plain data and
+// counters. The admin API sees nothing else of a node.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "server/cluster/state/directory.h"
+#include "server/cluster/state/identity.h"
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/node_facts.h"
+#include "server/coordination/clients/prefix_search.h"
+#include "server/node/duties/node_part.h"
+#include "server/node/footprint.h"
+#include "storage/compaction/options.h"
+#include "storage/rows/compression.h"
+#include "storage/tablet/scrub_status.h"
+
+namespace cairn::server {
+
+class NodeHealthMonitor;
+class AdminCommandRunner;
+class Node;
+class PlannerDriver;
+class RangeStatsReporter;
+class ScrubScheduler;
+class TimeSeriesCommandRunner;
+class QuorumLossRecovery;
+class Users;
+struct Advice;
+struct DirectoryChange;
+struct HealthSummary;
+struct Job;
+struct KeyspaceChoices;
+struct RangeFacts;
+struct RangeReport;
+struct ReplicaReport;
+struct Losses;
+struct RangeStatus;
+struct Request;
+struct DataPlaneFacts;
+struct SnapshotTransfer;
+struct TabletFacts;
+
+// A member of the cluster, as this node sees it.
+struct PeerView {
+  NodeRecord record;
+  bool reachable = false;
+  Incarnation incarnation;
+};
+
+// What a member has reported about itself.
+struct PeerReportFacts {
+  bool has_room = true;
+  std::optional<int64_t> clock_ahead_ms;  // None: the member has not reported lately.
+  std::optional<NodeFacts> facts;
+  std::optional<TlsFacts> tls;          // None: the member's newest process has not reported.
+  Duration longest_interval = kSecond;  // So much time may pass between two reports of a healthy member.
+};
+
+struct KeyspaceFacts {
+  std::string_view consensus;
+  Sharding sharding = Sharding::kHash;
+  size_t replication_factor = 0;
+  size_t ranges = 0;
+  storage::StrategyKind strategy = storage::kDefaultStrategy;
+  storage::Compression compression = storage::kDefaultCompression;
+  sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
+  uint64_t window_ms = 0;   // The time window of the compaction strategy twcs. 0: the default of one day.
+  KeyspaceRecord chosen;    // What the owner has chosen. The node's configuration decides the rest.
+  uint32_t ranges_min = 0;  // 0: the keyspace's ranges never merge, whatever its policy is.
+  std::optional<uint64_t> used_bytes = std::nullopt;  // What counts towards its size limit. None: it has no limit.
+};
+
+// Thread safety: on the node's loop; data_dir() on any thread. References are valid until the present iteration of the
+// loop ends.
+class NodeAdmin : NodePart {
+ public:
+  NodeAdmin(const NodePart& part, const Node& node, NodeHealthMonitor& health, const RangeStatsReporter& reports,
+            const PlannerDriver& planner, ScrubScheduler& scrubs, QuorumLossRecovery& quorum_loss_recovery)
+      : NodePart(part),
+        node_(node),
+        health_(health),
+        reports_(reports),
+        planner_(planner),
+        scrubs_(scrubs),
+        recovery_(quorum_loss_recovery) {}
+
+  // ---- the node and the cluster ----
+  const std::string& data_dir() const;
+  Instant now() const;
+  uint64_t wall_ms() const;
+  const Identity& identity() const;
+  uint32_t level() const;  // The cluster level, which says which data formats all nodes understand.
+  const Directory& directory() const;
+  bool ready(std::string* why) const;  // See Node::ready().
+  bool cluster_ready(std::string* why) const;
+  const HealthSummary& health() const;
+  std::vector<PeerView> peers() const;  // All members, including this node.
+  PeerReportFacts report_of(NodeId node) const;
+  const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
+  std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
+  Advice advice() const;
+  KeyspaceFacts keyspace(KeyspaceId id = {}) const;
+  KeyspaceFacts system_keyspace() const;
+  // The keyspace to which the prefix rules give the key, for a client that has selected `selected`.
+  KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;
+
+  // ---- its data ----
+  std::vector<RangeId> local_ranges() const;
+  std::optional<RangeStatus> replica(RangeId range) const;  // None: this node has no replica of the range.
+  TabletFacts tablet(RangeId range) const;                  // Requires: this node has a replica of the range.
+  // The state of each replica of a convergent range, as this node sees it.
+  std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
+  std::optional<uint64_t> digest(RangeId range) const;  // The Merkle root of the local replica of a convergent range.
+  DataPlaneFacts data_plane_facts() const;
+  std::optional<ReplicaReport> own_report(RangeId range) const;  // See ReplicaReports::own().
+  void gather_reports(RangeId range, std::function<void(RangeReport)> done);
+  std::vector<SnapshotTransfer> transfers() const;
+  storage::ScrubStatus scrub_status() const;
+  Footprint footprint() const;
+  uint64_t disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
+  DiskFacts disk_facts() const;
+  bool has_room() const;    // false: writes are refused because the disk is full
+  bool has_memory() const;  // false: writes wait because flushes lag
+
+  // ---- transactions across ranges ----
+  TransactionFacts transactions() const;
+  // Records which intents (prepared writes of undecided transactions) exist now. The age of an intent counts from the
+  // first call that has seen it.
+  void watch_intents();
+
+  // ---- requests ----
+  void set_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
+  void set_tls(TlsFacts facts);     // The health reports carry these TLS facts to the other nodes.
+  // The status of a range as its leader confirms it; none: no leader answered.
+  void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
+  // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
+  void probe(std::function<void(std::string)> done);
+  // Writes the choices of the default keyspace into the system range. `done` gets "" once they are in this node's
+  // directory, or else the error reply.
+  void change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done);
+  // Sends an operator's request to the leader of the system range. `done` gets the RESP reply (grants.h), and if the
+  // request is granted, only once this node has applied the change. A dry run is answered from what this node knows.
+  void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
+  // Cancels one of jobs(). `done` gets a reply as from request().
+  void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
+  // What a request for a keyspace would change, or why it would be refused.
+  Result<DirectoryChange> preview(const Request& request) const;
+  void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
+  // `done` runs when no prefix rule is still being set up and all nodes know the result, or after some seconds.
+  void await_rules(std::function<void()> done);
+  // Runs CAIRN.RANGE, whose arguments must be valid. `done` gets the elements of its reply, which are valid during that
+  // call.
+  using Elements = std::vector<std::optional<std::string_view>>;
+  void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
+  TimeSeriesCommandRunner& series();
+  AdminCommandRunner& admin_commands();
+  bool has_password() const;  // Whether `requirepass` sets a password for clients.
+  Users& users() const;
+  const KeyspaceChoices& keyspace_choices() const;
+  void gather_denials(std::function<void(RangeReport)> done);  // Collects the ACL LOG of all nodes.
+  // See QuorumLossRecovery.
+  Result<Losses> losses(const std::set<NodeId>& lost) const;
+  Result<void> give_up(const std::set<NodeId>& lost);
+  // flush() and compact() require a replica of the range on this node.
+  void flush(RangeId range);
+  void compact(RangeId range, std::move_only_function<void(Result<void>)> done);
+  bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is under way
+  bool cancel_scrub();                                   // false: none is under way
+
+ private:
+  const Node& node_;
+  NodeHealthMonitor& health_;
+  const RangeStatsReporter& reports_;
+  const PlannerDriver& planner_;
+  ScrubScheduler& scrubs_;
+  QuorumLossRecovery& recovery_;
+  // When watch_intents() first saw the prepared writes of each undecided transaction, by transaction id.
+  std::map<std::string, Instant> intents_seen_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,154 @@
+// The part of NodeAdmin that tells what is under way and what to do next.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/version.h"
+#include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/backups/retention.h"
+#include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/jobs.h"
+#include "server/coordination/cache/size_limits.h"
+#include "server/node/node.h"
+#include "server/node/node_admin.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+namespace {
+
+Job job_of_snapshot(const SnapshotTransfer& transfer) {
+  return {.id = fmt::format("snapshot-{}-{}", transfer.outgoing ? "out" : "in", transfer.id),
+          .kind = transfer.outgoing ? Job::Kind::kSnapshotSend : Job::Kind::kSnapshotReceive,
+          .state = transfer.started ? Job::State::kRunning : Job::State::kQueued,
+          .text = fmt::format("a snapshot of range {} {} node {}", transfer.range.value,
+                              transfer.outgoing ? "goes to" : "comes from", transfer.peer.value),
+          .range = transfer.range,
+          .node = transfer.peer,
+          .serial = transfer.id,
+          .done = transfer.done_bytes,
+          .total = transfer.total_bytes};
+}
+
+std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Directory& directory, bool dry_run) {
+  const auto goes_on = [&](const SnapshotTransfer& one) { return one.id == job.serial && !one.ends; };
+  if (std::ranges::none_of(snapshots.transfers(), goes_on) || !(dry_run || snapshots.cancel(job.serial)))
+    return reply_of(Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot has come whole"});
+  const sharding::RangeDescriptor* row = directory.find_range(job.range);
+  const bool moves = row != nullptr && !row->joining.empty();
+  return fmt::format("+the snapshot of range {} ends, and another one follows while the copy needs one{}\r\n",
+                     job.range.value,
+                     moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
+}
+
+void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
+                   std::function<void(std::string)> done) {
+  const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
+    BackupCatalog catalog = BackupCatalog::decode(present);
+    if (catalog.queued && serial == catalog.last_serial + 1) {
+      // The serial is used up, so that no flush takes a later job for its backup.
+      const BackupOrder order{.store = catalog.queued->store};
+      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, "it was cancelled"});
+      forget_old_jobs(catalog, now_ms);
+      catalog.queued.reset();
+      return catalog.encode();
+    }
+    if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
+      return Error{ErrorCode::kInvalidArgument,
+                   std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
+    catalog.end(Error{ErrorCode::kInUse, "it was cancelled"}, now_ms);
+    return catalog.encode();
+  };
+  const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
+  if (dry_run) {
+    const Result<std::string> next = change(shared.value(ClusterWideValues::Name::kBackups));
+    return done(next ? granted : error_reply(next.error().message));
+  }
+  shared.change(ClusterWideValues::Name::kBackups, change, [granted, done = std::move(done)](std::string_view reply) {
+    done(reply.starts_with('+') ? granted : std::string(reply));
+  });
+}
+
+}  // namespace
+
+std::vector<Job> NodeAdmin::jobs() const {
+  std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.recovers());
+  for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
+  const BackupCatalog backups = BackupCatalog::of(directory());
+  if (const std::optional<BackupJob>& job = backups.job) {
+    const auto [moved, bytes] = job->progress();
+    all.push_back({.id = job->id(),
+                   .kind = Job::Kind::kBackup,
+                   .text = job->text(),
+                   .serial = job->serial,
+                   .done = moved,
+                   .total = bytes});
+  }
+  if (backups.queued) {
+    all.push_back({.id = fmt::format("backup-{}", backups.last_serial + 1),
+                   .kind = Job::Kind::kBackup,
+                   .state = Job::State::kQueued,
+                   .text = "a backup before " + backups.queued->before,
+                   .serial = backups.last_serial + 1,
+                   .total = 0});
+  }
+  return all;
+}
+
+void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
+  if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
+  if (job.kind == Job::Kind::kBackup)
+    return cancel_backup(data_plane_.shared_rows(), job, dry_run, wall_ms(), std::move(done));
+  const Result<Request> asked = cancellation(job);
+  if (!asked) return done(reply_of(asked.error()));
+  // A leader of an older build takes the request for a move of a busy range.
+  request(*asked, dry_run, [range = job.range, done = std::move(done)](std::string reply) {
+    if (reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, range.value)))
+      reply =
+          reply_of(Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"});
+    done(std::move(reply));
+  });
+}
+
+Advice NodeAdmin::advice() const {
+  AdviceFacts facts;
+  bool located = false;  // Some node names its zone or machine.
+  for (const auto& [id, record] : directory().nodes()) {
+    facts.nodes.push_back({id, record.zone, !record.leaves()});
+    facts.nodes.back().machine = record.machine;
+    located = located || !record.zone.empty() || !record.machine.empty();
+    if (const NodeFacts* told = health_.facts(id); told != nullptr || id == identity().node) {
+      facts.nodes.back().version = told != nullptr ? told->version : kVersion;
+      facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
+      facts.nodes.back().stale_users =
+          told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_row().facts().stale;
+    }
+    if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
+  }
+  if (const Replica* system = data_plane_.system_replica(); located && system != nullptr) {
+    facts.ranges.push_back({kSystemRange, {}});
+    for (const auto& voter : system->core().configuration().voters) facts.ranges.back().voters.push_back(voter.node);
+    for (const auto& [id, row] : directory().ranges()) {
+      if (consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kSites)
+        facts.ranges.push_back({id, sharding::nodes_of(row.members)});
+    }
+  }
+  const PlannerFacts planned = planner_.facts();
+  facts.jobs = cluster_jobs(planned, recovery_.recovers());
+  add_keyspace_facts(planned, facts);
+  facts.given_up = identity().given_up;
+  node_.joining().add_address_facts(facts);
+  const SizeLimits& limits = data_plane_.size_limits();
+  for (const auto& [id, record] : directory().keyspaces()) {
+    if (!limits.state_of(id).full) continue;
+    facts.full_keyspaces.push_back({is_default(id) ? "default" : record.name, limits.size_of(id).value_or(0),
+                                    record.limit.max_bytes, record.limit.policy != EvictionPolicy::kNoEviction});
+  }
+  facts.backups = BackupCatalog::of(directory());
+  facts.wall_ms = wall_ms();
+  return advise(facts);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,40 @@
+// How a node ends: leaderships handed over, memtables flushed, replies no longer given.
+#include <algorithm>
+
+#include "server/node/node.h"
+#include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+
+void Node::drain(Duration limit, Task done) {
+  state_.draining = true;
+  data_plane_.send_to_all(LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
+  loop_.poll_until(
+      loop_.now() + limit, [this] { return !leaderships_.hand_over_all(); }, std::move(done));
+}
+
+void Node::leave(Duration limit, Task done) {
+  data_plane_.send_to_all(LeavingFrame{LeavingFrame::Stage::kClosing}.encode());
+  loop_.poll_until(
+      loop_.now() + limit, [this] { return !data_plane_.owes_peers(); }, std::move(done));
+}
+
+void Node::flush_all(Duration limit, Task done) {
+  for (const auto& [range, replica] : replicas()) replica->tablet().flush();
+  const auto flushed = [this] {
+    return std::ranges::all_of(replicas(), [](const auto& entry) {
+      const storage::TabletStats stats = entry.second->tablet().stats();
+      return stats.memtable_bytes == 0 || stats.corrupt;
+    });
+  };
+  loop_.poll_until(loop_.now() + limit, flushed, std::move(done));
+}
+
+void Node::stop() {
+  if (loop_.stopped()) return;
+  loop_.stop();
+  data_plane_.stop();
+}
+
+}  // namespace cairn::server

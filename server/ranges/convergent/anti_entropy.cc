@@ -1,0 +1,145 @@
+// When replicas compare their rows, and when one is filled. anti_entropy_session.cc has one comparison.
+#include "server/ranges/convergent/anti_entropy.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+using consensus::ReplicaSet;
+
+constexpr size_t kSessionsMax = 4;
+constexpr Duration kSecondLook = 2 * kSecond;  // a write that was on its way has arrived by then
+constexpr Duration kQuietLook = 10 * kSecond;
+constexpr Duration kFillRoundPause = 100 * kMillisecond;
+constexpr Duration kWaitsForAll = 10 * kSecond;  // that answer, where a majority of the replicas is enough
+}  // namespace
+
+bool AntiEntropy::has_copied(RangeId range, uint64_t epoch) const {
+  const auto known = known_.find(range);
+  return known != known_.end() && known->second.copied_epoch == epoch;
+}
+
+bool AntiEntropy::lags(RangeId range, NodeId peer) const {
+  const auto known = known_.find(range);
+  if (known == known_.end()) return false;
+  const auto other = known->second.peers.find(peer);
+  return other != known->second.peers.end() && !other->second.filled;
+}
+
+bool AntiEntropy::has_compared_for(RangeId range, NodeId peer, Duration time) const {
+  const auto known = known_.find(range);
+  if (known == known_.end()) return false;
+  const auto other = known->second.peers.find(peer);
+  return other != known->second.peers.end() && other->second.first_compared != kNever && exchange_.reaches(peer) &&
+         other->second.last_compared >= other->second.first_compared + time;
+}
+
+void AntiEntropy::met(NodeId peer) {
+  for (auto& [id, known] : known_) {
+    const auto other = known.peers.find(peer);
+    if (other == known.peers.end()) continue;
+    other->second.next_at = 0;
+    other->second.first_compared = kNever;
+  }
+}
+
+void AntiEntropy::tick() {
+  std::vector<RangeId> ids(ranges_.local().begin(), ranges_.local().end());
+  std::ranges::rotate(ids, std::ranges::upper_bound(ids, attended_));
+  for (const RangeId id : ids) {
+    ConvergentRange* range = ranges_.find(id);
+    if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) attend(*range);
+  }
+}
+
+void AntiEntropy::attend(ConvergentRange& range) {
+  Known& known = known_[range.id];
+  if (known.actor != range.copy->actor() || known.epoch != range.replicas.epoch) {
+    known.actor = range.copy->actor();
+    known.epoch = range.replicas.epoch;
+    known.fetched.clear();
+    known.since = loop_.now();
+    for (auto& [node, peer] : known.peers) peer.next_at = 0;
+  }
+  const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
+  const bool fills = copies || !range.copy->filled();
+  if (fills && has_fetched_enough(range, known)) return conclude(range, known);
+  // One after another: the second replica then differs in few leaves.
+  const auto busy = [](const auto& peer) { return peer.second.busy; };
+  if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
+  for (const NodeId node : range.replicas.present) {
+    const bool thorough = fills && !known.fetched.contains(node);
+    if (node != exchange_.self() && exchange_.reaches(node) && loop_.now() >= known.peers[node].next_at)
+      return compare(range, node, thorough);
+  }
+}
+
+void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
+  known_[range.id].peers[node].busy = true;
+  attended_ = range.id;
+  ++sessions_;
+  start(range.id, node, thorough,
+        [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch](bool ok,
+                                                                                                         bool filled) {
+          CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
+          --sessions_;
+          const auto known = known_.find(id);
+          const ConvergentReplica* copy = ranges_.copy_of(id);
+          if (known == known_.end() || copy == nullptr) return;
+          Peer& peer = known->second.peers[node];
+          peer.busy = false;
+          if (ok) peer.filled = filled;
+          peer.last_compared = loop_.now();
+          peer.first_compared = ok ? std::min(peer.first_compared, loop_.now()) : kNever;
+          if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
+            known->second.fetched[node] = filled;
+          const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
+          peer.agreed_root = copy->tree().root();
+          peer.next_at = loop_.now() + (!ok && thorough ? kFillRoundPause : quiet ? kQuietLook : kSecondLook);
+          if (ok && thorough) loop_.run_after(0, [this] { tick(); });
+        });
+}
+
+// Every majority of the present replicas must meet those that it has fetched from. Where a minority takes writes
+// too, it needs them all.
+bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& known) const {
+  if (CAIRN_PLANTED("filled-at-once")) return true;
+  const ReplicaSet& replicas = range.replicas;
+  if (replicas.moving() && 2 * range.copy->replica().shape().serial < replicas.epoch) return false;
+  size_t filled = 0;
+  bool all = true, all_reached = true;
+  for (const NodeId node : replicas.present) {
+    const auto fetched = known.fetched.find(node);
+    if (node == exchange_.self()) {
+      filled += range.copy->filled() ? 1 : 0;
+    } else if (fetched != known.fetched.end()) {
+      filled += fetched->second ? 1 : 0;
+    } else if (exchange_.reaches(node) || !ranges_.is_written_off(range, node)) {
+      all = false;
+      all_reached = all_reached && !exchange_.reaches(node);
+    }
+  }
+  const bool meets_majorities = 2 * filled >= replicas.present.size() && !range.takes_minority_writes();
+  return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
+}
+
+void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
+  if (std::exchange(known.concluding, true)) return;
+  if (!range.copy->filled()) {
+    loop_.note(LogLevel::kInfo, range.id, "the replica is filled");
+    ranges_.record(range.id, {EventKind::kFilled});
+  }
+  range.copy->set_filled([this, id = range.id, epoch = known.epoch](std::string_view error) {
+    const auto still = known_.find(id);
+    if (still == known_.end()) return;
+    still->second.concluding = false;
+    if (error.empty()) still->second.copied_epoch = epoch;
+    ranges_.nodes_changed();
+  });
+}
+
+}  // namespace cairn::server

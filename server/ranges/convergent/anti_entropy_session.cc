@@ -1,0 +1,146 @@
+// One comparison with another replica: roots, branches, leaves, and then the rows.
+#include <algorithm>
+#include <bit>
+
+#include "base/codec.h"
+#include "base/plant.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/ranges/convergent/anti_entropy.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+using Tree = consensus::MerkleTree;
+
+constexpr size_t kGapFetched = 8;  // equal leaves between two that differ: one request is cheaper than two
+constexpr int kPageTries = 4;      // a purge refuses the pages that were read before it
+
+template <class Visit>
+void for_each_leaf(uint64_t branches, Visit visit) {
+  for (size_t leaf = 0; leaf < Tree::kLeaves; ++leaf) {
+    if ((branches >> (leaf / Tree::kFanOut) & 1) != 0) visit(leaf);
+  }
+}
+}  // namespace
+
+// During a move it answers only once its log has the order: from then on it refuses writes that miss the new replicas.
+void AntiEntropy::serve(ConvergentRange& range, const Note& request, const Source& source) {
+  ConvergentReplica& copy = *range.copy;
+  const bool fenced = source.epoch % 2 == 1 || 2 * copy.replica().shape().serial >= source.epoch;
+  const size_t first = request.number / (Tree::kLeaves + 1), end = request.number % (Tree::kLeaves + 1);
+  if (!copy.surveyed() || !fenced || (request.kind == Note::Kind::kRows && first >= end))
+    return exchange_.answer(source, request.id, {});
+  Note answer{
+      .kind = Note::Kind::kDone, .sequence = exchange_.source(0).mark.sequence, .number = copy.filled() ? 1U : 0U};
+  if (request.kind == Note::Kind::kRows) {
+    return copy.page(first, end, std::string(request.key),
+                     [this, source, answer, id = request.id](bool ok, const KeyRows& rows, const std::string& next) {
+                       const std::string body = encode_key_rows(rows);
+                       exchange_.answer(
+                           source, id,
+                           ok ? Note{answer.kind, {}, 0, answer.sequence, answer.number, next, body} : Note());
+                     });
+  }
+  std::string hashes;
+  if (request.kind == Note::Kind::kLeaves) {
+    for_each_leaf(request.number, [&](size_t leaf) { put_u64(hashes, copy.tree().leaf(leaf)); });
+  } else if (request.number == copy.tree().root()) {
+    answer.kind = Note::Kind::kSame;
+  } else {
+    for (size_t branch = 0; branch < Tree::kFanOut; ++branch) put_u64(hashes, copy.tree().branch(branch));
+  }
+  answer.body = hashes;
+  exchange_.answer(source, request.id, answer);
+}
+
+void AntiEntropy::start(RangeId id, NodeId peer, bool thorough, Fetched done) {
+  const ConvergentRange* range = ranges_.find(id);
+  if (range == nullptr || !range->copy || !range->copy->surveyed()) return done(false, false);
+  const auto session = std::make_shared<Session>(
+      Session{id, peer, thorough, std::move(done), range->copy->actor(), range->replicas.epoch});
+  ask(session, {.kind = Note::Kind::kBranches, .number = range->copy->tree().root()}, &AntiEntropy::on_branches);
+}
+
+ConvergentRange* AntiEntropy::range_of(const Session& session) {
+  ConvergentRange* range = ranges_.find(session.range);
+  const bool same = range != nullptr && range->copy && range->copy->actor() == session.actor &&
+                    range->replicas.epoch == session.epoch;
+  return same ? range : nullptr;
+}
+
+void AntiEntropy::ask(const SessionPointer& session, Note request, Next next) {
+  request.range = session->range;
+  request.epoch = session->epoch;
+  const auto answered = [this, session, next](const Note& answer, const Source& source) {
+    ConvergentRange* range = range_of(*session);
+    if (range == nullptr || answer.refused()) return session->done(false, false);
+    session->filled = session->filled && answer.number == 1;
+    (this->*next)(session, *range, answer, source);
+  };
+  if (!exchange_.ask(session->peer, request, answered)) session->done(false, false);
+}
+
+void AntiEntropy::on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                              const Source& source) {
+  Decoder in(answer.body);
+  for (size_t branch = 0; answer.kind == Note::Kind::kDone && branch < Tree::kFanOut; ++branch)
+    session->branches |= uint64_t{in.u64() != range.copy->tree().branch(branch) ? 1U : 0U} << branch;
+  if (session->branches == 0) return on_leaves(session, range, {}, source);
+  ask(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaves);
+}
+
+void AntiEntropy::on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                            const Source& /*source*/) {
+  Decoder in(answer.body);
+  Leaves& leaves = session->leaves;
+  for_each_leaf(session->branches, [&](size_t leaf) {
+    const uint64_t theirs = in.u64();
+    leaves[leaf] = theirs != 0 && theirs != range.copy->tree().leaf(leaf);
+  });
+  if (!in.ok()) return session->done(false, false);
+  ranges_.record(range.id, {.kind = session->branches == 0 ? EventKind::kTreesEqual : EventKind::kTreesDiffer,
+                            .node = session->peer,
+                            .first = static_cast<uint64_t>(std::popcount(session->branches)),
+                            .second = leaves.count()});
+  if (!session->thorough) {
+    std::unique_ptr<Leaves>& suspects = known_[range.id].peers[session->peer].suspects;
+    const std::unique_ptr<Leaves> before =
+        std::exchange(suspects, leaves.any() ? std::make_unique<Leaves>(leaves) : nullptr);
+    leaves &= before && !CAIRN_PLANTED("no-anti-entropy") ? *before : Leaves();
+  }
+  ask_rows(session);
+}
+
+void AntiEntropy::ask_rows(const SessionPointer& session) {
+  if (session->after.empty() && session->failures == 0) {
+    size_t& first = session->first = session->end;
+    while (first < Tree::kLeaves && !session->leaves[first]) ++first;
+    if (first == Tree::kLeaves) return session->done(true, session->filled);
+    session->end = first + 1;
+    for (size_t leaf = first; leaf < std::min(session->end + kGapFetched, Tree::kLeaves); ++leaf) {
+      if (session->leaves[leaf]) session->end = leaf + 1;
+    }
+  }
+  ask(session,
+      {.kind = Note::Kind::kRows, .number = session->first * (Tree::kLeaves + 1) + session->end, .key = session->after},
+      &AntiEntropy::on_rows);
+}
+
+void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                          const Source& source) {
+  auto rows = decode_key_rows(answer.body);
+  if (!rows) return session->done(false, false);
+  merge_all(range, std::move(*rows), source,
+            [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
+              metrics_.rows_repaired.add_owned(merged.changed);
+              counters_of(session->range).repairs += merged.changed;
+              const bool far = ranges_.in_other_site(session->range, session->peer);
+              const EventKind kind = far ? EventKind::kFetchedFromSite : EventKind::kRowsFetched;
+              if (merged.changed > 0) ranges_.record(session->range, {kind, session->peer}, merged.changed);
+              session->failures = ok ? 0 : session->failures + 1;
+              if (ok) session->after = next;
+              session->failures < kPageTries ? ask_rows(session) : session->done(false, false);
+            });
+}
+
+}  // namespace cairn::server

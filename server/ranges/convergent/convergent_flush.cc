@@ -1,0 +1,81 @@
+#include "server/ranges/convergent/convergent_flush.h"
+
+#include <array>
+
+#include "server/commands/transaction.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+
+namespace cairn::server {
+
+void ConvergentFlush::start() {
+  if (const ConvergentRange* here = ranges_.find(range_); here == nullptr || !here->coordinates()) {
+    std::vector<std::string_view> argv;
+    return host_.redispatch(command_.call(argv), range_);
+  }
+  const ConvergentRange& range = *ranges_.find(range_);
+  const consensus::ReplicaSet replicas = range.replicas;
+  const auto fetched = std::make_shared<consensus::Quorum::Nodes>(bit_of(replicas, exchange_.self()));
+  const auto all = std::make_shared<WaitGroup>(
+      [self = shared_from_this(), fetched, quorum = ranges_.quorum(range, command_.target().consistency, true)](
+          bool /*ok*/) { quorum.met_by(*fetched) ? self->delete_from({}) : self->end(false); });
+  for (const NodeId node : replicas.all) {
+    if (node == exchange_.self()) continue;
+    all->begin();
+    anti_entropy_.fetch_all(range_, node, [all, fetched, bit = bit_of(replicas, node)](bool ok, bool filled) {
+      if (ok && filled) *fetched |= bit;
+      all->end(true);
+    });
+  }
+  all->end(true);
+}
+
+void ConvergentFlush::delete_from(std::string after) {
+  ConvergentReplica* copy = ranges_.copy_of(range_);
+  if (copy == nullptr) return end(false);
+  copy->page(0, consensus::MerkleTree::kLeaves, std::move(after),
+             [self = shared_from_this()](bool ok, const KeyRows& rows, std::string next) {
+               ok ? self->delete_page(rows, std::move(next)) : self->end(false);
+             });
+}
+
+void ConvergentFlush::delete_page(const KeyRows& rows, std::string next) {
+  const auto all = std::make_shared<WaitGroup>([self = shared_from_this(), next = std::move(next)](bool ok) {
+    if (!ok || next.empty()) return self->end(ok);
+    self->loop_.run_after(0, [self, next] { self->delete_from(next); });
+  });
+  for (const auto& [key, row] : rows) {
+    if (dead_since_ms(row) == kDeletedAtMs) continue;
+    all->begin();
+    delete_key(key, [all, self = shared_from_this()](std::string_view reply) {
+      if (reply == ":1\r\n") self->deadline_ = self->loop_.now() + self->patience_;
+      all->end(!reply.starts_with('-'));
+    });
+  }
+  all->end(true);
+}
+
+// The deletions of a restore travel as its other writes do, so the coordinator checks their fence.
+void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
+  const CommandSpec& spec = *find_command("DEL");
+  const std::array<std::string_view, 2> deletion{spec.name, key};
+  if (import_ == 0) return coordinator_.start({&spec, deletion, {}, 2, command_.target()}, range_, std::move(done));
+  std::string words;
+  append_words(words, deletion);
+  const std::string step = ImportStep{key, import_}.encode();
+  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const std::array<std::string_view, 4> fenced{carrier.name, {}, step, words};
+  coordinator_.start({&carrier, fenced, {}, 2, command_.target()}, range_, std::move(done));
+}
+
+// A move lets some steps fail. To begin again does no harm.
+void ConvergentFlush::end(bool ok) {
+  constexpr Duration kPause = 20 * kMillisecond;
+  if (!ok && loop_.now() < deadline_)
+    return void(loop_.run_after(kPause, [self = shared_from_this()] { self->start(); }));
+  host_.deliver(command_.target(),
+                ok ? "+OK\r\n"
+                   : "-INDETERMINATE too few replicas have answered, and only some keys may be deleted; repeat "
+                     "the command\r\n");
+}
+
+}  // namespace cairn::server

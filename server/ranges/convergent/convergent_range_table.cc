@@ -1,0 +1,275 @@
+#include "server/ranges/convergent/convergent_range_table.h"
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+
+#include "base/codec.h"
+#include "base/plant.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+#include "server/ranges/convergent/values/wait_group.h"
+#include "server/replica/replica.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+namespace {
+using consensus::Quorum;
+using consensus::ReplicaSet;
+
+constexpr Duration kHintHolds = kSecond;
+constexpr Duration kSiteHolds = 60 * kSecond;
+
+uint64_t epoch_of(const sharding::RangeDescriptor& range) {
+  return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
+}
+}  // namespace
+
+bool ConvergentRange::takes_minority_writes() const {
+  if (has_sites() || !chosen || chosen->sloppy) return true;
+  return chosen->write_quorum != 0 && 2 * size_t{chosen->write_quorum} <= replicas.present.size();
+}
+
+bool ConvergentRange::admits(const Source& source) const {
+  if (source.epoch < std::max(replicas.first_epoch(), copy ? copy->purged_epoch() : 0)) return false;
+  const auto fence = purged_before.find(source.node);
+  return fence == purged_before.end() || source.mark >= fence->second;
+}
+
+void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
+               std::move_only_function<void(bool, const MergedRows&)> done) {
+  const auto result = std::make_shared<MergedRows>();
+  const auto all =
+      std::make_shared<WaitGroup>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
+  for (size_t i = 0; range.copy && i < rows.size(); ++i) {
+    all->begin();
+    const auto merged = [all, result, key = rows[i].first](const ConvergentReplica::Merged& one) {
+      result->changed += one.changed ? 1 : 0;
+      if (one.newest != 0) put_bytes(result->richer, key);
+      all->end(one.taken);
+    };
+    range.copy->merge(
+        {rows[i].first, std::move(rows[i].second), [&range, source] { return range.admits(source); }, merged});
+  }
+  all->end(range.copy != nullptr);
+}
+
+// ---- ranges ----
+
+// After a restart the rows of group 0 may be older than the order that the replica has in its own log.
+void ConvergentRangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
+  const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
+  const sharding::RangeDescriptor* newest =
+      own == nullptr || (row != nullptr && epoch_of(*row) > epoch_of(*own)) ? row : own;
+  if (newest == nullptr) return;
+  range.keyspace = newest->keyspace_id;
+  const NodeId self = exchange_.self();
+  range.retired =
+      own != nullptr && (newest->replica_on(self) != own->replica_on(self) || epoch_of(*newest) < range.replicas.epoch);
+  if (node_.directory.keyspaces().contains(range.keyspace))
+    range.chosen = node_.directory.keyspace(range.keyspace).replication;
+  if (epoch_of(*newest) <= range.replicas.epoch) return;
+  range.replicas = {
+      sharding::nodes_of(newest->members), sharding::nodes_of(newest->order.members), {}, epoch_of(*newest)};
+  std::ranges::set_union(range.replicas.present, range.replicas.next, std::back_inserter(range.replicas.all));
+  range.members = newest->members;
+  range.origin_version_ = 0;
+}
+
+ConvergentRange* ConvergentRangeTable::find(RangeId id) {
+  auto found = ranges_.find(id);
+  if (found == ranges_.end()) {
+    const sharding::RangeDescriptor* row = node_.directory.find_range(id);
+    if (row == nullptr || !consensus::is_convergent(row->keyspace_id)) return nullptr;
+    found = ranges_.try_emplace(id).first;
+    found->second.id = id;
+  }
+  ConvergentRange& range = found->second;
+  const uint64_t serial = range.copy ? range.copy->replica().shape().serial : 0;
+  const uint64_t version = node_.directory.ranges_version() + 1;
+  if (range.rows_version_ != version || range.own_serial_ != serial) follow(range, node_.directory.find_range(id));
+  range.rows_version_ = version;
+  range.own_serial_ = serial;
+  return &range;
+}
+
+ConvergentReplica* ConvergentRangeTable::copy_of(RangeId id) {
+  const auto found = ranges_.find(id);
+  return found == ranges_.end() ? nullptr : found->second.copy.get();
+}
+
+void ConvergentRangeTable::add(std::unique_ptr<ConvergentReplica> copy) {
+  const RangeId id = copy->replica().range();
+  ConvergentRange& range = ranges_[id];
+  range.id = id;
+  range.copy = std::move(copy);
+  range.rows_version_ = 0;
+  local_.insert(id);
+}
+
+void ConvergentRangeTable::remove(RangeId id) {
+  if (local_.erase(id) > 0) ranges_.at(id).copy.reset();
+  ++version_;
+}
+
+void ConvergentRangeTable::tick() {
+  if (ranges_.empty()) return;
+  ++version_;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    exchange_.reaches(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, loop_.now()));
+  }
+  if (std::exchange(swept_version_, node_.directory.ranges_version()) == swept_version_) return;
+  std::erase_if(
+      ranges_, [&](const auto& entry) { return !entry.second.copy && node_.directory.deleted(entry.second.keyspace); });
+}
+
+// ---- quorums ----
+
+void ConvergentRangeTable::record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
+  if (const ConvergentReplica* copy = copy_of(id)) copy->replica().record(event, count);
+}
+
+bool ConvergentRangeTable::in_other_site(RangeId id, NodeId node) const {
+  const auto found = ranges_.find(id);
+  return found != ranges_.end() && found->second.has_sites() && !same_site(exchange_.self(), node);
+}
+
+bool ConvergentRangeTable::same_site(NodeId a, NodeId b) const {
+  const auto& nodes = node_.directory.nodes();
+  const auto first = nodes.find(a), second = nodes.find(b);
+  return a == b || (first != nodes.end() && second != nodes.end() && first->second.zone == second->second.zone);
+}
+
+// A read of all replicas misses nothing, however few they are. A write needs the disks that were demanded.
+Quorum ConvergentRangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const {
+  std::function<bool(NodeId)> near;
+  if (range.has_sites() && !CAIRN_PLANTED("site-waits-for-others"))
+    near = [this, site](NodeId node) { return same_site(site, node); };
+  return reading ? Quorum(range.replicas, count, near) : Quorum::at_least(range.replicas, count, near);
+}
+
+Quorum ConvergentRangeTable::quorum(const ConvergentRange& range, Consistency level, bool reading) const {
+  const Replication chosen = range.chosen.value_or(Replication());
+  const NodeId self = exchange_.self();
+  switch (level) {
+    case Consistency::kAll: return {range.replicas, Quorum::kAll};
+    case Consistency::kQuorum: return {range.replicas, Quorum::kMajority};
+    case Consistency::kThree: return {range.replicas, 3};
+    case Consistency::kTwo: return {range.replicas, 2};
+    case Consistency::kOne: return {range.replicas, 1};
+    case Consistency::kLocal: return quorum_in(self, range, Quorum::kMajority, reading);
+    case Consistency::kSession: return reading ? Quorum() : quorum_in(self, range, chosen.write_quorum, false);
+    default: return quorum_in(self, range, reading ? chosen.read_quorum : chosen.write_quorum, reading);
+  }
+}
+
+Quorum::Nodes ConvergentRangeTable::reached(const ConvergentRange& range) const {
+  Quorum::Nodes nodes = 0;
+  for (const NodeId node : range.replicas.all) nodes |= exchange_.reaches(node) ? bit_of(range.replicas, node) : 0;
+  return nodes;
+}
+
+Duration ConvergentRangeTable::silent_for(NodeId node) const {
+  const auto silent = silent_since_.find(node);
+  return silent == silent_since_.end() ? 0 : loop_.now() - silent->second;
+}
+
+std::vector<NodeId> ConvergentRangeTable::stand_ins(const ConvergentRange& range) const {
+  std::vector<NodeId> nodes;
+  for (const auto& span : node_.directory.range_map().spans(range.keyspace)) {
+    for (const auto& [node, replica] : node_.directory.find_range(span.range)->members) {
+      if (!ReplicaSet::has(range.replicas.all, node) && !ReplicaSet::has(nodes, node) && exchange_.reaches(node))
+        nodes.push_back(node);
+    }
+    if (nodes.size() + range.replicas.all.size() >= node_.directory.nodes().size()) break;
+  }
+  return nodes;
+}
+
+// A site that is silent as a whole may be cut off, and goes on taking writes.
+bool ConvergentRangeTable::is_written_off(const ConvergentRange& range, NodeId node) const {
+  const auto& nodes = node_.directory.nodes();
+  const auto record = nodes.find(node);
+  if (record == nodes.end()) return node_.directory.all_nodes().contains(node);
+  if (record->second.membership >= Membership::kLost || node_.given_up(node)) return true;
+  const auto silent = silent_since_.find(node);
+  if (!range.takes_minority_writes() || silent == silent_since_.end()) return false;
+  const auto speaks_for_it = [&](const auto& other) {
+    return exchange_.reaches(other.first) && same_site(other.first, node);
+  };
+  return loop_.now() >= silent->second + node_.options.replace_after &&
+         (record->second.leaves() || !range.has_sites() || std::ranges::any_of(nodes, speaks_for_it));
+}
+
+// ---- origins ----
+
+bool ConvergentRangeTable::takes_commands(NodeId node) const {
+  return exchange_.reaches(node) && !node_.leaving.closing(node);
+}
+
+// All nodes of a site that reach the same nodes choose the same one, and each range another.
+NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
+  if (range.copy && range.copy->about_to_begin()) return {};  // Another site may be lost with the command.
+  const NodeId self = exchange_.self();
+  const std::vector<NodeId>& present = range.replicas.present;
+  const Quorum::Nodes heard = reached(range);
+  Quorum::Nodes well = 0;
+  for (const NodeId node : range.replicas.all) {
+    // If all disks are slow, no node is well, and the other ranks decide as usual.
+    const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
+                      node_.is_slow(self, node) ||
+                      node_.network.may_keep_restarting(node, node_.peer(node).incarnation);
+    well |= ails ? 0 : heard & bit_of(range.replicas, node);
+  }
+  const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
+  NodeId best;
+  std::tuple<bool, bool, bool, bool, bool, bool, bool> best_rank;
+  for (size_t i = 0; i < present.size(); ++i) {
+    const NodeId node = present[(range.id.value + i) % present.size()];
+    if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
+    const bool near = range.has_sites() ? same_site(self, node) : node == self;
+    const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
+    Quorum::Nodes lost = 0, late = 0;  // The origin may have worse links to the replicas than this node.
+    for (const NodeId other : range.replicas.all) {
+      const Ailment link = node_.network.of(node, other);
+      if (link != Ailment::kNone) (link == Ailment::kBroken ? lost : late) |= bit_of(range.replicas, other);
+    }
+    const auto has_quorum_among = [&](Quorum::Nodes nodes) {
+      return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
+    };
+    const bool demanded = near && loop_.now() < range.in_site_until_ && loop_.now() >= range.hint_until_;
+    const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), demanded,
+                          has_quorum_among(well & ~late), (well & bit_of(range.replicas, node)) != 0, hinted, near);
+    if (best.value != 0 && rank <= best_rank) continue;
+    best = node;
+    best_rank = rank;
+  }
+  return best;
+}
+
+NodeId ConvergentRangeTable::origin(ConvergentRange& range) {
+  const bool lost = range.origin_ == exchange_.self() && !range.coordinates();
+  if (std::exchange(range.origin_version_, version_) != version_ || lost || range.origin_.value == 0)
+    range.origin_ = choose_origin(range);
+  return range.origin_;
+}
+
+void ConvergentRangeTable::keep_in_site(ConvergentRange& range) const {
+  if (std::exchange(range.in_site_until_, loop_.now() + kSiteHolds) <= loop_.now()) range.origin_version_ = 0;
+}
+
+NodeId ConvergentRangeTable::origin_after_this(const ConvergentRange& range) const {
+  std::vector<NodeId> nodes = range.replicas.present;
+  const NodeId self = exchange_.self();
+  std::ranges::rotate(nodes, std::ranges::upper_bound(nodes, self));
+  std::erase_if(nodes, [&](NodeId node) { return node == self || !takes_commands(node); });
+  return nodes.empty() ? NodeId{} : nodes.front();
+}
+
+void ConvergentRangeTable::refused(ConvergentRange& range, NodeId other) {
+  range.hint_ = other;
+  range.hint_until_ = loop_.now() + kHintHolds;
+  range.origin_version_ = 0;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,81 @@
+// The keyspaces of a node that have no single leader: `quorum` and `sites` (docs/using/convergent.md). The rest of the
+// node knows only this class of the folder.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/transport.h"
+#include "server/ranges/convergent/host.h"
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}  // namespace cairn::sharding
+
+namespace cairn::server {
+
+class ConvergentRowSteps;
+
+// Thread safety: on the range loop.
+class ConvergentRanges {
+ public:
+  ConvergentRanges(const DataPlanePart& part, ConvergentHost& host);
+  ConvergentRanges(const ConvergentRanges&) = delete;
+  ConvergentRanges& operator=(const ConvergentRanges&) = delete;
+  ~ConvergentRanges();
+
+  // ---- replicas ----
+  // `born_filled`: the replica was created with its range, so it has no earlier writes to copy.
+  void add(Replica& replica, bool born_filled);
+  void forget(RangeId range);  // Drops all state of the range's local replica. Call it after Replica::abandon().
+  // Whether a replica that has left its range must stay, because it still has writes to hand over.
+  bool keeps(RangeId range);
+  ConvergentRowSteps& row_steps();
+  void step_done(uint64_t step, std::string_view reply);
+
+  // ---- commands ----
+  // Checks a command of this node's clients, and may change its consistency. Returns the error that refuses it, or
+  // nothing.
+  std::string admit(CommandCall& call, RangeId range);
+  // The node that coordinates the commands of this node's clients in the range: this node where it can. 0: no suitable
+  // node is reachable.
+  NodeId origin(RangeId range);
+  // An earlier command of the same connection on the same key is under way here, so the call must run here too.
+  bool is_behind(const CommandCall& call) const;
+  bool coordinates(RangeId range);  // Whether the local replica can coordinate commands, also those of other nodes.
+  // Returns the coordinator that this node suggests to other nodes if it cannot coordinate their commands itself.
+  NodeId origin_after_this(RangeId range);
+  // Notes that the node chosen to coordinate the range has refused a command, and has suggested `other` instead.
+  void refused(RangeId range, NodeId other);
+  // Starts the call, and delivers its reply. False: the local replica has to answer the call by itself. Requires:
+  // coordinates(range).
+  bool execute(const CommandCall& call, RangeId range);
+  void session_closed(uint64_t session);
+
+  // ---- the node ----
+  void on_frame(const PeerIdentity& from, std::string_view frame);
+  void end_turn();
+  void tick(Instant now);
+  void liveness_changed(NodeId peer, bool met);
+  void peer_lost(NodeId peer);
+  void stop();
+  bool owes_peers() const;
+
+  bool has_carried_out(const sharding::RangeDescriptor& row);
+  std::vector<HealthReport::Copy> copies(RangeId range);  // The state of each replica, as this node sees it.
+  // The root hash of the local replica's Merkle tree. None: the replica still has rows to copy, or its tree is not
+  // built yet.
+  std::optional<uint64_t> digest(RangeId range);
+  const ConvergentMetrics& metrics() const;
+  uint64_t hint_bytes() const;  // The size of all hints on this node, in memory and on disk.
+
+ private:
+  class Parts;
+  std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace cairn::server

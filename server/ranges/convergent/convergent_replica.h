@@ -1,0 +1,168 @@
+// The replica of a convergent range on this node: its rows, their Merkle tree, and whether it is complete or still has
+// to copy rows from the others. Every change of a row goes through this class, which keeps the tree in step with the
+// rows.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/lifetime.h"
+#include "consensus/convergent/merkle_tree.h"
+#include "consensus/convergent/versioned.h"
+#include "server/cluster/wire/id_table.h"
+#include "server/ranges/convergent/host.h"
+#include "server/ranges/convergent/values/large_changes.h"
+#include "server/ranges/convergent/values/notes.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+
+// One piece of work on the replica's rows (see ConvergentRowSteps), and the callback for its end.
+struct RowStep {
+  std::move_only_function<bool(RowView&)> run;
+  StepDone done;
+  TraceId trace = 0;
+};
+
+// Thread safety: on the range loop. Each `done` runs once, maybe inside the call, and before the copy is destroyed.
+class ConvergentReplica : DataPlanePart {
+ public:
+  // `born_filled`: the replica is complete from the start, because no write quorum has ever included it.
+  ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const DataPlanePart& part, ConvergentHost& host,
+                    consensus::StampClock& purged, bool born_filled);
+  ConvergentReplica(const ConvergentReplica&) = delete;
+  ConvergentReplica& operator=(const ConvergentReplica&) = delete;
+
+  // Picks a new writer id (actor) for the replica's timestamps, and builds the Merkle tree again.
+  // ConvergentRowSteps::begins() calls it.
+  void begin();
+  void tick();
+  void end();  // Fails the large changes that wait. Call it after Replica::abandon().
+
+  Replica& replica() const { return replica_; }
+  uint64_t actor() const { return actor_; }
+  bool open() const;  // Whether the replica accepts reads and writes of its rows.
+  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or damaged one is not.
+  bool filled() const { return open() && control_ && control_->filled; }
+  // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
+  bool surveyed() const { return open() && control_ && surveyed_; }
+  bool about_to_begin() const;  // The replica was created with its range, and will be ready for commands in a moment.
+  uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
+  const consensus::MerkleTree& tree() const { return survey_.tree; }
+
+  using Edit = RowEdit;
+  // `writer`: the session whose command this is, if any.
+  void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
+    edit_row(key, row_key(key), use, std::move(edit), std::move(done), writer, trace);
+  }
+  void change_large(LargeChange change);
+  // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
+  // `hinted`. `admits` is called just before the change. `taken` is false if `admits` has refused, a row is malformed,
+  // or the result may not be durable.
+  struct Merged {
+    bool taken = false, changed = false;
+    uint64_t newest = 0;  // see MergedRow
+  };
+  struct Merge {
+    std::string key, other;
+    std::move_only_function<bool()> admits;
+    std::move_only_function<void(const Merged&)> done;
+    uint64_t writer = 0;
+    std::optional<RangeId> hinted = {};
+    TraceId trace = 0;
+  };
+  void merge(Merge merge);
+  void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done,
+            TraceId trace = 0);
+
+  // A page has the rows of the Merkle leaves from `first` up to but without `end`, after the row key `after`. `next` is
+  // the `after` of the next page, or empty if this page is the last.
+  using PageDone = std::move_only_function<void(bool ok, KeyRows rows, std::string next)>;
+  void page(size_t first, size_t end, std::string after, PageDone done);
+
+  void set_filled(StepDone done);
+  void note_purge(uint64_t epoch, StepDone done);
+
+  // A debt says that another replica may lack writes that were made here since `since_ms`. That time outlives a
+  // restart.
+  struct Debt {
+    uint64_t since_ms = 0;
+    bool has_hints = false;  // HintedHandoff has a hint for each of the missing writes.
+  };
+  using Debts = std::map<NodeId, Debt>;
+  bool knows_debts() const { return open() && control_; }
+  const Debts& debts() const { return debts_; }
+  void owe(NodeId node, uint64_t since_ms);
+  void lose_hints(NodeId node);
+  void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
+
+  // Returns the next run of Merkle leaves that are flagged as perhaps having a deleted or expired key, and clears their
+  // flags. None: there is no such leaf from `from` on.
+  std::optional<std::pair<size_t, size_t>> take_dead_leaves(size_t from, size_t count_max);
+  // Flags these Merkle leaves, so that a later purge of tombstones looks at them again.
+  void note_dead(size_t first, size_t end);
+  void note_dead(std::string_view key, std::string_view row);
+
+  // For each other range, the bytes of the rows that this replica keeps for its unreachable replicas (hinted handoff).
+  const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
+  void remove_hint(RangeId range, std::string_view key, std::string row, StepDone done);  // Only if it is still `row`.
+  void page_hints(RangeId range, PageDone done);
+
+ private:
+  struct Control {
+    bool filled = false;
+    uint64_t purged_epoch = 0;
+  };
+  // What is known about all rows. One scan builds it, and each change keeps it up to date.
+  struct Survey {
+    // The hash position at which the range begins, and how many positions each Merkle leaf covers. The position of a
+    // key is (slot << 32) + its hash.
+    uint64_t first = 0, leaf_width = 1;
+    consensus::MerkleTree tree = {};
+    // For each leaf, the wall time from which it has a row to purge. Empty: no leaf has ever had one.
+    std::vector<uint64_t> dead_at = {};
+    std::map<RangeId, uint64_t> hints = {};
+    size_t leaf_of(std::string_view row_key) const;
+    void replace(std::string_view row_key, std::string_view before, std::string_view after, uint64_t now_ms);
+    void note_dead(size_t leaf, uint64_t at_ms);
+  };
+
+  std::string row_key(std::string_view key) const;
+  std::string leaf_bound(size_t leaf) const;
+  Survey empty_survey() const;
+  void start_survey();
+  void run(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
+  void save_debts();
+  bool load_control(RowView& rows);
+  void write_control(RowView& rows) const;
+  void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,
+                TraceId trace = 0);
+  void read_page(storage::RowPage page, PageDone done);
+
+  Replica& replica_;
+  IdTable<RowStep>& steps_;
+  ConvergentHost& host_;
+  consensus::StampClock& purged_;
+  const bool born_filled_;
+  const Instant made_at_ = loop_.now();
+  uint64_t actor_ = 0;
+  std::optional<Control> control_;
+  bool loading_ = false;
+  Debts debts_;
+  bool debts_unsaved_ = false, saving_debts_ = false;
+  Survey survey_;
+  bool surveyed_ = false;
+  Instant restart_at_ = kNever;  // When the replica starts over, because the scan of its rows has failed.
+  LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
+                        edit_row(change.key, change.row_key, change.use, std::move(edit), std::move(done),
+                                 change.writer);
+                      }};
+  Lifetime life_;
+};
+
+}  // namespace cairn::server

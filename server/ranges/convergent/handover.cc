@@ -1,0 +1,129 @@
+#include "server/ranges/convergent/handover.h"
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kHandoverRetryPause = 250 * kMillisecond;
+constexpr Duration kFetchedWithin = 30 * kSecond;  // by a replica that compares its tree with the one here
+}  // namespace
+
+// ---- while it is a replica ----
+
+// Hints pay a debt. Where some were lost, anti-entropy does.
+void Handover::clear_debts(ConvergentRange& range) {
+  std::vector<NodeId> paid;
+  for (const auto& [node, debt] : range.copy->debts()) {
+    const bool delivered = !hints_.owes(range.id, node) &&
+                           (debt.has_hints || anti_entropy_.has_compared_for(range.id, node, kFetchedWithin));
+    if (delivered || !consensus::ReplicaSet::has(range.replicas.all, node)) paid.push_back(node);
+  }
+  for (const NodeId node : paid) range.copy->clear_debt(node);
+}
+
+// ---- when it has left ----
+
+// What one of the replicas that have stayed has got, all get. If none has stayed, the new ones have fetched from them.
+std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range) {
+  const ConvergentReplica::Debts& debts = range.copy->debts();
+  std::optional<uint64_t> of_stayed, of_any;
+  for (const auto& [node, replica] : range.copy->replica().shape().members) {
+    const bool stayed = std::ranges::count(range.members, std::pair(node, replica)) > 0;
+    const auto debt = debts.find(node);
+    if (debt == debts.end()) {
+      if (stayed) return std::nullopt;
+      continue;
+    }
+    of_any = std::max(of_any.value_or(0), debt->second.since_ms);
+    if (stayed) of_stayed = std::max(of_stayed.value_or(0), debt->second.since_ms);
+  }
+  return of_stayed ? of_stayed : of_any;
+}
+
+bool Handover::keeps(RangeId id) {
+  const ConvergentRange* range = ranges_.find(id);
+  if (range == nullptr || !range->copy) return false;
+  const consensus::ReplicatedLog& core = range->copy->replica().core();
+  const auto walk = walks_.find(id);
+  if (core.suspect() || core.damaged() || (walk != walks_.end() && walk->second->done)) return false;
+  if (range->copy->knows_debts() && !unshared_since_ms(*range)) return false;
+  if (walk == walks_.end()) walks_[id] = std::make_shared<Walk>();
+  return true;
+}
+
+void Handover::tick() {
+  for (const RangeId id : ranges_.local()) {
+    if (ranges_.copy_of(id)->debts().empty()) continue;
+    if (ConvergentRange& range = *ranges_.find(id); !range.retired) clear_debts(range);
+  }
+  for (const auto& [id, walk] : std::map(walks_)) {
+    if (!keeps(id)) {
+      host_.release_replicas();
+    } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && loop_.now() >= walk->next_at) {
+      walk_on(range, unshared_since_ms(range).value_or(0));
+    }
+  }
+}
+
+void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
+  std::vector<NodeId> receivers = range.replicas.all;
+  std::erase_if(receivers,
+                [&](NodeId node) { return node == exchange_.self() || ranges_.is_written_off(range, node); });
+  if (!std::ranges::all_of(receivers, [&](NodeId node) { return exchange_.reaches(node); })) return;
+  // A node that is cut off has written all others off.
+  if (receivers.empty() && range.replicas.all != std::vector{exchange_.self()}) return;
+  const std::shared_ptr<Walk> walk = walks_.at(range.id);
+  walk->next_at = kNever;
+  const auto next = std::make_shared<std::string>();
+  WaitGroup all([this, id = range.id, walk, next](bool ok) {
+    walk->next_at = ok ? 0 : loop_.now() + kHandoverRetryPause;
+    if (!ok) return;
+    walk->done = next->empty();
+    walk->after = std::move(*next);
+    if (walk->done) loop_.note(LogLevel::kInfo, id, "the replaced replica has handed its writes over");
+  });
+  const auto page =
+      std::make_shared<Page>(Page{range.id, range.replicas.epoch, since_ms, std::move(receivers), std::move(all)});
+  range.copy->page(0, consensus::MerkleTree::kLeaves, walk->after,
+                   [this, page, next](bool ok, const KeyRows& rows, std::string reached) {
+                     *next = std::move(reached);
+                     for (const auto& [key, row] : rows) compare(page, key, row);
+                     page->all.end(ok);
+                   });
+}
+
+void Handover::compare(const PagePointer& page, const std::string& key, const std::string& row) {
+  page->all.begin();
+  const auto theirs = std::make_shared<std::string>();
+  const auto read = std::make_shared<WaitGroup>([this, page, key, row, theirs](bool ok) {
+    if (const std::string news = ok ? row_to_hand_over(row, *theirs, page->since_ms) : ""; !news.empty())
+      send(page, key, news);
+    page->all.end(ok);
+  });
+  const auto answered = [row, theirs, read](const Note& answer, const Source& /*source*/) {
+    const std::string_view other = answer.kind == Note::Kind::kSame ? row : answer.body;
+    if (MergedRow merged = merge_rows(*theirs, other); merged.changed) *theirs = std::move(merged.row);
+    read->end(!answer.refused());
+  };
+  for (const NodeId node : page->receivers) {
+    read->begin();
+    if (!exchange_.ask(node, {Note::Kind::kRead, page->range, page->epoch, 0, hash64(row), key}, answered))
+      read->end(false);
+  }
+  read->end(true);
+}
+
+void Handover::send(const PagePointer& page, const std::string& key, const std::string& row) {
+  const Note request{Note::Kind::kMerge, page->range, page->epoch, exchange_.source(0).mark.sequence, 0, key, row};
+  const auto answered = [page](const Note& answer, const Source& /*source*/) { page->all.end(!answer.refused()); };
+  for (const NodeId node : page->receivers) {
+    page->all.begin();
+    if (!exchange_.ask(node, request, answered)) page->all.end(false);
+  }
+}
+
+}  // namespace cairn::server

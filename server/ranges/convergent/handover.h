@@ -1,0 +1,65 @@
+// A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
+// present replicas before it is destroyed (docs/using/convergent.md#a-replica-that-was-replaced).
+//
+// Its rows also hold values whose deletion the others have purged meanwhile. So the replaced replica reads each key
+// from all present ones. It hands over a value that they lack only if the value was written after they began to miss
+// its writes.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/ranges/convergent/anti_entropy.h"
+#include "server/ranges/convergent/hinted_handoff.h"
+
+namespace cairn::server {
+
+class Handover : DataPlanePart {
+ public:
+  Handover(const DataPlanePart& part, ConvergentHost& host, PeerExchange& exchange, ConvergentRangeTable& ranges,
+           const HintedHandoff& hints, const AntiEntropy& anti_entropy)
+      : DataPlanePart(part),
+        host_(host),
+        exchange_(exchange),
+        ranges_(ranges),
+        hints_(hints),
+        anti_entropy_(anti_entropy) {}
+
+  // Whether the local replica, which has left its range, must not be destroyed yet. It starts the handover if
+  // necessary.
+  bool keeps(RangeId id);
+  void forget(RangeId range) { walks_.erase(range); }
+  void tick();
+
+ private:
+  struct Walk {
+    std::string after;  // The next page of rows begins after this row key.
+    Instant next_at = 0;
+    bool done = false;
+  };
+  struct Page {
+    RangeId range;
+    uint64_t epoch = 0, since_ms = 0;
+    std::vector<NodeId> receivers;
+    WaitGroup all;
+  };
+  using PagePointer = std::shared_ptr<Page>;
+
+  void clear_debts(ConvergentRange& range);
+  static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
+  void walk_on(ConvergentRange& range, uint64_t since_ms);
+  void compare(const PagePointer& page, const std::string& key, const std::string& row);
+  void send(const PagePointer& page, const std::string& key, const std::string& row);
+
+  ConvergentHost& host_;
+  PeerExchange& exchange_;
+  ConvergentRangeTable& ranges_;
+  const HintedHandoff& hints_;
+  const AntiEntropy& anti_entropy_;
+  std::map<RangeId, std::shared_ptr<Walk>> walks_;  // One walk for each replica that still hands its writes over.
+};
+
+}  // namespace cairn::server

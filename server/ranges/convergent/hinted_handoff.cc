@@ -1,0 +1,201 @@
+#include "server/ranges/convergent/hinted_handoff.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a node; anti-entropy finds the other keys
+constexpr uint64_t kStoredBytesMax = 64U << 20;  // for one range, in one replica
+constexpr uint64_t kNoteOverhead = 80;
+constexpr size_t kHintsAtOnce = 256, kDebtorsAtOnce = 4;
+constexpr Duration kHintPause = 250 * kMillisecond;
+}  // namespace
+
+// ---- keys that this node owes ----
+
+void HintedHandoff::note(RangeId range, NodeId node, std::string_view key) {
+  if (bytes_ >= kNotedBytesMax) {
+    if (ConvergentReplica* copy = ranges_.copy_of(range)) copy->lose_hints(node);
+    return metrics_.hints_dropped.add_owned();
+  }
+  if (!owed_[{range, node}].keys.emplace(key).second) return;
+  bytes_ += key.size() + kNoteOverhead;
+  metrics_.hints_noted.add_owned();
+  ranges_.record(range, {EventKind::kHintNoted, node});
+}
+
+void HintedHandoff::tick() {
+  std::vector<Debtor> due;
+  std::erase_if(owed_, [&](const auto& entry) {
+    const auto& [debtor, owed] = entry;
+    if (owed.sending) return false;
+    const ConvergentRange* range = ranges_.find(debtor.first);
+    if (range != nullptr && range->copy && !range->retired &&
+        consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
+        !ranges_.is_written_off(*range, debtor.second)) {
+      if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
+      return false;
+    }
+    if (range != nullptr && range->copy) range->copy->lose_hints(debtor.second);
+    for (const std::string& key : owed.keys) bytes_ -= key.size() + kNoteOverhead;
+    return true;
+  });
+  for (const Debtor& debtor : due) {
+    if (sending_ < kDebtorsAtOnce) send(debtor);
+  }
+  if (handing_on_ > 0 || loop_.now() < hand_on_at_) return;
+  hand_on_at_ = loop_.now() + kHintPause;
+  std::vector<std::pair<RangeId, RangeId>> stored;
+  for (const RangeId holder : ranges_.local()) {
+    const ConvergentReplica& copy = *ranges_.copy_of(holder);
+    for (const auto& [range, bytes] : copy.hints()) {
+      if (copy.surveyed()) stored.emplace_back(holder, range);
+    }
+  }
+  for (const auto& [holder, range] : stored) hand_on(holder, range);
+}
+
+void HintedHandoff::send(const Debtor& debtor) {
+  Owed& owed = owed_.at(debtor);
+  CAIRN_ASSERT_MSG(!owed.sending, "one batch of hints at a time goes to a replica");
+  owed.sending = true;
+  ++sending_;
+  const auto all = std::make_shared<WaitGroup>([this, debtor](bool ok) {
+    Owed& left = owed_.at(debtor);
+    left.sending = false;
+    --sending_;
+    left.again_at = ok ? 0 : loop_.now() + kHintPause;
+    if (left.keys.empty()) owed_.erase(debtor);
+    if (ok) loop_.run_after(0, [this] { tick(); });
+  });
+  std::vector<std::string> keys;
+  while (!owed.keys.empty() && keys.size() < kHintsAtOnce) {
+    keys.push_back(std::move(owed.keys.extract(owed.keys.begin()).value()));
+    CAIRN_ASSERT_MSG(bytes_ >= keys.back().size() + kNoteOverhead, "each noted key is counted");
+    bytes_ -= keys.back().size() + kNoteOverhead;
+  }
+  for (const std::string& key : keys) send_key(debtor, key, all);
+  all->end(true);
+}
+
+void HintedHandoff::count_delivered(RangeId range) {
+  metrics_.hints_delivered.add_owned();
+  ++counters_of(range).repairs;
+}
+
+void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all) {
+  ConvergentRange* range = ranges_.find(debtor.first);
+  if (range == nullptr || !range->copy) return;
+  all->begin();
+  const auto end = [this, debtor, key, all](bool ok) {
+    const auto& [id, node] = debtor;
+    ok ? count_delivered(id) : note(id, node, key);
+    const EventKind kind = ranges_.in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
+    if (ok) ranges_.record(id, {kind, node});
+    all->end(ok);
+  };
+  const auto state = std::make_shared<std::pair<bool, bool>>();  // it was sent; there is nothing to send
+  range->copy->look(
+      key,
+      [this, range, debtor, key, end, state](std::string_view row) {
+        const uint64_t epoch = range->replicas.epoch;
+        const Note request{Note::Kind::kMerge, range->id, epoch, exchange_.source(epoch).mark.sequence, 0, key, row};
+        state->second = row.empty();
+        // The rows of a replica that has left may be older than a purge.
+        state->first =
+            !row.empty() && !range->retired &&
+            exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) { end(!answer.refused()); });
+      },
+      [end, state](std::string_view) {
+        if (!state->first) end(state->second);
+      });
+}
+
+// ---- rows that this node keeps for others ----
+
+void HintedHandoff::store(ConvergentRange& range, const Note& request, const Source& source) {
+  const auto& local = ranges_.local();
+  const auto holder = std::ranges::find_if(local, [&](RangeId id) {
+    const ConvergentReplica& copy = *ranges_.copy_of(id);
+    const auto stored = copy.hints().find(range.id);
+    return copy.surveyed() && copy.replica().keyspace() == range.keyspace &&
+           (stored == copy.hints().end() || stored->second < kStoredBytesMax);
+  });
+  if (holder == local.end()) return exchange_.answer(source, request.id, {});
+  const auto admits = [this, id = range.id, source] {
+    const ConvergentRange* now = ranges_.find(id);
+    return now != nullptr && now->admits(source);
+  };
+  const consensus::ProtocolEvent event{.kind = EventKind::kHintStored, .node = source.node, .first = range.id.value};
+  const auto done = [this, source, id = request.id, holder = *holder, event](const ConvergentReplica::Merged& merged) {
+    if (merged.taken) {
+      metrics_.hints_stored.add_owned();
+      ranges_.record(holder, event);
+    }
+    exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
+  };
+  ranges_.copy_of(*holder)->merge({std::string(request.key), std::string(request.body), admits, done, 0, range.id});
+}
+
+bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
+  return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
+           const ConvergentReplica& copy = *ranges_.copy_of(id);
+           return copy.replica().keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
+         });
+}
+
+// The replicas that the range has now, whoever a hint was meant for.
+std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const {
+  std::vector<NodeId> nodes = range.replicas.all;
+  std::erase_if(nodes, [&](NodeId node) { return ranges_.is_written_off(range, node); });
+  return nodes.empty() ? range.replicas.all : nodes;
+}
+
+void HintedHandoff::hand_on(RangeId holder, RangeId range) {
+  const ConvergentRange* target = ranges_.find(range);
+  ConvergentReplica* copy = ranges_.copy_of(holder);
+  const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
+  if (target == nullptr || copy == nullptr || !std::ranges::all_of(receivers(*target), reached)) return;
+  ++handing_on_;
+  copy->page_hints(range, [this, holder, range, source = exchange_.source(target->replicas.epoch)](
+                              bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
+    const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
+    for (const auto& hint : hints) hand_on_row(holder, range, hint, source, all);
+    all->end(true);
+  });
+}
+
+void HintedHandoff::hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
+                                const Source& source, const std::shared_ptr<WaitGroup>& all) {
+  ConvergentRange* target = ranges_.find(range);
+  if (target == nullptr || target->replicas.epoch != source.epoch) return;
+  all->begin();
+  const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
+    ConvergentReplica* copy = ranges_.copy_of(holder);
+    if (!ok || copy == nullptr) return all->end(false);
+    count_delivered(range);
+    ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
+    copy->remove_hint(range, hint.first, hint.second, [all](std::string_view error) { all->end(error.empty()); });
+  });
+  const Note request{Note::Kind::kMerge, range, source.epoch, source.mark.sequence, 0, hint.first, hint.second};
+  for (const NodeId node : receivers(*target)) {
+    everywhere->begin();
+    if (node == exchange_.self()) {
+      merge_all(*target, {hint}, source, [everywhere](bool ok, const MergedRows& /*merged*/) { everywhere->end(ok); });
+    } else if (!exchange_.ask(node, request, [everywhere](const Note& answer, const Source&) {
+                 everywhere->end(!answer.refused());
+               })) {
+      everywhere->end(false);
+    }
+  }
+  everywhere->end(true);
+}
+
+}  // namespace cairn::server

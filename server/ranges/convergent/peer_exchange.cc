@@ -1,0 +1,86 @@
+#include "server/ranges/convergent/peer_exchange.h"
+
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAnswerWithin = 5 * kSecond;
+constexpr size_t kBodyBytesASecond = 64U << 10;  // more: a large row waits its turn, and is merged in the background
+constexpr size_t kAskedMax = 500'000;
+constexpr uint64_t kCongestedBytes = 32U << 20;  // a peer for which more wait takes frames more slowly than they come
+constexpr size_t kFullFrameBytes = 64U << 10;
+}  // namespace
+
+NodeId PeerExchange::self() const { return node_.identity.node; }
+uint32_t PeerExchange::level() const { return node_.level(); }
+bool PeerExchange::reaches(NodeId node) const { return node_.reaches(node); }
+
+std::vector<NodeId> PeerExchange::nodes() const {
+  std::vector<NodeId> all;
+  for (const auto& [id, record] : node_.directory.nodes()) all.push_back(id);
+  return all;
+}
+
+Source PeerExchange::source(uint64_t epoch) { return {self(), {node_.identity.incarnation, ++sequence_}, epoch}; }
+
+bool PeerExchange::ask(NodeId to, Note request, Answered answered) {
+  const consensus::PeerLiveness& peer = node_.peer(to);
+  if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
+  const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
+  request.id = asked_.add(to, deadline, {request.epoch, std::move(answered)});
+  ++counters_of(request.range).messages;
+  if (request.trace != 0) [[unlikely]]
+    traced_.sending_request(to, request);
+  add(to, peer.incarnation, request);
+  return true;
+}
+
+void PeerExchange::answer(const Source& to, uint64_t id, Note answer) {
+  answer.id = id;
+  if (traced_.owes_answers()) [[unlikely]]
+    traced_.sending_answer(to.node, answer);
+  add(to.node, to.mark.life, answer);
+}
+
+void PeerExchange::add(NodeId to, Incarnation life, const Note& note) {
+  Outgoing& outgoing = outgoing_[to];
+  if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes) send(to, outgoing);
+  outgoing.life = life;
+  if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, purged_.last());
+  NotesFrame::add(outgoing.frame, note);
+}
+
+void PeerExchange::send(NodeId to, Outgoing& outgoing) {
+  if (outgoing.frame.empty()) return;
+  const bool large = outgoing.frame.size() > kLargeFrameBytes;
+  sender_.send(to, std::exchange(outgoing.frame, {}), large);
+}
+
+void PeerExchange::flush() {
+  for (auto& [to, outgoing] : outgoing_) send(to, outgoing);
+}
+
+void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
+                            const std::function<void(const Note&, const Source&)>& serve) {
+  const auto decoded = NotesFrame::decode(frame);
+  if (!decoded) return;
+  purged_.observe(decoded->clock);
+  const bool for_this_life = decoded->to_life == node_.identity.incarnation;
+  for (const Note& note : decoded->notes) {
+    Source source{from.node, {from.incarnation, note.sequence}, note.epoch};
+    if (note.trace != 0) [[unlikely]]
+      traced_.arrived(from.node, note);
+    if (!note.is_answer()) {
+      ++counters_of(note.range).messages;  // its answer
+      for_this_life ? serve(note, source) : answer(source, note.id, {});
+      continue;
+    }
+    if (auto asked = for_this_life ? asked_.take(from.node, note.id) : std::nullopt) {
+      source.epoch = asked->epoch;
+      asked->answered(note, source);
+    }
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,62 @@
+// Sends the requests of convergent replicas to other nodes, and matches the answers. The messages of one iteration of
+// the event loop for one node share a frame. Nothing is sent twice.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "consensus/convergent/versioned.h"
+#include "server/cluster/wire/pending_requests.h"
+#include "server/cluster/wire/transport.h"
+#include "server/ranges/convergent/host.h"
+#include "server/ranges/convergent/traced_notes.h"
+#include "server/ranges/convergent/values/notes.h"
+
+namespace cairn::server {
+
+class PeerExchange : DataPlanePart {
+ public:
+  using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
+  explicit PeerExchange(const DataPlanePart& part) : DataPlanePart(part) {}
+
+  NodeId self() const;
+  uint32_t level() const;             // The cluster level, which says which data formats all nodes understand.
+  bool reaches(NodeId node) const;    // This node always reaches itself.
+  std::vector<NodeId> nodes() const;  // All members of the cluster.
+  // The newest timestamp in any row that some node has purged. Every new write gets a later timestamp.
+  consensus::StampClock& purged() { return purged_; }
+  // Returns this node's id and logical time, as a label for rows that are read now. Each call gives a later time.
+  Source source(uint64_t epoch);
+
+  // Sends a request. `answered` runs once, never inside this call, and gets a refusal if no answer comes. False:
+  // nothing was sent, and `answered` never runs.
+  bool ask(NodeId to, Note request, Answered answered);
+  void answer(const Source& to, uint64_t id, Note answer);
+  void flush();
+
+  void on_frame(const PeerIdentity& from, std::string_view frame,
+                const std::function<void(const Note& request, const Source& source)>& serve);
+  void peer_lost(NodeId peer) { asked_.peer_lost(peer); }
+  void tick(Instant now) { asked_.tick(now); }
+
+ private:
+  struct Asked {
+    uint64_t epoch = 0;
+    Answered answered;
+  };
+  struct Outgoing {
+    Incarnation life;
+    std::string frame;
+  };
+  void add(NodeId to, Incarnation life, const Note& note);
+  void send(NodeId to, Outgoing& outgoing);
+
+  consensus::StampClock purged_;
+  uint64_t sequence_ = 0;
+  PendingRequests<Asked> asked_{[](NodeId peer, Asked asked) { asked.answered({}, {peer, {}, asked.epoch}); }};
+  std::map<NodeId, Outgoing> outgoing_;
+  TracedNotes traced_{loop_};
+};
+
+}  // namespace cairn::server

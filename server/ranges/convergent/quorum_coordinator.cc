@@ -1,0 +1,274 @@
+// How calls begin and end. Those of one connection on one key run one after another.
+#include "server/ranges/convergent/quorum_coordinator.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "server/call/outcome.h"
+#include "server/call/peers.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/convergent/values/key_commands.h"
+#include "server/replica/replica.h"
+#include "server/resp/messages.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCallPause = 10 * kMillisecond;
+constexpr std::string_view kNoQuorum =
+    "-CLUSTERDOWN too few replicas of the key have answered in time; the command was not applied\r\n";
+constexpr std::string_view kNoWriteQuorum =
+    "-INDETERMINATE the request may have been applied: too few replicas of the key have confirmed it\r\n";
+constexpr std::string_view kTooFewReplicas =
+    "-CLUSTERDOWN the key has fewer replicas than the write needs; the command was not applied\r\n";
+constexpr std::string_view kOtherSite =
+    "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
+
+uint64_t line_hash(std::string_view key, const ReplyTarget& target) {
+  return hash64(key, target.session() * 0x9E3779B97F4A7C15ULL + target.node.value);
+}
+uint64_t line_hash(const CommandCall& command) {
+  return line_hash(key_of(*command.spec, command.argv), command.target);
+}
+
+// Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
+std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
+  const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
+  if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
+  std::string text;
+  RespWriter reply(text, 2);
+  int64_t sum = 0;
+  if (replies.front().starts_with('*')) reply.array(replies.size());
+  for (const std::string& one : replies) {
+    if (one.starts_with('*')) reply.raw(std::string_view(one).substr(one.find('\n') + 1));
+    if (one.starts_with(':')) sum += std::strtoll(&one[1], nullptr, 10);
+  }
+  if (text.empty()) reply.integer(sum);
+  return text.size() <= kReplyBytesMax ? text : error_reply(kReplyTooLong);
+}
+}  // namespace
+
+void QuorumCoordinator::Call::begin(Phase next_phase) {
+  phase = next_phase;
+  ++round;
+  asked.clear();
+  answered.clear();
+  outstanding = 0;
+}
+
+bool QuorumCoordinator::is_behind(const CommandCall& command) const {
+  if (lines_.empty()) return false;
+  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(line_hash(command));
+  return std::ranges::any_of(command.argv.subspan(1),
+                             [&](std::string_view key) { return lines_.contains(line_hash(key, command.target)); });
+}
+
+void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done done) {
+  if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2) return start_each_key(command, range);
+  if (bytes_ > node_.options.replica.waiting_bytes_max) {
+    const std::string busy = error_reply(kBusy);
+    return done ? done(busy) : host_.deliver(command.target, busy);
+  }
+  const auto call = std::make_shared<Call>();
+  call->command = OwnedCommand(command);
+  call->key = key_of(*command.spec, command.argv);
+  const NodeId client_node = command.target.node.value != 0 ? command.target.node : exchange_.self();
+  if ((command.spec->flags & kWrite) != 0) call->writer = full_session_id(client_node, command.target.session());
+  call->range = range;
+  call->done = std::move(done);
+  call->deadline = loop_.now() + node_.options.wait_for_leader;
+  call->line = line_hash(command);
+  bytes_ += call->command.size();
+  for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
+  ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();
+  while (!begun_.empty() && begun_.front().expired()) begun_.pop_front();
+  call->parts = call->done ? 1 : 0;
+  if (const CallPointer before = std::exchange(lines_[call->line], call)) {
+    call->parts += before->parts;
+    before->next = call;
+  } else {
+    begun_.push_back(call);
+    begin(call);
+  }
+}
+
+void QuorumCoordinator::start_each_key(const CommandCall& command, RangeId range) {
+  const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
+  const auto all =
+      std::make_shared<WaitGroup>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
+        host_.deliver(target, joint_reply(*spec, *replies));
+      });
+  for (size_t i = 0; i < replies->size(); ++i) {
+    const std::array argv{command.argv[0], command.argv[i + 1]};
+    all->begin();
+    start({command.spec, argv, command.place, command.proto, command.target}, range,
+          [replies, all, i](std::string_view reply) {
+            (*replies)[i] = reply;
+            all->end(true);
+          });
+  }
+  all->end(true);
+}
+
+bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const {
+  const consensus::Quorum::Nodes reached = ranges_.reached(range);
+  const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
+  const bool writes = (call.command.spec()->flags & kWrite) != 0;
+  if (!sloppy && reads && !ranges_.quorum(range, call.level(), true).met_by(reached)) return false;
+  const consensus::Quorum quorum = ranges_.quorum(range, call.level(), false);
+  if (!writes || quorum.met_by(reached)) return true;
+  consensus::Quorum::Nodes helped = reached;
+  size_t stand_ins = sloppy ? ranges_.stand_ins(range).size() : 0;
+  for (consensus::Quorum::Nodes bit = 1; stand_ins > 0 && !quorum.met_by(helped); bit <<= 1) {
+    if (!quorum.is_helped_by(helped, bit)) continue;
+    helped |= bit;
+    --stand_ins;
+  }
+  return quorum.met_by(helped);
+}
+
+bool QuorumCoordinator::is_met(const ConvergentRange& range, const Call& call) const {
+  consensus::Quorum::Nodes nodes = 0;
+  for (const NodeId node : call.answered) nodes |= bit_of(range.replicas, node);
+  const bool reading = call.phase == Call::Phase::kReading;
+  if (ranges_.quorum(range, call.level(), reading).met_by(nodes)) return true;
+  const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
+  return reading && sloppy && (ranges_.reached(range) & ~nodes) == 0;
+}
+
+void QuorumCoordinator::trace(const Call& call, const consensus::ProtocolEvent& event) const {
+  if (call.trace() != 0) [[unlikely]]
+    loop_.traces().add(call.trace(), call.range, event);
+}
+
+void QuorumCoordinator::trace_quorum(const Call& call, const char* kind) const {
+  if (call.trace() == 0) return;
+  std::vector<consensus::Member> members;
+  for (const NodeId node : call.answered) members.push_back({node, {}});
+  trace(call, {.kind = TraceStepKind::kQuorumMet, .why = kind, .first = consensus::node_bits(members)});
+}
+
+void QuorumCoordinator::begin(const CallPointer& call) {
+  call->begin(Call::Phase::kWaiting);
+  call->others.clear();
+  if (stopped_) return give_up(call, kNoQuorum);
+  ConvergentRange* range = ranges_.find(call->range);
+  const ReplyTarget& target = call->command.target();
+  if (range == nullptr || !range->coordinates() || !range->chosen) return hand_over(call);
+  if (call->level() == Consistency::kLocal && target.node.value != 0 &&
+      !ranges_.same_site(target.node, exchange_.self()))
+    return finish(call, kOtherSite);
+  if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
+    return give_up(call, kTooFewReplicas);
+  const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
+  if (!can_reach_quorums(*range, *call, reads)) {
+    // The site has lost its quorum since the command came, and new commands go to another site already. A call
+    // behind this one may need another quorum and run here, so this one must not leave the line before it has run.
+    const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
+    if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
+        call->level() == Consistency::kDefault)
+      return call->next ? pass_on(call) : hand_over(call);
+    if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
+    return again_later(call, &QuorumCoordinator::begin);
+  }
+  trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
+  call->epoch = range->replicas.epoch;
+  call->actor = range->copy->actor();
+  reads ? read(call, *range) : evaluate(call, *range);
+}
+
+void QuorumCoordinator::hand_over(const CallPointer& call) {
+  // A part that is passed on would overtake a call that is sent back.
+  const bool part_follows = lines_.at(call->line)->parts != call->parts;
+  if (call->done || call->wrote || part_follows) return pass_on(call);
+  std::vector<std::string_view> argv;
+  call->phase = Call::Phase::kOver;
+  host_.redispatch(call->command.call(argv), call->range);
+  leave_line(call);
+}
+
+// Another node has to coordinate. The router cannot run the whole command again, because a part of it is done: other
+// keys, or the first stamp of a blind write. The call keeps its place in the line meanwhile.
+void QuorumCoordinator::pass_on(const CallPointer& call) {
+  call->begin(Call::Phase::kPassedOn);
+  const bool had_written = call->wrote;
+  call->wrote = (call->command.spec()->flags & kWrite) != 0;
+  call->evaluated = false;
+  std::vector<std::string_view> argv;
+  host_.pass_on(call->command.call(argv), call->range,
+                [this, call, had_written, round = call->round](std::string_view reply) {
+                  if (call->round != round) return;
+                  // The calls behind this one wait in a line that moves.
+                  if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
+                  finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
+                });
+}
+
+void QuorumCoordinator::again_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
+  loop_.run_after(kCallPause, [this, call, step, round = ++call->round] {
+    if (call->round == round) (this->*step)(call);
+  });
+}
+
+// A read whose repair fails is answered all the same.
+void QuorumCoordinator::give_up(const CallPointer& call, std::string_view refusal) {
+  call->given_up = true;
+  if (call->evaluated && !call->wrote) return finish(call, call->reply);
+  metrics_.unavailable.add_owned();
+  ++counters_of(call->range).unavailable;
+  finish(call, call->wrote ? kNoWriteQuorum : refusal);
+}
+
+void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) {
+  CAIRN_ASSERT_MSG(call->phase != Call::Phase::kOver, "a call is answered once");
+  call->begin(Call::Phase::kOver);
+  // Waiting behind calls that get their quorums is no sign of a fault.
+  if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
+    call->deadline = loop_.now() + node_.options.wait_for_leader;
+    if (call->admitted) large_deadline_ = call->deadline;
+  }
+  call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
+  leave_line(call);
+}
+
+// Thousands may wait in one line: they begin one after another, never one inside another.
+void QuorumCoordinator::leave_line(const CallPointer& call) {
+  CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
+  bytes_ -= call->command.size();
+  for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
+  // A slow replica keeps the call alive, for its hint.
+  call->command.reset();
+  call->row = {};
+  call->others = {};
+  leave_large(*call);
+  if (!call->next) return void(lines_.erase(call->line));
+  call->next->deadline = std::max(call->next->deadline, call->deadline);
+  first_in_line_.push_back(std::move(call->next));
+  if (std::exchange(beginning_, true)) return;
+  for (; !first_in_line_.empty(); first_in_line_.pop_front()) {
+    const CallPointer next = first_in_line_.front();
+    begun_.push_back(next);
+    loop_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
+  }
+  beginning_ = false;
+}
+
+void QuorumCoordinator::tick(Instant now) {
+  for (const std::weak_ptr<Call>& begun : std::exchange(begun_, {})) {
+    const CallPointer call = begun.lock();
+    if (!call || call->phase == Call::Phase::kOver) continue;
+    if (call->large != 0 && !call->admitted) call->deadline = std::max(call->deadline, large_deadline_);
+    now < call->deadline || may_take_longer(*call, now) ? begun_.push_back(call) : give_up(call, kNoQuorum);
+  }
+}
+
+void QuorumCoordinator::stop() {
+  stopped_ = true;
+  tick(kNever);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,112 @@
+// Calls on large keys. Background threads run them, and only few are under way at once: each sends its whole row.
+#include <utility>
+
+#include "base/assert.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/convergent/quorum_coordinator.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kLargeBytesAtOnce = 4U << 20;  // of admitted calls, below which one more is admitted
+constexpr uint64_t kLargeExtraWaits = 11;       // of cluster.wait_for_leader: a minute in all, as a rule
+
+// A background thread has all of it to itself.
+struct LargeRun {
+  OwnedCommand command;
+  OtherRows others;
+  KeyContext context;
+  KeyRun result = {};
+
+  void run(std::string_view own) {
+    std::vector<std::string_view> argv;
+    result = run_on_rows(command.call(argv), own, others, context);
+  }
+};
+}  // namespace
+
+// A call that has been large stays so.
+bool QuorumCoordinator::is_large(Call& call, const ConvergentRange& range, std::string_view row) {
+  if (call.large == 0)
+    call.large = large_bytes(call.command.call(argv_), row, call.others, range.chosen && range.chosen->siblings);
+  return call.large != 0;
+}
+
+// False: it waits for its turn, and begins again then.
+bool QuorumCoordinator::admit_large(const CallPointer& call) {
+  if (call->admitted) return true;
+  if (large_waiting_.empty() && large_bytes_ < kLargeBytesAtOnce) {
+    large_bytes_ += call->large;
+    return call->admitted = true;
+  }
+  call->begin(Call::Phase::kWaiting);
+  call->others = {};
+  large_waiting_.push_back(call);
+  return false;
+}
+
+// Its work waits for processors on several nodes. That is no fault while they all answer.
+bool QuorumCoordinator::may_take_longer(const Call& call, Instant now) {
+  if (call.large == 0 || stopped_ || now - call.deadline >= kLargeExtraWaits * node_.options.wait_for_leader)
+    return false;
+  const ConvergentRange* range = ranges_.find(call.range);
+  return range != nullptr && range->coordinates() && can_reach_quorums(*range, call, true);
+}
+
+void QuorumCoordinator::begin_soon(const CallPointer& call) {
+  loop_.run_later([this, call, round = ++call->round] {
+    if (call->round == round) begin(call);
+  });
+}
+
+void QuorumCoordinator::leave_large(Call& call) {
+  if (!std::exchange(call.admitted, false)) return;
+  CAIRN_ASSERT_MSG(large_bytes_ >= call.large, "an admitted call keeps its size");
+  large_bytes_ -= call.large;
+  for (; !large_waiting_.empty() && large_bytes_ < kLargeBytesAtOnce; large_waiting_.pop_front()) {
+    const CallPointer& next = large_waiting_.front();
+    if (next->phase == Call::Phase::kOver) continue;
+    large_bytes_ += next->large;
+    next->admitted = true;
+    next->deadline = std::max(next->deadline, large_deadline_);
+    begin_soon(next);
+  }
+}
+
+// A read that changes no row.
+void QuorumCoordinator::answer_from_rows(const CallPointer& call, const ConvergentRange& range) {
+  const auto answer = [this, call](KeyRun run) {
+    call->reply = std::move(run.reply);
+    call->evaluated = true;
+    finish(call, call->reply);
+  };
+  if (!is_large(*call, range, call->row))
+    return answer(run_on_rows(call->command.call(argv_), call->row, call->others, context_of(*call, range)));
+  if (!admit_large(call)) return;
+  call->begin(Call::Phase::kWaiting);
+  const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), std::move(call->others),
+                                              context_of(*call, range));
+  loop_.run_long_command([job, own = std::move(call->row)] { job->run(own); },
+                         [call, job, answer, round = call->round] {
+                           if (call->round == round) answer(std::move(job->result));
+                         });
+}
+
+void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange& range) {
+  const uint64_t round = call->round;
+  const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), call->others);
+  const auto prepare = [this, call, job, round](const std::string& own) -> Task {
+    const ConvergentRange& now = *ranges_.find(call->range);
+    if (call->round != round || !may_edit(*call, now)) return nullptr;
+    job->context = context_of(*call, now);
+    return [job, &own] { job->run(own); };
+  };
+  const auto edit = [this, call, job, round](std::string_view own) -> std::optional<std::string> {
+    const ConvergentRange& now = *ranges_.find(call->range);
+    if (call->round != round || !may_edit(*call, now) || now.copy->actor() != job->context.actor) return std::nullopt;
+    return take_run(call, own, std::move(job->result));
+  };
+  const auto stored = [this, call, round](std::string_view error) { on_stored(call, round, error); };
+  range.copy->change_large({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});
+}
+
+}  // namespace cairn::server

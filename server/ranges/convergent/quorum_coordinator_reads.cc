@@ -1,0 +1,104 @@
+// The read quorum. The other replicas get the hash of the row here, and send theirs only if it differs.
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/ranges/convergent/quorum_coordinator.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSpeculateAfterMin = 2 * kMillisecond, kSpeculateAfterMax = 40 * kMillisecond;
+constexpr Duration kSlowFor = kSecond;
+}  // namespace
+
+void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
+  call->begin(Call::Phase::kReading);
+  call->asked = call->answered = {exchange_.self()};
+  if ((call->command.spec()->flags & kWrite) != 0 && is_met(range, *call)) return evaluate(call, range);
+  range.copy->look(
+      call->key,
+      [this, call, &range, round = call->round](std::string_view row) {
+        if (call->round == round && (!is_large(*call, range, row) || admit_large(call))) call->row = row;
+      },
+      [this, call, round = call->round](std::string_view error) {
+        if (call->round != round) return;
+        error.empty() ? judge_read(call, false) : again_later(call, &QuorumCoordinator::begin);
+      },
+      call->trace());
+}
+
+void QuorumCoordinator::judge_read(const CallPointer& call, bool failed) {
+  ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || range->replicas.epoch != call->epoch || !range->coordinates())
+    return again_later(call, &QuorumCoordinator::begin);
+  if (!is_met(*range, *call)) {
+    ask_readers(call, *range, failed);
+    if (call->outstanding == 0) again_later(call, &QuorumCoordinator::begin);
+    return;
+  }
+  trace_quorum(*call, "read");
+  if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
+    answer_from_rows(call, *range);
+  } else {
+    evaluate(call, *range);
+  }
+}
+
+void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& range, bool all) {
+  const consensus::Quorum quorum = ranges_.quorum(range, call->level(), true);
+  const std::vector<NodeId>& replicas = range.replicas.all;
+  consensus::Quorum::Nodes asked = 0;
+  for (const NodeId node : call->asked) asked |= bit_of(range.replicas, node);
+  const Instant now = loop_.now();
+  const bool first = call->asked.size() == 1;
+  Note request{Note::Kind::kRead, range.id, call->epoch, 0, hash64(call->row), call->key};
+  request.trace = call->trace();
+  for (size_t i = 0; i < 2 * replicas.size(); ++i) {
+    const NodeId node = replicas[(range.id.value + i) % replicas.size()];
+    const consensus::Quorum::Nodes bit = bit_of(range.replicas, node);
+    const auto slow = slow_until_.find(node);
+    const bool waits = i < replicas.size() && slow != slow_until_.end() && now < slow->second;
+    if (waits || !quorum.is_helped_by(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
+    const auto answered = [this, call, round = call->round](const Note& answer, const Source& source) {
+      if (call->round == round) on_read(call, answer, source);
+    };
+    if (!exchange_.ask(node, request, answered)) continue;
+    asked |= bit;
+    call->asked.push_back(node);
+    ++call->outstanding;
+  }
+  if (first) metrics_.rounds.add_owned();
+  if (!first || call->asked.size() == replicas.size()) return;
+  call->asked_at = now;
+  const Duration patience = std::clamp(4 * usual_read_, kSpeculateAfterMin, kSpeculateAfterMax);
+  speculations_.push_back({now + patience, call, call->round});
+  if (!std::exchange(speculating_, true)) loop_.run_after(patience, [this] { speculate(); });
+}
+
+void QuorumCoordinator::on_read(const CallPointer& call, const Note& answer, const Source& source) {
+  --call->outstanding;
+  if (!answer.refused()) call->answered.push_back(source.node);
+  if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
+  if (call->asked_at != 0) usual_read_ += (loop_.now() - call->asked_at) / 64 - usual_read_ / 64;
+  judge_read(call, answer.refused());
+}
+
+// A read that takes four times as long as usual asks the other replicas too.
+void QuorumCoordinator::speculate() {
+  const Instant now = loop_.now();
+  for (; !speculations_.empty() && speculations_.front().at <= now; speculations_.pop_front()) {
+    const CallPointer call = speculations_.front().call.lock();
+    ConvergentRange* range = call && call->round == speculations_.front().round ? ranges_.find(call->range) : nullptr;
+    if (range == nullptr || range->replicas.epoch != call->epoch) continue;
+    for (const NodeId node : call->asked) {
+      if (std::ranges::count(call->answered, node) == 0) slow_until_[node] = now + kSlowFor;
+    }
+    const size_t before = call->asked.size();
+    ask_readers(call, *range, true);
+    if (call->asked.size() > before) metrics_.speculative_reads.add_owned();
+  }
+  speculating_ = !speculations_.empty();
+  if (speculating_) loop_.run_after(std::max(speculations_.front().at - now, kMillisecond), [this] { speculate(); });
+}
+
+}  // namespace cairn::server

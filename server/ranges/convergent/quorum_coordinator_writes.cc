@@ -1,0 +1,176 @@
+// The command itself, and the write quorum. A read repair is a write that changes nothing.
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/ranges/convergent/quorum_coordinator.h"
+#include "server/ranges/convergent/values/key_commands.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+
+namespace cairn::server {
+
+KeyContext QuorumCoordinator::context_of(Call& call, const ConvergentRange& range) {
+  call.ran_at_ms = loop_.wall_ms();
+  return {std::max(exchange_.purged().last(), call.newer),
+          range.copy->actor(),
+          call.ran_at_ms,
+          range.chosen && range.chosen->siblings,
+          loop_.random(),
+          exchange_.level(),
+          host_.import_of(range.keyspace)};
+}
+
+void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
+  call->begin(Call::Phase::kWriting);
+  call->evaluated = false;
+  call->outstanding = 1;
+  if (call->admitted) return evaluate_large(call, range);
+  range.copy->change(
+      call->key, call->use(),
+      [this, call, round = call->round](std::string_view own) {
+        return call->round == round ? edit(call, own) : std::nullopt;
+      },
+      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer,
+      call->trace());
+}
+
+bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range) const {
+  return range.replicas.epoch == call.epoch && range.coordinates() &&
+         std::ranges::all_of(call.others, [&](const auto& other) { return range.admits(other.first); });
+}
+
+// A large call changes nothing here, and begins again.
+std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std::string_view own) {
+  const ConvergentRange& range = *ranges_.find(call->range);
+  if (!may_edit(*call, range)) return std::nullopt;
+  if (!is_large(*call, range, own))
+    return take_run(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
+  if (admit_large(call)) begin_soon(call);
+  return std::nullopt;
+}
+
+// The others get the row at once: their disks work while ours does.
+std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, std::string_view own, KeyRun run) {
+  ConvergentRange& range = *ranges_.find(call->range);
+  call->reply = std::move(run.reply);
+  call->evaluated = true;
+  call->wrote = call->wrote || run.wrote;
+  call->actor = range.copy->actor();
+  const bool repairs = !call->others.empty() && (run.next || !own.empty());
+  if (repairs) {
+    metrics_.read_repairs.add_owned();
+    ++counters_of(call->range).repairs;
+    for (const auto& [source, row] : call->others) {
+      ranges_.record(range.id, {EventKind::kReadRepair, source.node});
+      trace(*call, {EventKind::kReadRepair, source.node});
+    }
+  }
+  if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
+  return std::move(run.next);
+}
+
+void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
+  const uint64_t epoch = range.replicas.epoch;
+  Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
+               call->writer,       call->key, row};
+  request.trace = call->trace();
+  call->asked = {exchange_.self()};
+  for (const NodeId node : range.replicas.all) {
+    if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0) send_to(call, node, node, request);
+  }
+  const consensus::Quorum quorum = ranges_.quorum(range, call->level(), false);
+  if (!quorum.met_by(bit_of(range.replicas, exchange_.self()))) metrics_.rounds.add_owned();
+  if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
+  consensus::Quorum::Nodes helped = ranges_.reached(range);
+  if (quorum.met_by(helped)) return;
+  std::vector<NodeId> stand_ins = ranges_.stand_ins(range);
+  request.kind = Note::Kind::kHint;
+  for (const NodeId node : range.replicas.all) {
+    if (stand_ins.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
+    helped |= bit_of(range.replicas, node);
+    send_to(call, stand_ins.back(), node, request);
+    stand_ins.pop_back();
+  }
+}
+
+void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
+  const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
+    if (answer.refused()) owe(*call, replica);
+    if (call->round != round) return;
+    --call->outstanding;
+    // A blind write learns of newer stamps from its quorum. A replica that is not filled may have lost them.
+    const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
+    const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
+                          is_blind(*call->command.spec(), range->chosen->siblings);
+    if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
+    call->newer = std::max(call->newer, answer.number);
+    judge_write(call);
+  };
+  if (exchange_.ask(receiver, request, answered)) {
+    ++call->outstanding;
+  } else {
+    owe(*call, replica);
+  }
+}
+
+// The writes of others that came here while that replica was silent may be missing there too.
+void QuorumCoordinator::owe(const Call& call, NodeId replica) {
+  if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
+    copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
+  hints_.note(call.range, replica, call.key);
+  trace(call, {EventKind::kHintNoted, replica});
+}
+
+void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::string_view error) {
+  if (call->round != round) return;
+  --call->outstanding;
+  if (!call->evaluated) {
+    const bool passes =
+        error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
+    if (passes) return again_later(call, &QuorumCoordinator::begin);
+    // A read is answered although the disk here takes no repair.
+    const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
+    return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
+  }
+  if (error.empty()) call->answered.push_back(exchange_.self());
+  judge_write(call);
+}
+
+// A blind write that meets a newer stamp is stamped anew, once. Two write quorums meet, so it then lies behind every
+// write that was answered before it began, whatever the clocks say.
+void QuorumCoordinator::judge_write(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || !is_met(*range, *call)) {
+    if (call->outstanding > 0) return;
+    return call->wrote ? again_later(call, &QuorumCoordinator::spread_again) : finish(call, call->reply);
+  }
+  trace_quorum(*call, "write");
+  const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
+                         is_blind(*call->command.spec(), range->chosen && range->chosen->siblings);
+  if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);
+  metrics_.restamps.add_owned();
+  begin(call);
+}
+
+// The row as it is now holds the write, unless its actor has ended.
+void QuorumCoordinator::spread_again(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
+  call->begin(Call::Phase::kWriting);
+  call->outstanding = 1;
+  range->copy->look(
+      call->key,
+      [this, call, range, round = call->round](std::string_view row) {
+        if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
+        // A newer stamp may have come here meanwhile. The others would not name it, because they are sent it.
+        call->newer = std::max(call->newer, newest_time_of(row));
+        spread(call, *range, row);
+      },
+      [this, call, round = call->round](std::string_view error) {
+        on_stored(call, round, call->asked.empty() ? "-" : error);
+      });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,191 @@
+#include "server/ranges/convergent/tombstone_purge.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/codec.h"
+#include "base/plant.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kLeavesASweep = 1024;
+constexpr Duration kSweepPause = 500 * kMillisecond;  // after a walk over all ranges
+}  // namespace
+
+bool TombstonePurge::is_dead(std::string_view row) const {
+  const uint64_t since = dead_since_ms(row);
+  return since != 0 && since <= loop_.wall_ms();
+}
+
+std::vector<NodeId> TombstonePurge::nodes_for(const ConvergentRange& range, Note::Kind round) const {
+  std::vector<NodeId> nodes = range.replicas.present;
+  if (CAIRN_PLANTED("purge-without-all")) std::erase_if(nodes, [&](NodeId node) { return !exchange_.reaches(node); });
+  if (round != Note::Kind::kFence) return nodes;
+  nodes.clear();
+  for (const NodeId id : exchange_.nodes()) {
+    if (range.chosen && range.chosen->sloppy && !ranges_.is_written_off(range, id)) nodes.push_back(id);
+  }
+  return nodes;
+}
+
+// ---- the first replica ----
+
+void TombstonePurge::tick() {
+  if (loop_.now() < next_at_) return;
+  for (auto at = ranges_.local().lower_bound(range_); at != ranges_.local().end(); ++at) {
+    ConvergentRange& range = *ranges_.find(*at);
+    const size_t from = *at == range_ ? leaf_ : 0;
+    if (!range.coordinates() || range.replicas.moving() || range.replicas.present.front() != exchange_.self()) continue;
+    const auto reached = [&](Note::Kind round) {
+      return std::ranges::all_of(nodes_for(range, round), [&](NodeId node) { return exchange_.reaches(node); });
+    };
+    if (!reached(Note::Kind::kBury) || !reached(Note::Kind::kFence)) continue;
+    const auto leaves = range.copy->take_dead_leaves(from, kLeavesASweep);
+    if (!leaves) continue;
+    range_ = range.id;
+    leaf_ = leaves->second;
+    next_at_ = kNever;
+    return read_page(std::make_shared<Sweep>(Sweep{range.id, leaves->first, leaves->second, loop_.now()}));
+  }
+  range_ = {};
+  leaf_ = 0;
+  next_at_ = loop_.now() + kSweepPause;
+}
+
+void TombstonePurge::read_page(const SweepPointer& sweep) {
+  ConvergentRange* range = ranges_.find(sweep->range);
+  if (range == nullptr || !range->coordinates() || range->replicas.moving()) return end(sweep, false);
+  sweep->source = exchange_.source(range->replicas.epoch);
+  sweep->began = loop_.now();
+  sweep->marks.clear();
+  sweep->empties = exchange_.level() >= kCrossingsLevel;
+  range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
+    ConvergentReplica* copy = ranges_.copy_of(sweep->range);
+    if (!ok || copy == nullptr) return end(sweep, false);
+    sweep->next = std::move(next);
+    std::erase_if(rows, [&](const auto& row) {
+      if (is_dead(row.second) && purgeable_from_ms(row.second) <= loop_.wall_ms()) return false;
+      copy->note_dead(row.first, row.second);
+      return true;
+    });
+    sweep->rows = std::move(rows);
+    sweep->rows.empty() ? end(sweep, true) : run_round(sweep, Note::Kind::kBury);
+  });
+}
+
+void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
+  const ConvergentRange* range = ranges_.find(sweep->range);
+  if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
+  const auto all = std::make_shared<WaitGroup>([this, sweep, round](bool ok) {
+    if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
+    round == Note::Kind::kBury ? buried(sweep) : run_round(sweep, Note::Kind::kPurge);
+  });
+  const auto answered = [sweep, all](bool ok, std::string_view differing, const Source& source) {
+    if (ok) sweep->marks[source.node] = source.mark;
+    for (Decoder in(differing); !in.at_end();) sweep->differing.emplace(in.bytes());
+    all->end(ok);
+  };
+  const std::string marks = encode_marks(sweep->marks);
+  const std::string rows = round == Note::Kind::kFence ? std::string() : encode_key_rows(sweep->rows);
+  const Note request{round, sweep->range, sweep->source.epoch, sweep->source.mark.sequence, 0, marks, rows};
+  for (const NodeId node : nodes_for(*range, round)) {
+    all->begin();
+    if (node == exchange_.self()) {
+      carry_out(request, sweep->source, [this, answered](bool ok, std::string_view differing) {
+        answered(ok, differing, exchange_.source(0));
+      });
+    } else if (!exchange_.ask(node, request, [answered](const Note& answer, const Source& source) {
+                 answered(!answer.refused(), answer.body, source);
+               })) {
+      all->end(false);
+    }
+  }
+  all->end(true);
+}
+
+// A replica that has purged a row writes as if the key had never been. Where that write meets the row, it must find
+// nothing in it: neither an expiry that takes it, nor values that it frees of their expiry.
+void TombstonePurge::buried(const SweepPointer& sweep) {
+  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
+  if (copy == nullptr) return end(sweep, false);
+  std::erase_if(sweep->rows, [&](const auto& row) {
+    if (!sweep->differing.contains(row.first)) return false;
+    copy->note_dead(row.first, row.second);
+    return true;
+  });
+  sweep->differing.clear();
+  if (sweep->rows.empty()) return end(sweep, true);
+  bool emptied = false;
+  for (auto& [key, row] : sweep->rows) {
+    if (!sweep->empties || CAIRN_PLANTED("purge-takes-new-counter")) break;
+    std::string deletion = emptied_row(row);
+    emptied = emptied || deletion != row;
+    row = std::move(deletion);
+  }
+  if (emptied) sweep->marks.clear();
+  run_round(sweep, emptied ? Note::Kind::kBury : Note::Kind::kFence);
+}
+
+// It rests as long as it has worked.
+void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
+  CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
+  const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
+  if (ok && !sweep->next.empty()) return void(loop_.run_after(worked, [this, sweep] { read_page(sweep); }));
+  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
+  if (!ok && copy != nullptr) copy->note_dead(sweep->first, sweep->end);
+  next_at_ = loop_.now() + worked;
+}
+
+// ---- every node ----
+
+void TombstonePurge::serve(const Note& request, const Source& source) {
+  carry_out(request, source, [this, source, id = request.id](bool ok, std::string_view differing) {
+    exchange_.answer(source, id,
+                     {.kind = ok ? Note::Kind::kDone : Note::Kind::kRefused,
+                      .sequence = exchange_.source(0).mark.sequence,
+                      .body = differing});
+  });
+}
+
+void TombstonePurge::carry_out(const Note& request, const Source& source, Served done) {
+  ConvergentRange* range = ranges_.find(request.range);
+  const auto marks = decode_marks(request.key);
+  auto rows = decode_key_rows(request.body);
+  if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false, {});
+  for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
+  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range), {});
+  if (!range->coordinates()) return done(false, {});
+  request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
+                                    : remove(*range, std::move(*rows), std::move(done));
+}
+
+// One clock that runs ahead removes no key.
+void TombstonePurge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
+  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
+  merge_all(range, std::move(rows), source,
+            [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });
+}
+
+void TombstonePurge::remove(ConvergentRange& range, KeyRows rows, Served done) {
+  for (const auto& [key, row] : rows)
+    exchange_.purged().observe(decode_row(row).value_or(consensus::Versioned()).newest());
+  range.copy->note_purge(range.replicas.epoch, [this, &range, rows = std::move(rows),
+                                                done = std::move(done)](std::string_view error) mutable {
+    const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) mutable { done(ok, {}); });
+    for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
+      all->begin();
+      range.copy->change(
+          rows[i].first, StepUse::kFrees,
+          [this, buried = std::move(rows[i].second)](std::string_view row) -> std::optional<std::string> {
+            if (row != buried) return std::nullopt;
+            metrics_.rows_purged.add_owned();
+            return std::string();
+          },
+          [all](std::string_view failure) { all->end(failure.empty()); });
+    }
+    all->end(error.empty());
+  });
+}
+
+}  // namespace cairn::server

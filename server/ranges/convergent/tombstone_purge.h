@@ -1,0 +1,63 @@
+// Removes the rows of deleted and expired keys, without a grace time (docs/using/convergent.md). The first replica of a
+// range leads three rounds, and each needs every answer:
+//   bury    all replicas merge the rows, and tell a mark: what they read from then on holds the deletions
+//           an expired row that all of them have found dead, and had no more of, is buried again as a deletion
+//   fence   with sloppy quorums: all nodes refuse rows from before these marks, and have no hint for the range
+//   purge   all replicas refuse rows from before the marks, and remove the rows that have not changed
+#pragma once
+
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/ranges/convergent/convergent_range_table.h"
+#include "server/ranges/convergent/hinted_handoff.h"
+
+namespace cairn::server {
+
+class TombstonePurge : DataPlanePart {
+ public:
+  TombstonePurge(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
+                 ConvergentMetrics& metrics)
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+
+  void tick();
+  void serve(const Note& request, const Source& source);
+
+ private:
+  struct Sweep {
+    RangeId range;
+    size_t first = 0, end = 0;  // The sweep covers the Merkle leaves from `first` up to but without `end`.
+    Instant began = 0;
+    std::string next = {};  // The next page of rows begins after this row key.
+    Source source = {};
+    KeyRows rows = {};
+    std::set<std::string> differing = {};  // The keys for which some replica has data that the row to be purged lacks.
+    Marks marks = {};
+    // The cluster level is high enough that all replicas report `differing`, so expired rows can become deletions.
+    bool empties = false;
+  };
+  using SweepPointer = std::shared_ptr<Sweep>;
+  using Served = std::move_only_function<void(bool ok, std::string_view differing)>;
+
+  std::vector<NodeId> nodes_for(const ConvergentRange& range, Note::Kind round) const;
+  void read_page(const SweepPointer& sweep);
+  void run_round(const SweepPointer& sweep, Note::Kind round);
+  void buried(const SweepPointer& sweep);
+  void end(const SweepPointer& sweep, bool ok);
+  void carry_out(const Note& request, const Source& source, Served done);
+  void bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
+  void remove(ConvergentRange& range, KeyRows rows, Served done);
+  bool is_dead(std::string_view row) const;
+
+  PeerExchange& exchange_;
+  ConvergentRangeTable& ranges_;
+  HintedHandoff& hints_;
+  ConvergentMetrics& metrics_;
+  Instant next_at_ = 0;
+  RangeId range_;  // The next sweep begins in this range, at `leaf_`.
+  size_t leaf_ = 0;
+};
+
+}  // namespace cairn::server

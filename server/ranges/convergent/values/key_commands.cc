@@ -1,0 +1,428 @@
+#include "server/ranges/convergent/values/key_commands.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <map>
+#include <ranges>
+#include <set>
+#include <vector>
+
+#include "consensus/convergent/expiry.h"
+#include "server/commands/import.h"
+#include "server/commands/inner_commands.h"
+#include "server/commands/key_access.h"
+#include "server/commands/keys.h"
+#include "server/commands/rows/row_class.h"
+#include "server/ranges/convergent/values/scratch_rows.h"
+#include "server/ranges/convergent/values/versioned_row.h"
+#include "server/resp/number.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+using consensus::Part;
+using consensus::Stamp;
+using consensus::Versioned;
+using Effect = MergeEffect;
+using Needs = MergeNeeds;
+
+constexpr size_t kPartBytesMin = 12;  // besides its name and its value
+
+std::string too_large_error() {
+  return fmt::format("ERR a key of a keyspace without a single leader holds at most {} bytes", kVersionedBytesMax);
+}
+
+// An element that is named twice counts twice.
+bool brings_too_much(const CommandSpec& spec, Argv argv) {
+  switch (spec.effect) {
+    case Effect::kAddMembers: return brought_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
+    case Effect::kReplace:
+    case Effect::kSetFields: return brought_bytes(argv) > kVersionedBytesMax;
+    default: return false;
+  }
+}
+
+// It would write only if the key is in some state, and no replica can know that for all.
+bool has_condition(const CommandSpec& spec, Argv argv) {
+  if (spec.effect == Effect::kExpire) return argv.size() > 3;
+  if (spec.effect != Effect::kReplace || spec.arity > 0) return false;  // only SET has options
+  return std::ranges::any_of(argv.subspan(3), [](std::string_view word) {
+    return std::ranges::any_of(std::array{"NX", "XX", "GET", "KEEPTTL", "IFEQ", "IFNE", "IFDEQ", "IFDNE"},
+                               [&](std::string_view option) { return equals_ignoring_case(word, option); });
+  });
+}
+
+// It may name that key twice. It waits for nothing, and has no pattern for other keys.
+bool reads_one_key(const CommandSpec& spec, Argv argv) {
+  if (spec.place != CommandPlace::kRange) return false;
+  if (spec.first_key == 1 && spec.last_key == 1 && (spec.flags & (kMovableKeys | kBlocking)) == 0) return true;
+  const std::string_view first = first_key(spec, argv);
+  bool one = true;
+  for_each_key(spec, argv, [&](std::string_view key) { one = one && key == first; });
+  return one && std::ranges::none_of(argv.subspan(1), [&](std::string_view word) {
+           if (word.data() == first.data()) return false;
+           return reads_by_pattern(spec) ? word.contains('*')
+                                         : (spec.flags & kBlocking) != 0 && equals_ignoring_case(word, "BLOCK");
+         });
+}
+
+// A text, or the value of a field, with the increments of all actors.
+struct Shown {
+  const std::string* text = nullptr;
+  std::optional<uint64_t> sum;
+  void take(const Part& part) {
+    if (part.is_count()) sum = sum.value_or(0) + part.number;
+    if (!part.is_count()) text = &part.value;
+  }
+  std::string value() const {
+    int64_t base = 0;
+    if (text != nullptr && (!sum || !parse_integer(*text, base))) return *text;
+    return std::to_string(static_cast<int64_t>(static_cast<uint64_t>(base) + sum.value_or(0)));
+  }
+};
+
+std::string context_of(Stamp dot) { return fmt::format("{:016x}{:016x}", dot.time, dot.actor); }
+
+Stamp item_of_context(std::string_view digits) {
+  Stamp item;
+  const char* const middle = digits.begin() + digits.size() / 2;
+  std::from_chars(digits.begin(), middle, item.time, 16);
+  std::from_chars(middle, digits.end(), item.actor, 16);
+  return item;
+}
+
+// A count keeps its dot while it grows. So a context has this behind the dot; no actor has an even number.
+Stamp state_of_count(const Part& count) { return {count.number, 2 * count.increments}; }
+
+class KeyCommand {
+ public:
+  KeyCommand(const CommandSpec& spec, Argv argv, Versioned state, const KeyContext& context, RespWriter& reply)
+      : spec_(spec),
+        argv_(argv),
+        state_(std::move(state)),
+        context_(context),
+        reply_(reply),
+        rows_(context.now_ms, context.seed),
+        key_(key_of(spec, argv)),
+        written_ms_(context.level >= kCrossingsLevel ? context.now_ms : 0),
+        expiries_(state_) {
+    clock_.observe(std::max(context.after, state_.newest()));
+    expiries_.settle(state_, context.now_ms, written_ms_ != 0);
+    type_ = type_of(state_);
+    // A write removes what is hidden, or that would show again later.
+    std::erase_if(state_.parts,
+                  [&](const Part& part) { return !type_ || (part.is_value() && type_of(part.kind) != type_); });
+    const size_t step = spec_.needs == Needs::kEveryOtherName ? 2 : 1;
+    const size_t end = spec_.needs == Needs::kFirstName ? 3 : argv.size();
+    for (size_t i = 2; spec_.needs >= Needs::kFirstName && i < end; i += step) names_.insert(argv[i]);
+    meta_key_ = meta_key_of({}, key_);
+  }
+
+  // Null: the state stays.
+  const Versioned* run() {
+    if (spec_.effect == Effect::kShowSiblings || spec_.effect == Effect::kResolve) return handle_siblings();
+    if (spec_.needs == Needs::kAll && siblings().size() > 1) {
+      reply_.error(
+          "SIBLINGS the key has concurrent values: CAIRN.SIBLINGS key shows them, and CAIRN.RESOLVE key "
+          "context value replaces them");
+      return nullptr;
+    }
+    if (spec_.effect != Effect::kReplace) lay_out();
+    const size_t start = reply_.size();
+    evaluate(spec_, argv_, reply_);
+    const bool failed = reply_.buffer()[start] == '-';
+    return !failed && spec_.effect != Effect::kNone && take_effect() ? &state_ : nullptr;
+  }
+
+ private:
+  Stamp stamp() { return {clock_.next(context_.now_ms), context_.actor}; }
+
+  // The type of the newest value, which a new expiry is set for. Older builds let an expiry take every type, and all
+  // replicas must read a state alike.
+  std::optional<consensus::KeyType> type_for_expiry() const {
+    const auto parts = std::views::reverse(state_.parts);
+    const auto newest = std::ranges::find_if(parts, &Part::is_value);
+    return context_.level >= kSafetyLevel && newest != parts.end() ? newest->type() : std::nullopt;
+  }
+
+  void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {
+    EvalContext ctx{rows_, reply, {}, sharding::key_slot(key_)};
+    (void)spec.evaluate(ctx, argv);
+  }
+  void prepare(Argv argv) {
+    std::string unused;
+    RespWriter reply(unused, 2);
+    evaluate(*find_command(argv.front()), argv, reply);
+  }
+
+  // The key as an ordinary keyspace would hold it. One element stands for all that the command does not name.
+  void lay_out() {
+    if (!type_) return;
+    std::map<std::string_view, Shown> elements;
+    bool stands_for_others = false;
+    for (const Part& part : state_.parts) {
+      if (part.kind == Part::Kind::kExpiry) continue;
+      const bool needed = spec_.needs == Needs::kAll || names_.contains(part.name);
+      if (needed || !std::exchange(stands_for_others, true)) elements[part.name].take(part);
+    }
+    const std::string_view collection = type_ == ValueType::kHash ? "HSET" : "SADD";
+    std::vector<std::string_view> words{type_ == ValueType::kString ? "SET" : collection, key_};
+    for (const auto& [name, shown] : elements) {
+      if (type_ != ValueType::kString) words.push_back(name);
+      if (type_ != ValueType::kSet) words.push_back(rows_.keep(shown.value()));
+    }
+    prepare(words);
+    if (const uint64_t expiry = expiries_.deadline_of(state_.parts); expiry != 0)
+      prepare(std::array<std::string_view, 3>{"PEXPIREAT", key_, std::to_string(expiry)});
+  }
+
+  bool take_effect() {
+    MetaRow meta;
+    const bool exists = decode_meta_row(rows_.get(meta_key_).value, meta);
+    switch (spec_.effect) {
+      case Effect::kReplace: return exists ? replace(meta) : erase();
+      case Effect::kDelete: return erase();
+      case Effect::kExpire: return type_ && (exists ? expire(meta.expire_ms) : erase());
+      case Effect::kIncrement: return count(Part::Kind::kCount, {}, argv_.size() > 2 ? number(2) : 1);
+      case Effect::kDecrement: return count(Part::Kind::kCount, {}, 0 - (argv_.size() > 2 ? number(2) : 1));
+      case Effect::kCountField: return count(Part::Kind::kFieldCount, argv_[2], number(3));
+      case Effect::kRemoveNames: return remove_names();
+      default: return add_elements();
+    }
+  }
+
+  uint64_t number(size_t argument) const {
+    int64_t value = 0;
+    (void)parse_integer(argv_[argument], value);  // the evaluator has taken it
+    return static_cast<uint64_t>(value);
+  }
+
+  bool replace(const MetaRow& meta) {
+    if (context_.siblings) {
+      state_.parts.clear();
+      state_.add({.dot = stamp(), .value = std::string(meta.payload)});
+    } else {
+      state_.replace(stamp(), std::string(meta.payload));
+    }
+    if (meta.expire_ms != 0) state_.expire_with_text(meta.expire_ms, written_ms_, type_for_expiry());
+    return true;
+  }
+
+  // Also of a key that is absent here: another replica may have an older string.
+  bool erase() {
+    state_.parts.clear();
+    if (!context_.siblings) state_.deleted = stamp();
+    return !context_.siblings || type_.has_value();
+  }
+
+  bool expire(uint64_t expire_ms) {
+    const auto has_it = [&](const Part& part) { return !part.is_value() || expiries_.deadline_of(part) == expire_ms; };
+    if (std::ranges::all_of(state_.parts, has_it)) return false;
+    std::erase_if(state_.parts, [](const Part& part) { return part.kind == Part::Kind::kExpiry; });
+    state_.add({.dot = stamp(),
+                .kind = Part::Kind::kExpiry,
+                .number = expire_ms,
+                .written_ms = written_ms_,
+                .expires = type_for_expiry()});
+    return true;
+  }
+
+  bool count(Part::Kind kind, std::string_view name, uint64_t increment) {
+    state_.count(stamp(), kind, name, increment, written_ms_);
+    return true;
+  }
+
+  bool remove_names() {
+    const size_t removed = std::erase_if(
+        state_.parts, [&](const Part& part) { return part.kind != Part::Kind::kExpiry && names_.contains(part.name); });
+    if (!type_of(state_)) state_.parts.clear();
+    return removed > 0;
+  }
+
+  // An element that is there gets a new dot too: so it outlives a concurrent removal.
+  bool add_elements() {
+    std::erase_if(state_.parts,
+                  [&](const Part& part) { return part.kind != Part::Kind::kExpiry && names_.contains(part.name); });
+    const bool fields = spec_.effect == Effect::kSetFields;
+    std::map<std::string_view, std::string_view> last;
+    for (size_t i = 2; i < argv_.size(); i += fields ? 2 : 1) last[argv_[i]] = fields ? argv_[i + 1] : "";
+    for (const auto& [name, value] : last)
+      state_.add({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name), std::string(value), 0,
+                  0, written_ms_});
+    return true;
+  }
+
+  std::set<std::string_view> siblings() const {
+    std::set<std::string_view> texts;
+    for (const Part& part : state_.parts) {
+      if (part.kind == Part::Kind::kText) texts.insert(part.value);
+    }
+    return texts;
+  }
+
+  const Versioned* handle_siblings() {
+    if (!context_.siblings || type_.value_or(ValueType::kString) != ValueType::kString) {
+      reply_.error(context_.siblings ? kWrongType : "ERR this keyspace keeps no siblings: the last writer wins");
+      return nullptr;
+    }
+    if (spec_.effect == Effect::kResolve) return resolve();
+    std::string context;
+    Shown counts;
+    for (const Part& part : state_.parts) {
+      if (part.kind != Part::Kind::kExpiry) context += context_of(part.dot);
+      if (!part.is_count()) continue;
+      context += context_of(state_of_count(part));
+      counts.take(part);
+    }
+    std::vector<std::string> values;
+    for (const std::string_view text : siblings()) {
+      const std::string own(text);
+      values.push_back(Shown{&own, counts.sum}.value());
+    }
+    if (values.empty() && counts.sum) values.push_back(counts.value());
+    reply_.array(2);
+    reply_.bulk(context);
+    reply_.array(values.size());
+    for (const std::string& value : values) reply_.bulk(value);
+    return nullptr;
+  }
+
+  // A value that was written since the context was read stays a sibling, and increments since then add to the new
+  // value.
+  const Versioned* resolve() {
+    const size_t width = context_of({}).size();
+    const std::string_view context = argv_[2];
+    if (context.size() % width != 0 || context.find_first_not_of("0123456789abcdef") != std::string_view::npos) {
+      reply_.error("ERR that is no context of CAIRN.SIBLINGS");
+      return nullptr;
+    }
+    std::map<Stamp, Stamp> named;  // with the state of a count, if one follows
+    Stamp last;
+    for (size_t at = 0; at < context.size(); at += width) {
+      const Stamp item = item_of_context(context.substr(at, width));
+      item.is_twin() ? named[last] = item : named[last = item];
+    }
+    const uint64_t deadline = expiries_.deadline_of(state_.parts);
+    const std::string value(argv_[3]);
+    Shown resolved{&value, {}};
+    for (const Part& part : state_.parts) {
+      const auto seen = part.is_count() ? named.find(part.dot) : named.end();
+      if (seen != named.end() && seen->second != Stamp() && seen->second.actor < state_of_count(part).actor)
+        resolved.sum = resolved.sum.value_or(0) + part.number - seen->second.time;
+    }
+    std::erase_if(state_.parts, [&](const Part& part) {
+      return named.contains(part.dot) || (part.written_ms != 0 && named.contains({part.dot.time, part.dot.actor - 1}));
+    });
+    state_.add({.dot = stamp(), .value = resolved.value()});
+    if (deadline != 0 && written_ms_ != 0) state_.expire_with_text(deadline, written_ms_, type_for_expiry());
+    reply_.ok();
+    return &state_;
+  }
+
+  const CommandSpec& spec_;
+  const Argv argv_;
+  Versioned state_;
+  const KeyContext& context_;
+  RespWriter& reply_;
+  ScratchRows rows_;
+  const std::string_view key_;
+  const uint64_t written_ms_;  // of new parts
+  const consensus::Expiries expiries_;
+  consensus::StampClock clock_;
+  std::optional<ValueType> type_;  // none: the key is absent
+  std::set<std::string_view> names_;
+  std::string meta_key_;
+};
+
+// A write of a restore travels as an EXEC of an ImportStep and one command.
+struct RestoredWrite {
+  uint64_t import = 0;
+  const CommandSpec* spec = nullptr;
+  std::vector<std::string_view> argv = {};
+
+  static std::optional<RestoredWrite> of(const CommandSpec& carrier, Argv words) {
+    const auto step = is_exec(carrier) && words.size() == 4 ? ImportStep::decode(words[2]) : std::nullopt;
+    if (!step || step->offset != 0) return std::nullopt;
+    RestoredWrite write{step->import};
+    if (read_words(words[3], write.argv) && write.argv.size() > 1) write.spec = find_command(write.argv[0]);
+    return write.spec != nullptr && write.argv[1] == step->key ? std::optional(std::move(write)) : std::nullopt;
+  }
+};
+}  // namespace
+
+std::string_view key_of(const CommandSpec& spec, Argv argv) {
+  return spec.first_key == 1 ? argv[1] : first_key(spec, argv);
+}
+
+size_t brought_bytes(Argv argv) {
+  size_t bytes = 0;
+  for (size_t i = 2; i < argv.size(); ++i) bytes += argv[i].size() + kPartBytesMin / 2;
+  return bytes;
+}
+
+std::string merge_refusal(const CommandSpec& spec, Argv argv) {
+  if (const auto restored = RestoredWrite::of(spec, argv)) return merge_refusal(*restored->spec, restored->argv);
+  if ((spec.categories & kAclTimeSeries) != 0)
+    return "ERR a time series cannot be expressed as a merge, and this keyspace has no single leader";
+  const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;
+  const bool reads =
+      (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
+  const bool expressed = of_client && (reads || spec.effect != Effect::kNone);
+  if (expressed && !has_condition(spec, argv)) return brings_too_much(spec, argv) ? too_large_error() : std::string();
+  std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
+  if (is_internal(spec.name)) what = "this command";
+  if (is_exec(spec) || &spec == &kWatchCommand) what = "a transaction";
+  if ((spec.flags & kRunsScripts) != 0) what = "a script";
+  return fmt::format("ERR {} cannot be expressed as a merge, and this keyspace has no single leader", what);
+}
+
+bool is_blind(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
+
+static std::string next_row(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
+                            RespWriter& reply) {
+  Stamp stamp;
+  std::string_view text;
+  const bool plain = is_replaced_row(row, stamp, text);
+  if (plain && spec.form == CommandForm::kGet) {
+    reply.bulk(text);
+    return {};
+  }
+  std::string next;
+  if ((plain || row.empty()) && spec.effect == Effect::kReplace && argv.size() == 3 && !context.siblings) {
+    consensus::StampClock clock;
+    clock.observe(std::max(context.after, stamp.time));
+    next = replaced_row({clock.next(context.now_ms), context.actor}, argv[2]);
+    reply.ok();
+  } else if (auto state = decode_row(row)) {
+    KeyCommand command(spec, argv, std::move(*state), context, reply);
+    if (const Versioned* after = command.run()) next = encode_row(*after);
+  } else {
+    reply.error(kCorruptRow);
+  }
+  return next;
+}
+
+std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
+                       RespWriter& reply) {
+  // A merge can leave more in a key than one command may, so a restore has no limit on the size.
+  if (const auto restored = RestoredWrite::of(spec, argv)) {
+    if (restored->import == context.import) return next_row(*restored->spec, restored->argv, row, context, reply);
+    reply.error(kOtherImport);
+    return {};
+  }
+  if (context.import != 0 && (spec.flags & kWrite) != 0) {
+    reply.error(kFollowsImport);
+    return {};
+  }
+  const size_t start = reply.size();
+  std::string next = next_row(spec, argv, row, context, reply);
+  if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;
+  reply.rollback(start);
+  reply.error(too_large_error());
+  return {};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,462 @@
+// How replicas come and go as group 0 says.
+#include "server/ranges/ranges.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/convergent/convergent_ranges.h"
+#include "server/ranges/replica_repairs.h"
+#include "server/ranges/splits_and_merges.h"
+#include "server/replica/commit/move_steps.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
+constexpr Duration kNewbornFor = 2 * kSecond;
+constexpr Duration kCreatingAtOnce = 10 * kMillisecond;  // each new tablet waits for the disk
+constexpr size_t kReplicasATurn = 64;                    // that come or go, with one edit of the manifest
+constexpr size_t kIdleATick = 32;
+constexpr size_t kIdleAQuietTick = 4;
+
+std::string encoded(const sharding::RangeDescriptor& range) {
+  std::string out;
+  sharding::encode(out, range);
+  return out;
+}
+
+// An answer counts for a member of the configuration. Other messages may come from its successor on that node.
+bool is_answer(const consensus::Message& message) {
+  return std::holds_alternative<consensus::AppendReply>(message) ||
+         std::holds_alternative<consensus::VoteReply>(message) ||
+         std::holds_alternative<consensus::SuspectReply>(message) ||
+         std::holds_alternative<consensus::Readmitted>(message) ||
+         std::holds_alternative<consensus::PromiseReply>(message) ||
+         std::holds_alternative<consensus::AcceptedAhead>(message) ||
+         std::holds_alternative<consensus::AckEpoch>(message) || std::holds_alternative<consensus::History>(message) ||
+         std::holds_alternative<consensus::InMemory>(message);
+}
+}  // namespace
+
+Ranges::Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
+               ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes)
+    : DataPlanePart(part),
+      storage_(storage),
+      host_(host),
+      events_(events),
+      convergent_(convergent),
+      repairs_(repairs),
+      reshapes_(reshapes) {}
+Ranges::~Ranges() = default;
+
+Replica* Ranges::find(RangeId range) const {
+  const auto found = by_id_.find(range.value);
+  return found == by_id_.end() ? nullptr : found->second;
+}
+
+Replica* Ranges::at(KeyPlace place, std::string_view key) const {
+  if (!is_ordered(place.keyspace)) return at(place);
+  const std::optional<RangeId> range = map_.locate(place, key);
+  Replica* replica = range ? find(*range) : nullptr;
+  return replica != nullptr && !replica->blank() ? replica : nullptr;
+}
+
+bool Ranges::established(const Replica& replica) const {
+  const RangeId range = replica.range();
+  return range == kSystemRange || (!replica.blank() && !newborn_.contains(range) && !is_replaced(replica));
+}
+
+// ---- periodic work ----
+
+void Ranges::attend(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
+
+// An idle leader may have to hand its range back to the owner.
+bool Ranges::needs_turns(const Replica& replica) const {
+  if (!replica.idle()) return true;
+  const RangeId range = replica.range();
+  return range != kSystemRange && replica.leads() && node_.directory.owner(range) != node_.identity.node;
+}
+
+std::vector<Replica*> Ranges::attended(RangeId after) const {
+  std::vector<Replica*> replicas;
+  replicas.reserve(attended_.size());
+  for (const auto& [range, worked] : attended_) replicas.push_back(find(range));
+  std::ranges::rotate(replicas, std::ranges::upper_bound(replicas, after, {}, &Replica::range));
+  return replicas;
+}
+
+void Ranges::tick() {
+  if (reconciled_ == 0) reconcile();
+  drop_tablets();
+  if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
+  for (auto at = attended_.begin(); at != attended_.end();) {
+    Replica& replica = *find(at->first);
+    const bool rests = !std::exchange(at->second, false) && !needs_turns(replica);
+    if (rests) replica.rest();
+    at = rests ? attended_.erase(at) : std::next(at);
+  }
+  auto next = replicas_.upper_bound(visited_);
+  const size_t turns = hurried_ > 0 || replicas_.size() <= kIdleATick ? kIdleATick : kIdleAQuietTick;
+  hurried_ -= std::min(hurried_, turns);
+  for (size_t left = std::min(turns, replicas_.size()); left > 0; --left, ++next) {
+    if (next == replicas_.end()) next = replicas_.begin();
+    attended_.try_emplace(visited_ = next->first, false);
+  }
+}
+
+// ---- messages ----
+
+ReplicaId Ranges::replica_id(RangeId range, NodeId node, const consensus::Message& message) const {
+  const Replica* replica = find(range);
+  const consensus::Member* member = replica != nullptr ? replica->core().configuration().find(node) : nullptr;
+  if (member != nullptr && !is_answer(message)) return member->replica;
+  const auto heard = heard_.find({range, node});
+  return std::max(member != nullptr ? member->replica : ReplicaId{},
+                  heard != heard_.end() ? heard->second : ReplicaId{});
+}
+
+Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message) {
+  Replica* replica = find(frame.range);
+  if (replica == nullptr || replica->id() != frame.to) return nullptr;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(frame.range);
+  if (row != nullptr && row->has_removed(from, frame.from)) return nullptr;
+  const consensus::Member* member = replica->core().configuration().find(from);
+  if (member != nullptr && member->replica == frame.from) return replica;
+  if (member != nullptr && (frame.from < member->replica || is_answer(message))) return nullptr;
+  ReplicaId& heard = heard_[{frame.range, from}];
+  heard = std::max(heard, frame.from);
+  return heard == frame.from ? replica : nullptr;
+}
+
+// The replica may lag so far that it still follows one that has left.
+void Ranges::forget_removed(Replica& replica) {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
+  if (row == nullptr || row->serial == 0 || replica.convergent()) return;
+  std::map<NodeId, ReplicaId> newest;
+  for (const auto& [node, id] : replica.core().configuration().members()) newest[node] = id;
+  for (auto at = heard_.lower_bound({row->id, {}}); at != heard_.end() && at->first.first == row->id; ++at) {
+    newest[at->first.second] = std::max(newest[at->first.second], at->second);
+  }
+  for (const auto& [node, id] : newest) {
+    if (!row->has_removed(node, id)) continue;
+    heard_.erase({row->id, node});
+    replica.step(consensus::Removed{node});
+  }
+}
+
+// ---- replicas that come ----
+
+std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                            consensus::RecoveredState state) {
+  consensus::RaftOptions raft = node_.options.raft;
+  // Promises of the last life may still hold; a directory that never had one owes nothing.
+  const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
+  raft.boot_silence = free_at - std::min(free_at, loop_.now());
+  raft.first_candidate = range.id.value;
+  raft.accept_quorum = range.accept_quorum;
+  return consensus::make_core(consensus::protocol_of(range.keyspace_id), node_.identity.node, id,
+                              node_.identity.incarnation, raft, node_, *storage_.env().random, loop_.now(),
+                              std::move(state));
+}
+
+Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
+                     storage::Tablet& tablet) {
+  state.damaged = tablet.stats().corrupt;
+  if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
+  auto core = make_core(range, id, std::move(state));
+  Replica::Options options = node_.options.replica;
+  // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
+  if (range.id == kSystemRange) options.applied_at_once_max = options.applied_whole_max = ~uint64_t{0};
+  // Its log sends no appends, and a cut waits for a moment in which it has applied everything.
+  if (consensus::is_convergent(range.keyspace_id)) options.applied_at_once_max = ~uint64_t{0};
+  auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
+  Replica& added = *(replicas_[range.id] = std::move(replica));
+  by_id_[range.id.value] = &added;
+  events_.replica_added(added);
+  if (added.convergent()) convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
+  added.step(consensus::TimeReached{});
+  return added;
+}
+
+// The log has lost what this replica had acknowledged. It goes on behind what the tablet has, and its leader decides
+// when it counts again.
+void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state) {
+  const storage::AppliedPosition& position = tablet.flushed();
+  state.suspect = true;
+  state.entries.clear();
+  state.slots.clear();
+  state.hard_state = {};
+  storage_.log().suspect(range);
+  if (position.index <= state.start_index) return;
+  state.start_index = state.applied = position.index;
+  state.start_term = position.term;
+  state.time_ms = position.time_ms;
+  storage_.log().compact_to(range, {position.index, position.term, state.start_configuration.encode()});
+}
+
+Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId id) {
+  storage_.log().create_group(range.id, id, encoded(range));
+  consensus::RecoveredState state;
+  if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
+  const bool outlived_its_log = prepared_.erase(range.id) == 0 && storage_.store().find(range.id) != nullptr;
+  CAIRN_TRY(storage::Tablet * tablet, storage_.store().create(range.id));
+  // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
+  const bool convergent = consensus::is_convergent(range.keyspace_id);
+  if ((repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
+  return &add(range, id, std::move(state), *tablet);
+}
+
+bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
+  const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
+  // An empty replica of a convergent range counts for nothing until it is filled, so one may come again.
+  const bool free = grave == tombstones_.end() || consensus::is_convergent(range.keyspace_id);
+  const ReplicaId last = free ? ReplicaId{} : grave->second;
+  return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
+}
+
+void Ranges::record(const sharding::RangeDescriptor& range) {
+  storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
+}
+
+void Ranges::add_born(const sharding::RangeDescriptor& range, Birth birth) {
+  storage::Tablet& tablet = *storage_.store().find(range.id);
+  consensus::RecoveredState state;
+  state.start_index = state.applied = range.begins_at;
+  state.start_term = range.begins_term;
+  state.start_configuration = voters_only(range.members);
+  state.time_ms = tablet.flushed().time_ms;
+  storage_.log().compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
+  if (repairs_.log_damaged) begin_suspect(range.id, tablet, state);
+  Replica& born = add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
+  if (birth == Birth::kInherits) born.step(consensus::Inherit{});
+  newborn_.insert(range.id);
+  loop_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
+  if (birth != Birth::kFollows) campaign(range.id, loop_.now() + node_.options.raft.election_timeout);
+}
+
+// Until all replicas know their leader: what is sent to one that is not born yet is lost.
+void Ranges::campaign(RangeId range, Instant until) {
+  Replica* replica = find(range);
+  if (replica == nullptr || loop_.now() >= until) return;
+  const consensus::Status status = replica->core().status();
+  if (status.role == consensus::Role::kLeader) {
+    if (std::ranges::none_of(status.peers, &consensus::PeerStatus::probing)) return;
+    replica->step(consensus::Campaign{});
+  } else if (status.leader.value != 0) {
+    return;
+  } else if (status.term == replica->shape().begins_term) {
+    replica->step(consensus::Campaign{});
+  }
+  loop_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
+}
+
+// Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the replica.
+Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
+  if (!may_make(row) || reshapes_.makes(row)) return {};
+  // Its parent will make it without a snapshot.
+  const auto is_parent = [&](const auto& entry) {
+    const Replica& other = *entry.second;
+    return other.range() != kSystemRange && !other.blank() && other.shape().generation < row.generation &&
+           other.shape().overlaps(row) && !is_replaced(other);
+  };
+  if (row.generation > 1 && std::ranges::any_of(replicas_, is_parent)) return {};
+  ReplicaId id = row.replica_on(node_.identity.node);
+  // A convergent replica that may have had a predecessor here gets another id, which only this log knows.
+  const auto grave = tombstones_.find(row.id);
+  if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || repairs_.log_damaged))
+    id = std::max(id, grave != tombstones_.end() ? grave->second : id).next();
+  CAIRN_TRY(const Replica* replica, begin(row, id));
+  loop_.note(LogLevel::kInfo, row.id,
+             fmt::format("{}replica created, {}", replica->blank() ? "blank " : "", sharding::bounds_text(row)));
+  // The advertised owner stands first: no election among equals at the start.
+  if (row.is_first() && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
+    loop_.run_after(20 * kMillisecond, [this, id = row.id] {
+      Replica* owner = find(id);
+      if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});
+    });
+  }
+  return {};
+}
+
+// The first ranges of a keyspace may be thousands. One edit of the manifest makes the tablets of many.
+Result<bool> Ranges::prepare_tablets() {
+  std::vector<RangeId> ranges;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    if (!row.is_first() || !may_make(row)) continue;
+    if (storage_.store().find(id) == nullptr) ranges.push_back(id);
+    if (ranges.size() == kReplicasATurn) break;
+  }
+  CAIRN_TRY_VOID(storage_.store().create_all(ranges));
+  prepared_.insert(ranges.begin(), ranges.end());
+  return ranges.size() == kReplicasATurn;
+}
+
+Result<void> Ranges::begin_system() {
+  if (find(kSystemRange) != nullptr) return {};
+  sharding::RangeDescriptor system;
+  system.id = kSystemRange;
+  system.keyspace = "system";
+  if (node_.identity.node.value == 1)
+    system.members = {{node_.identity.node, ReplicaId{1}}};  // the bootstrapped node is group 0
+  const ReplicaId replica{node_.identity.node.value};  // nodes are never reused, and a node has one life in group 0
+  CAIRN_TRY_VOID(begin(system, replica));
+  return {};
+}
+
+// ---- replicas that go ----
+
+// Its range has merged.
+bool Ranges::is_replaced(const Replica& replica) const {
+  const sharding::RangeDescriptor& shape = replica.shape();
+  if (node_.directory.find_range(shape.id) != nullptr) return false;
+  const auto* now = node_.directory.range_map().span_at_start(shape);
+  return now != nullptr && now->generation > shape.generation;
+}
+
+bool Ranges::is_named(const Replica& replica, const sharding::RangeDescriptor& row) const {
+  return row.replica_on(node_.identity.node) == replica.shape().replica_on(node_.identity.node);
+}
+
+// A row names every replica that may be in the configuration, until the range has committed one without it.
+bool Ranges::is_needless(const Replica& replica) const {
+  if (replica.range() == kSystemRange) return false;
+  const auto& cluster = node_.directory.cluster();
+  if (node_.directory.deleted(replica.keyspace()) || (cluster && cluster->dropped.contains(replica.range())))
+    return true;
+  if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
+    if (replica.convergent())
+      return !is_named(replica, *row) && row->serial >= replica.shape().serial && !convergent_.keeps(row->id);
+    if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
+      return !voters_only(row->order.members).is_voter(node_.identity.node);
+    }
+    return row->has_removed(node_.identity.node, replica.id());
+  }
+  // The rows of a merged range stay until their successor is filled here.
+  const auto waits = [&](const auto& entry) {
+    const sharding::RangeDescriptor& row = entry.second;
+    if (!row.overlaps(replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
+    return find(row.id) == nullptr || find(row.id)->blank();
+  };
+  return is_replaced(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
+}
+
+void Ranges::destroy_all(std::span<const RangeId> ranges) {
+  std::vector<std::unique_ptr<Replica>> leaving;
+  for (const RangeId range : ranges) {
+    CAIRN_ASSERT_MSG(by_id_.contains(range.value), "a replica is destroyed once");
+    by_id_.erase(range.value);
+    leaving.push_back(std::move(replicas_.extract(range).mapped()));
+    attended_.erase(range);
+    heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
+  }
+  follow_shapes();
+  for (const auto& replica : leaving) {
+    const RangeId range = replica->range();
+    replica->abandon();
+    events_.replica_removed(*replica);
+    storage_.log().tombstone_group(range, replica->id());
+    tombstones_[range] = replica->id();
+    dropping_[range] = storage_.log().end();
+    loop_.note(LogLevel::kInfo, range, "replica removed");
+  }
+  storage_.when_log_durable(loop_.unless_stopped([this] { drop_tablets(); }));
+}
+
+// One edit of the manifest drops many.
+void Ranges::drop_tablets() {
+  std::vector<RangeId> ranges;
+  for (const auto& [range, position] : dropping_) {
+    if (position <= storage_.log().durable() && ranges.size() < kReplicasATurn) ranges.push_back(range);
+  }
+  if (ranges.empty()) return;
+  if (const auto dropped = storage_.store().drop_all(ranges); !dropped) {
+    if (dropped.error().code == ErrorCode::kNoSpace) return;
+    return storage_.env().fatal(
+        with_context(dropped.error(), fmt::format("removing the replica of range {}", ranges.front().value)));
+  }
+  for (const RangeId range : ranges) dropping_.erase(range);
+  reconciled_ = 0;
+  if (ranges.size() == kReplicasATurn) loop_.run_later([this] { drop_tablets(); });
+}
+
+// ---- the whole ----
+
+void Ranges::reconcile() {
+  if (!node_.directory_loaded || reconciled_ == node_.directory.ranges_version()) return;
+  reconciled_ = node_.directory.ranges_version();
+  std::vector<RangeId> needless;
+  for (const auto& [id, replica] : replicas_) {
+    if (!is_needless(*replica)) {
+      forget_removed(*replica);
+    } else if (replica->applier().changes_tablet()) {
+      reconciled_ = 0;
+    } else {
+      needless.push_back(id);
+    }
+  }
+  if (!needless.empty()) destroy_all(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
+  if (needless.size() > kReplicasATurn) return shapes_changed();
+  const auto prepared = prepare_tablets();
+  if (!prepared && prepared.error().code != ErrorCode::kNoSpace) {
+    return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));
+  }
+  const Instant until = loop_.now() + kCreatingAtOnce;
+  const size_t had = replicas_.size();
+  const bool more = prepared && *prepared;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
+    if (late && may_make(row)) return shapes_changed();
+    const auto created = create(row);
+    if (created) continue;
+    reconciled_ = 0;
+    if (created.error().code == ErrorCode::kNoSpace) break;
+    return storage_.env().fatal(
+        with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
+  }
+  follow_shapes();
+}
+
+void Ranges::shapes_changed() {
+  follow_shapes();
+  reconciled_ = 0;
+  loop_.run_later([this] { reconcile(); });
+}
+
+void Ranges::follow_shapes() {
+  std::vector<const sharding::RangeDescriptor*> shapes;
+  for (const auto& [id, replica] : replicas_) {
+    if (!replica->blank() && replica->shape().generation > 1) shapes.push_back(&replica->shape());
+  }
+  sharding::RangeMap map(node_.directory.ranges(), shapes);
+  const std::vector<RangeId> changed = map.changed_since(map_);
+  std::set<KeyspaceId> keyspaces{KeyspaceId{}};
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (!is_ordered(id)) keyspaces.insert(id);
+  }
+  by_place_.clear();
+  for (const KeyspaceId keyspace : keyspaces) {
+    by_place_.emplace_back(keyspace, LocalReplicaBySlot(map.spans(keyspace), [&](RangeId id) {
+                             Replica* replica = find(id);
+                             return replica != nullptr && !replica->blank() ? replica : nullptr;
+                           }));
+  }
+  map_ = std::move(map);
+  for (const RangeId id : changed) {
+    // It has been deposed and does not know yet. What waits in it must not be overtaken.
+    Replica* replica = find(id);
+    if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) continue;
+    const sharding::RangeDescriptor& shape = replica->shape();
+    const auto* now = map_.span_at_start(shape);
+    if (now != nullptr && now->generation > shape.generation) replica->give_up_pending();
+  }
+  events_.ranges_changed(changed);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,165 @@
+// The replicas of one node. They are made when the node starts and when group 0 assigns them to it, and destroyed when
+// group 0 no longer does.
+//
+// Invariant: a node has at most one replica of a range.
+// Invariant: the tablet of a destroyed replica is dropped only when its tombstone is durable in the log.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/key_place.h"
+#include "consensus/replicated_log.h"
+#include "server/ranges/local_replica_by_slot.h"
+#include "server/ranges/node_storage.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/range_map.h"
+#include "storage/census/row_class.h"
+
+namespace cairn::storage {
+struct LogRecovery;
+struct RecoveredGroup;
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class ConvergentRanges;
+class ReplicaRepairs;
+class ReplicaHost;
+class SplitsAndMerges;
+struct ConsensusFrame;
+
+// These callbacks tell the rest of a node what has become of its replicas.
+class RangeObserver {
+ public:
+  virtual ~RangeObserver() = default;
+  virtual void replica_added(Replica& replica) = 0;
+  virtual void replica_removed(Replica& replica) = 0;  // The replica is about to be destroyed.
+  virtual void snapshot_installed(Replica& replica) = 0;
+  // `changed` is sorted, and names the ranges that have lost slots.
+  virtual void ranges_changed(const std::vector<RangeId>& changed) = 0;
+};
+
+// Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
+// holds until the present task ends.
+class Ranges : DataPlanePart {
+ public:
+  using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
+  Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
+         ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes);
+  ~Ranges();
+
+  // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
+  Result<void> recover(storage::LogRecovery& recovery);
+  Result<void> begin_system();  // Makes the replica of the system range, unless there is one.
+  void reconcile();             // Creates and destroys replicas until they match the directory.
+  void shapes_changed();        // Call it when the bounds of a local replica have changed, before any command runs.
+  void tick();
+
+  const Replicas& all() const { return replicas_; }
+  Replica* find(RangeId range) const;  // Null: this node has no replica of the range.
+  // The bounds of all ranges: from the rows of group 0, or from local replicas that know newer ones.
+  const sharding::RangeMap& map() const { return map_; }
+  // The local replica that has the slot. Null: there is none, or the range is not known yet.
+  Replica* at(KeyPlace place) const {
+    for (const auto& [keyspace, slots] : by_place_) {
+      if (keyspace == place.keyspace) return slots[place.slot];
+    }
+    return nullptr;
+  }
+  // Finds the local replica of a key, also in an ordered keyspace.
+  Replica* at(KeyPlace place, std::string_view key) const;
+  // Whether the replica has had the time to learn its leader, and is not about to be destroyed.
+  bool established(const Replica& replica) const;
+  // Whether the range's metadata still lists this convergent replica. False: the replica was removed, although its node
+  // may have got a new replica of the range.
+  bool is_named(const Replica& replica, const sharding::RangeDescriptor& row) const;
+
+  // The replicas that periodic work looks at: the busy ones, and some idle ones in rotation. Those with a range id
+  // above `after` come first.
+  std::vector<Replica*> attended(RangeId after = {}) const;
+  void attend(const Replica& replica);  // The replica has worked, so periodic work looks at it.
+  // Makes periodic work visit the idle replicas sooner, because the cluster has changed.
+  void stir() { hurried_ = replicas_.size(); }
+
+  // The replica of the range on another node that a message is for; 0: not known yet.
+  ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
+  // Returns the local replica that a consensus message is for. Null: the message is to be dropped, because the range is
+  // unknown, or its sender or receiver is a replica that has been removed or replaced.
+  Replica* addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
+
+  // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
+  // in the way.
+  bool may_make(const sharding::RangeDescriptor& range) const;
+  void record(const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
+  enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
+  // Starts a replica whose tablet a split or merge has made.
+  void add_born(const sharding::RangeDescriptor& range, Birth birth);
+  // A tablet that a split or merge has made does not know its number of keys at first. Until KeyCounter has counted
+  // them, its entry here has the keys of its parents. After a split the left half stands for both.
+  struct InheritedKeys {
+    uint64_t generation = 0;
+    storage::RowSum sum;
+  };
+  std::map<RangeId, InheritedKeys>& inherited_keys() { return inherited_keys_; }
+  void destroy(RangeId range) { destroy_all({&range, 1}); }
+
+ private:
+  // ranges_recovery.cc
+  Result<void> install_again(RangeId range, const storage::RecoveredGroup& group);
+  void recover_from_states(storage::LogRecovery& recovery);
+  Result<void> recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
+
+  // ranges.cc
+  std::unique_ptr<consensus::ReplicatedLog> make_core(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                      consensus::RecoveredState state);
+  Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
+               storage::Tablet& tablet);
+  void begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
+  // Starts a replica that the log does not know yet.
+  Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);
+  Result<void> create(const sharding::RangeDescriptor& row);
+  Result<bool> prepare_tablets();  // True: more tablets are to be made.
+  void campaign(RangeId range, Instant until);
+  bool is_replaced(const Replica& replica) const;
+  bool is_needless(const Replica& replica) const;
+  void forget_removed(Replica& replica);
+  bool needs_turns(const Replica& replica) const;
+  void destroy_all(std::span<const RangeId> ranges);
+  void drop_tablets();
+  void follow_shapes();
+
+  NodeStorage& storage_;
+  ReplicaHost& host_;
+  RangeObserver& events_;
+  ConvergentRanges& convergent_;
+  ReplicaRepairs& repairs_;
+  SplitsAndMerges& reshapes_;
+  Instant started_at_ = 0;
+  // A faster index of `replicas_`, because a forwarded command looks up its replica several times.
+  boost::unordered_flat_map<uint64_t, Replica*> by_id_;
+  Replicas replicas_;
+  sharding::RangeMap map_;
+  std::vector<std::pair<KeyspaceId, LocalReplicaBySlot>> by_place_;
+  // The version of the directory's ranges that the replicas match. 0: reconcile() has work left.
+  uint64_t reconciled_ = 0;
+  std::map<RangeId, ReplicaId> tombstones_;
+  // These tablets are dropped when the log is durable up to the given position.
+  std::map<RangeId, LogPosition> dropping_;
+  std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.
+  std::set<RangeId> newborn_;
+  std::map<RangeId, InheritedKeys> inherited_keys_;
+  std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
+  size_t hurried_ = 0;                // Periodic work makes so many more visits to idle replicas at the faster pace.
+  RangeId visited_;                   // The last idle replica that periodic work has visited.
+  // Remote replicas that have sent messages, but that the local configuration does not know yet.
+  std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,148 @@
+// How the replicas of a node come back from the log and the manifest when the node starts.
+#include <fmt/format.h>
+
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/ranges.h"
+#include "server/ranges/replica_repairs.h"
+#include "server/ranges/snapshots.h"
+#include "server/replica/commit/move_steps.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+
+using storage::join_path;
+
+// The end came between the snapshot's mark in the log and the manifest's edit. If the snapshot is damaged or gone, the
+// log still is what it was, but the state it begins with is missing: the replica is damaged, and asks for another one.
+Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup& group) {
+  const std::string dir = incoming_snapshot_dir(storage_.paths().snapshots, group.snapshot_id);
+  const auto install = [&]() -> Result<void> {
+    CAIRN_TRY(const std::string bytes, storage::read_file(*storage_.env().fs, join_path(dir, "META")));
+    const auto meta = SnapshotMeta::decode(bytes);
+    if (!meta || meta->range != range) return Error{ErrorCode::kCorruption, dir + "/META is damaged"};
+    return storage_.store().install_now(range, dir, meta->manifest, meta->position);
+  };
+  const auto installed = install();
+  if (installed) return {};
+  const ErrorCode code = installed.error().code;
+  if (code != ErrorCode::kCorruption && code != ErrorCode::kNotFound) return installed.error();
+  storage::AppliedPosition position;
+  position.index = group.start.index;
+  position.term = group.start.ballot;
+  return storage_.store().condemn(range, position, installed.error());
+}
+
+// A split or merge is decided by its edit of the manifest. The records that follow it may be missing from the log.
+void Ranges::recover_from_states(storage::LogRecovery& recovery) {
+  for (const RangeId id : storage_.store().tablets()) {
+    const std::string& bytes = storage_.store().find(id)->state();
+    const auto state = sharding::decode_range_descriptor(bytes);
+    if (!state) continue;
+    storage::RecoveredGroup& group = recovery.groups[id];
+    if (const ReplicaId own = state->replica_on(node_.identity.node);
+        group.descriptor.empty() && own > group.tombstone) {
+      storage_.log().create_group(id, own, bytes);
+      group.replica = own;
+      group.descriptor = bytes;
+      group.suspect = true;  // the log has lost all of it
+    }
+    if (!group.descriptor.empty() && group.start.index < state->begins_at) {
+      group.start = {state->begins_at, state->begins_term, voters_only(state->members).encode()};
+      storage_.log().compact_to(id, group.start);
+    }
+    for (const auto& [parent, serial] : state->made_from) {
+      const auto found = recovery.groups.find(parent);
+      if (found == recovery.groups.end() || found->second.descriptor.empty() ||
+          storage_.store().find(parent) != nullptr)
+        continue;
+      storage_.log().tombstone_group(parent, found->second.replica);
+      found->second.tombstone = found->second.replica;
+      found->second.descriptor.clear();
+    }
+  }
+}
+
+Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery) {
+  const auto descriptor = sharding::decode_range_descriptor(group.descriptor);
+  if (!descriptor) {
+    return Error{ErrorCode::kCorruption, fmt::format("the create record of range {} is malformed", id.value)};
+  }
+  storage::Tablet* tablet = storage_.store().find(id);
+  const bool untouched = group.hard_state.term.value == 0 && group.start.index.value == 0 && !group.suspect;
+  if (tablet == nullptr && !descriptor->is_first() && untouched && !recovery.set_aside) return {};  // it was never born
+  if (group.snapshot_id != 0 && (tablet == nullptr || tablet->flushed().index < group.start.index)) {
+    CAIRN_TRY_VOID(install_again(id, group));
+  }
+  CAIRN_TRY(tablet, storage_.store().create(id));
+  if (tablet->flushed().index < group.start.index) {
+    storage::AppliedPosition position;
+    position.index = group.start.index;
+    position.term = group.start.ballot;
+    const Error lost{ErrorCode::kCorruption, "the manifest that named the files of its rows is lost"};
+    CAIRN_TRY_VOID(storage_.store().condemn(id, position, lost));
+  }
+  consensus::RecoveredState state;
+  state.hard_state = {group.hard_state.term, group.hard_state.voted_for, group.hard_state.voted_incarnation,
+                      group.hard_state.commit};
+  state.start_index = group.start.index;
+  state.start_term = group.start.ballot;
+  if (!group.start.configuration.empty()) {
+    const auto configuration = consensus::Configuration::decode(group.start.configuration);
+    if (!configuration) {
+      return Error{ErrorCode::kCorruption, fmt::format("the configuration of range {} is malformed", id.value)};
+    }
+    state.start_configuration = *configuration;
+  } else if (descriptor->is_first()) {
+    state.start_configuration = voters_only(descriptor->members);
+  }
+  const auto take = [](storage::LogEntry& entry) -> consensus::Entry {
+    return {entry.index, entry.ballot, static_cast<consensus::EntryType>(entry.type), entry.time_ms,
+            std::move(entry.payload)};
+  };
+  for (storage::LogEntry& entry : group.entries) state.entries.push_back(take(entry));
+  LogIndex last = state.entries.empty() ? state.start_index : state.entries.back().index;
+  for (auto& [index, slot] : group.slots) {
+    state.slots.push_back(take(slot));
+    if (index == last.next()) last = index;
+  }
+  state.applied = tablet->flushed().index;
+  state.time_ms = tablet->flushed().time_ms;
+  // Made while a damaged log was being mended, which may have known more of it.
+  const bool forgotten = recovery.set_aside && group.hard_state.term.value == 0;
+  state.suspect = group.suspect || forgotten;
+  if (state.applied > last) {
+    if (!recovery.suspect) {
+      loop_.note(LogLevel::kError, id,
+                 fmt::format("the log ends at {}, before what the tablet has, {}", last.value, state.applied.value));
+    }
+    begin_suspect(id, *tablet, state);
+  }
+  add(*descriptor, group.replica, std::move(state), *tablet);
+  return {};
+}
+
+Result<void> Ranges::recover(storage::LogRecovery& recovery) {
+  started_at_ = loop_.now();
+  // What the last life has left is listed before a replica exists that could add to it.
+  const std::string& snap_dir = storage_.paths().snapshots;
+  CAIRN_TRY(const auto leftovers, storage_.env().fs->list(snap_dir));
+  recover_from_states(recovery);
+  for (auto& [id, group] : recovery.groups) {
+    if (group.tombstone.value != 0) tombstones_[id] = group.tombstone;
+    if (!group.descriptor.empty()) CAIRN_TRY_VOID(recover_group(id, group, recovery));
+  }
+  for (RangeId id : storage_.store().tablets()) {
+    // It was destroyed, or its create record never became durable, unless that was lost with a damaged log.
+    const bool kept = recovery.set_aside && !tombstones_.contains(id);
+    if (!replicas_.contains(id) && !kept) CAIRN_TRY_VOID(storage_.store().drop(id));
+  }
+  for (const std::string& name : leftovers)
+    CAIRN_TRY_VOID(storage::remove_tree(*storage_.env().fs, join_path(snap_dir, name)));
+  CAIRN_TRY_VOID(repairs_.find_leftovers());
+  return repairs_.keeps_files() ? Result<void>{} : storage_.store().collect_garbage();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,129 @@
+#include "server/ranges/replica_repairs.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/snapshots.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+#include "storage/version/manifest.h"
+
+namespace cairn::server {
+
+using storage::join_path;
+
+namespace {
+constexpr Duration kRepairPause = kSecond;      // between two requests for a snapshot
+constexpr Duration kPeersWithin = 5 * kSecond;  // if there are others, they have been heard of by then
+}  // namespace
+
+void ReplicaRepairs::tablet_damaged(RangeId range, const Error& error) {
+  Replica* replica = ranges_.find(range);
+  if (loop_.stopped() || replica == nullptr) return;
+  loop_.note(LogLevel::kError, range, to_string(error));
+  asked_.try_emplace(range, 0);
+  replica->step(consensus::Damaged{});  // Its log is whole. It serves nothing until a snapshot is installed.
+}
+
+void ReplicaRepairs::tick() {
+  const Instant at = loop_.now();
+  for (auto& [range, ask_at] : asked_) {
+    const Replica* replica = ranges_.find(range);
+    if (replica == nullptr || !replica->core().damaged() || at < ask_at) continue;
+    ask_at = at + kRepairPause;
+    snapshots_.ask(*replica, replica->core().leader());
+  }
+  for (const Replica* replica : ranges_.attended()) watch(*replica);
+  if ((log_damaged || !manifests_.empty()) && all_whole()) remove_leftovers();
+}
+
+void ReplicaRepairs::forget(RangeId range) {
+  asked_.erase(range);
+  suspect_.erase(range);
+  lonely_since_.erase(range);
+  hopeless_.erase(range);
+}
+
+void ReplicaRepairs::watch(const Replica& replica) {
+  const auto& core = replica.core();
+  // Where the log was lost too, the tablet was found damaged before it had a replica.
+  if (core.damaged() && asked_.try_emplace(replica.range(), 0).second) {
+    loop_.note(LogLevel::kError, replica.range(), replica.status().tablet.corruption);
+  }
+  if (core.suspect()) {
+    suspect_.insert(replica.range());
+  } else if (!suspect_.empty() && suspect_.erase(replica.range()) > 0) {
+    count_mended(replica.range());
+  }
+  if (!core.suspect() && !core.damaged()) return;
+  const auto members = core.configuration().members();
+  const bool alone = std::ranges::all_of(members, [&](const auto& m) { return m.node == node_.identity.node; });
+  const Instant since = lonely_since_.try_emplace(replica.range(), loop_.now()).first->second;
+  if (!alone || !node_.liveness.empty() || loop_.now() < since + kPeersWithin ||
+      !hopeless_.insert(replica.range()).second)
+    return;
+  loop_.note(LogLevel::kError, replica.range(),
+             fmt::format("it is damaged, and no other node has a copy. It stays as it is and "
+                         "serves nothing: restore a backup, or a copy of {}",
+                         node_.options.data_dir));
+}
+
+bool ReplicaRepairs::all_whole() const {
+  if (!node_.directory_loaded || node_.directory.ranges().empty()) return false;
+  const auto whole = [](const auto& entry) {
+    return !entry.second->core().suspect() && !entry.second->core().damaged();
+  };
+  if (!std::ranges::all_of(ranges_.all(), whole)) return false;
+  return std::ranges::all_of(node_.directory.ranges(), [&](const auto& entry) {
+    const bool here = entry.second.replica_on(node_.identity.node).value != 0;
+    return !here || ranges_.all().contains(entry.first);
+  });
+}
+
+Result<void> ReplicaRepairs::find_leftovers() {
+  storage::FileSystem& fs = *storage_.env().fs;
+  const std::string& folder = storage_.paths().manifest;
+  CAIRN_TRY(const auto names, fs.list(folder));
+  for (const std::string& name : names) {
+    if (name.ends_with(storage::kDamagedManifest)) manifests_.push_back(join_path(folder, name));
+  }
+  if (manifests_.empty()) return {};
+  orphans_ = storage_.store().leftovers();
+  loop_.note(LogLevel::kError,
+             fmt::format("the manifest is damaged. It is kept as {}, and so are {} SSTables that it named, until other "
+                         "nodes have sent the ranges whose rows were in them",
+                         manifests_.back(), orphans_.size()));
+  return {};
+}
+
+// Manifests last: while one is there, the next start knows that the other files are of no use.
+void ReplicaRepairs::remove_leftovers() {
+  loop_.note(LogLevel::kInfo, "every replica is whole again: what was damaged is removed");
+  std::vector<std::string> files = std::exchange(orphans_, {});
+  files.insert(files.end(), manifests_.begin(), manifests_.end());
+  std::ranges::reverse(files);
+  std::string log = log_damaged ? join_path(storage_.paths().log, std::string(storage::kDamagedSegments)) : "";
+  manifests_.clear();
+  log_damaged = false;
+  // What stays is found again by the next start.
+  storage_.env().background->submit(JobPriority::kLow,
+                                    [fs = storage_.env().fs, files = std::move(files), log = std::move(log)]() mutable {
+                                      if (!log.empty()) (void)storage::remove_tree(*fs, std::exchange(log, {}));
+                                      if (files.empty()) return false;
+                                      (void)fs->remove(files.back());
+                                      files.pop_back();
+                                      return !files.empty();
+                                    });
+}
+
+void ReplicaRepairs::count_mended(RangeId range) {
+  counters_.repairs.add_owned();
+  ++counters_of(range).repairs;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,374 @@
+// Snapshots that come: written, checked, installed.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "server/cluster/state/data_plane_host.h"
+#include "server/cluster/state/node_state.h"
+#include "server/ranges/ranges.h"
+#include "server/ranges/snapshots.h"
+#include "server/ranges/stale_copy.h"
+#include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/snapshot_check.h"
+#include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kDiskStandstill = 60 * kSecond;  // without progress of the own disk
+constexpr Duration kTellEvery = kSecond;            // that files are being checked
+constexpr uint64_t kSyncEvery = 1u << 20;           // bytes: the log waits behind whatever one sync hands to the disk
+constexpr uint64_t kLargeGainShare = 8;
+
+// Writes what has come. With the last of it: makes the files durable, checks them, and only then describes them in
+// META. In slices, in the background.
+class ReceiveJob {
+ public:
+  ReceiveJob(storage::FileSystem& fs, std::string dir, std::deque<SharedBytes> chunks,
+             std::shared_ptr<std::vector<std::unique_ptr<storage::File>>> files, std::optional<SnapshotMeta> last,
+             std::shared_ptr<std::atomic<uint64_t>> steps)
+      : fs_(fs),
+        dir_(std::move(dir)),
+        chunks_(std::move(chunks)),
+        files_(std::move(files)),
+        last_(std::move(last)),
+        steps_(std::move(steps)) {}
+  bool step() {
+    auto more = work();
+    ++*steps_;
+    if (more && *more) return true;
+    if (!more) result_ = std::move(more).error();
+    return false;
+  }
+  bool last() const { return last_.has_value(); }
+  const Result<void>& result() const { return result_; }  // once there are no steps any more
+
+ private:
+  Result<bool> work() {
+    if (check_) {
+      CAIRN_TRY(const bool more, check_->step());
+      if (more) return true;
+      CAIRN_TRY_VOID(storage::write_file_atomic(fs_, storage::join_path(dir_, "META"), last_->encode()));
+      CAIRN_TRY_VOID(fs_.sync_dir(storage::parent_dir(dir_)));
+      return false;
+    }
+    for (const SharedBytes& frame : std::exchange(chunks_, {})) {
+      const auto chunk = SnapshotChunkFrame::decode(frame.view());
+      storage::File& file = *(*files_)[chunk->file];
+      CAIRN_TRY_VOID(file.write_at(chunk->offset, chunk->data));
+      if (chunk->offset / kSyncEvery != (chunk->offset + chunk->data.size()) / kSyncEvery) CAIRN_TRY_VOID(file.sync());
+    }
+    if (!last_) return false;
+    if (synced_ < files_->size()) {
+      CAIRN_TRY_VOID((*files_)[synced_++]->sync());
+      return true;
+    }
+    check_ = std::make_unique<storage::SnapshotCheck>(fs_, dir_, last_->manifest);
+    return true;
+  }
+
+  storage::FileSystem& fs_;
+  const std::string dir_;
+  std::deque<SharedBytes> chunks_;
+  const std::shared_ptr<std::vector<std::unique_ptr<storage::File>>> files_;
+  size_t synced_ = 0;
+  const std::optional<SnapshotMeta> last_;
+  const std::shared_ptr<std::atomic<uint64_t>> steps_;
+  std::unique_ptr<storage::SnapshotCheck> check_;
+  Result<void> result_;
+};
+
+}  // namespace
+
+using storage::join_path;
+
+std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id) {
+  return join_path(snapshots_dir, "in-" + std::to_string(snapshot_id));
+}
+
+std::string SnapshotMeta::encode() const {
+  std::string out;
+  put_u8(out, 1);
+  put_varint(out, range.value);
+  put_varint(out, position.index.value);
+  put_varint(out, position.term.value);
+  put_varint(out, position.time_ms);
+  put_varint(out, position.version_counter);
+  put_bytes(out, configuration);
+  put_bytes(out, manifest);
+  put_u32(out, crc32c(out));
+  return out;
+}
+
+std::optional<SnapshotMeta> SnapshotMeta::decode(std::string_view bytes) {
+  if (bytes.size() < 5) return std::nullopt;
+  const std::string_view body = bytes.substr(0, bytes.size() - 4);
+  if (get_fixed<uint32_t>(bytes.data() + body.size()) != crc32c(body)) return std::nullopt;
+  Decoder in(body);
+  if (in.u8() != 1) return std::nullopt;
+  SnapshotMeta meta;
+  meta.range = in.number<RangeIdTag>();
+  meta.position.index = in.number<LogIndexTag>();
+  meta.position.term = in.number<TermTag>();
+  meta.position.time_ms = in.varint();
+  meta.position.version_counter = in.varint();
+  meta.configuration = in.bytes();
+  meta.manifest = in.bytes();
+  if (!in.ok() || !in.at_end()) return std::nullopt;
+  return meta;
+}
+
+void Snapshots::ask(const Replica& replica, NodeId leader) {
+  const bool receiving = std::ranges::any_of(
+      incoming_, [&](const auto& in) { return in.second.begin.range == replica.range() && !in.second.broken; });
+  if (leader.value == 0 || receiving) return;
+  sender_.send_bulk(leader, SnapshotRequestFrame{replica.range(), replica.id()}.encode());
+}
+
+void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status status) {
+  SnapshotReplyFrame frame;
+  frame.transfer = incoming.transfer;
+  frame.status = status;
+  frame.bytes = status == SnapshotReplyFrame::Status::kResumeAt ? incoming.received : incoming.confirmed;
+  sender_.send_bulk(incoming.from, frame.encode());
+}
+
+std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
+  const Replica* replica = ranges_.find(begin.range);
+  if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
+  const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
+  if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
+  if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
+  if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
+  if (!replica->applier().may_install(begin.position)) return "what is here is as new";
+  if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
+  return "";
+}
+
+void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
+  for (const auto& [key, other] : incoming_) {  // a leader that starts again, or another leader
+    if (other.begin.range == begin.range && !other.installing) {
+      end_incoming(key, "another one has begun");
+      break;
+    }
+  }
+  Incoming incoming;
+  incoming.transfer = begin.transfer;
+  incoming.from = from;
+  incoming.snapshot_id = new_id();
+  incoming.progress = loop_.now();
+  incoming.begin = std::move(begin);
+  incoming.dir = incoming_snapshot_dir(storage_.paths().snapshots, incoming.snapshot_id);
+  if (const std::string why = why_refused(incoming.begin); !why.empty()) {
+    loop_.note(LogLevel::kInfo, incoming.begin.range,
+               fmt::format("a snapshot from node {} is refused: {}", from.value, why));
+    return reply(incoming, SnapshotReplyFrame::Status::kFailed);
+  }
+  for (const auto& file : incoming.begin.files) incoming.expected += file.bytes;
+  auto claim = claim_for(incoming);
+  if (!claim) return refuse_for_room(incoming);
+  incoming.claim = std::move(*claim);
+  incoming.files = std::make_shared<std::vector<std::unique_ptr<storage::File>>>();
+  const auto prepare = [&]() -> Result<void> {
+    CAIRN_TRY_VOID(storage_.env().fs->create_dirs(incoming.dir));
+    for (const auto& file : incoming.begin.files) {
+      CAIRN_TRY(auto opened,
+                storage_.env().fs->open(join_path(incoming.dir, file.name), storage::OpenMode::kCreateNew));
+      incoming.files->push_back(std::move(opened));
+    }
+    return {};
+  };
+  const uint64_t key = incoming.snapshot_id;
+  const Result<void> prepared = prepare();
+  incoming_.emplace(key, std::move(incoming));
+  if (!prepared) return write_failed(key, prepared.error());
+  write_more(key);
+}
+
+// Two kinds of snapshot may draw on the reserve. The system range is small, and a node that lacks it is of no use. A
+// snapshot that frees room may take half of the reserve, since flushes and the log go on while it comes.
+std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
+  const RangeId range = incoming.begin.range;
+  if (range == kSystemRange) return host_.claim_disk(incoming.expected, storage::DiskUse::kFreeing);
+  auto claim = host_.claim_disk(incoming.expected, storage::DiskUse::kIncoming);
+  if (claim || !node_.full.account ||
+      !frees_room(incoming.expected, ranges_.find(range)->tablet().stats().sstable_bytes))
+    return claim;
+  claim = host_.claim_disk(2 * incoming.expected, storage::DiskUse::kFreeing);
+  if (claim) claim->set(incoming.expected);
+  return claim;
+}
+
+// A copy that gets a snapshot lacks entries that were committed without it. So a majority has all that it has, and it
+// may make way for the snapshot. Its log stays, with its votes. Like a damaged replica it then asks for the next
+// snapshot.
+void Snapshots::refuse_for_room(Incoming& incoming) {
+  const RangeId range = incoming.begin.range;
+  Replica& replica = *ranges_.find(range);
+  const auto& voters = replica.core().configuration().voters;
+  const auto is_there = [&](const consensus::Member& voter) { return node_.peer(voter.node).reachable; };
+  const uint64_t own_bytes = replica.tablet().stats().sstable_bytes, room = host_.room_without(own_bytes);
+  // A full node may owe more than any one range can free. Then several copies go before their snapshots fit.
+  const bool gains = !node_.full.account         ? incoming.expected <= room
+                     : incoming.expected <= room ? frees_room(incoming.expected, own_bytes)
+                                                 : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
+  std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
+                                 incoming.from.value, incoming.expected);
+  if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_there) > std::ssize(voters) &&
+      gains &&
+      storage_.store().space()->give_up(range,
+                                        "this stale copy was given up, so that a snapshot has room on the full disk")) {
+    replica.step(consensus::Damaged{});
+    text += ", so the stale copy makes way for the next one";
+  }
+  loop_.note(LogLevel::kWarn, range, text);
+  const uint64_t room_here = std::max<uint64_t>(node_.full.account ? own_bytes : room, 1);
+  sender_.send_bulk(incoming.from,
+                    SnapshotReplyFrame{incoming.transfer, SnapshotReplyFrame::Status::kFailed, room_here}.encode());
+}
+
+void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
+  const auto chunk = SnapshotChunkFrame::decode(frame.view());
+  if (!chunk) return;
+  for (auto& [key, incoming] : incoming_) {
+    if (incoming.from != from || incoming.transfer != chunk->transfer) continue;
+    const auto& files = incoming.begin.files;
+    if (crc32c(chunk->data) != chunk->crc || chunk->file >= files.size() ||
+        chunk->offset + chunk->data.size() > files[chunk->file].bytes) {
+      return end_incoming(key, "a piece of it was damaged on its way");
+    }
+    uint64_t place = chunk->offset;
+    for (size_t file = 0; file < chunk->file; ++file) place += files[file].bytes;
+    if (place != incoming.received) return;  // from before or behind a lost connection
+    incoming.received += chunk->data.size();
+    metrics_.bytes_received.add_owned(chunk->data.size());
+    incoming.chunks.push_back(frame);
+    return write_more(key);
+  }
+}
+
+void Snapshots::on_resume(NodeId from, uint64_t transfer) {
+  for (auto& [key, incoming] : incoming_) {
+    if (incoming.from != from || incoming.transfer != transfer) continue;
+    incoming.broken = false;
+    incoming.progress = loop_.now();
+    return reply(incoming, SnapshotReplyFrame::Status::kResumeAt);
+  }
+  sender_.send_bulk(from, SnapshotReplyFrame{transfer, SnapshotReplyFrame::Status::kFailed}.encode());
+}
+
+void Snapshots::write_more(uint64_t key) {
+  const auto found = incoming_.find(key);
+  if (found == incoming_.end() || found->second.writing || found->second.installing) return;
+  Incoming& incoming = found->second;
+  if (incoming.chunks.empty() && incoming.received < incoming.expected) return;
+  incoming.writing = true;
+  std::optional<SnapshotMeta> last;
+  if (incoming.received >= incoming.expected) {
+    last = SnapshotMeta{incoming.begin.range, incoming.begin.position, incoming.begin.configuration,
+                        incoming.begin.manifest};
+  }
+  auto job = std::make_shared<ReceiveJob>(*storage_.env().fs, incoming.dir, std::exchange(incoming.chunks, {}),
+                                          incoming.files, std::move(last), incoming.steps);
+  auto then = loop_.unless_stopped([this, key, job, written = incoming.received] {
+    const auto found = incoming_.find(key);
+    if (found == incoming_.end()) return;
+    found->second.writing = false;
+    found->second.progress = loop_.now();
+    if (!job->result()) return write_failed(key, job->result().error());
+    if (job->last()) return received_all(key);
+    found->second.confirmed = found->second.received;
+    found->second.claim.set(found->second.expected - std::min(found->second.expected, written));
+    found->second.told_at = found->second.progress;
+    reply(found->second, SnapshotReplyFrame::Status::kContinue);
+    write_more(key);
+  });
+  storage_.env().background->submit(JobPriority::kLow, [then, job, loop = storage_.env().loop] {
+    if (job->step()) return true;
+    loop->post(then);
+    return false;
+  });
+}
+
+// Nothing has changed but the directory, which goes. The sender hears of it and may begin anew; a damaged replica asks
+// by itself.
+void Snapshots::write_failed(uint64_t key, const Error& error) {
+  if (error.code == ErrorCode::kCorruption) metrics_.damaged_in.add_owned();
+  end_incoming(key, to_string(error));
+}
+
+// One deciding record, in the log; then the manifest edit; then the core.
+void Snapshots::received_all(uint64_t key) {
+  Incoming& incoming = incoming_.at(key);
+  const SnapshotBeginFrame& begin = incoming.begin;
+  Replica* replica = ranges_.find(begin.range);
+  if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install(begin.position))
+    return end_incoming(key, why_refused(begin));
+  incoming.installing = true;
+  incoming.claim.set(0);
+  replica->applier().begin_install();
+  storage::SnapshotMarkRecord mark;
+  mark.start = {begin.position.index, begin.position.term, begin.configuration};
+  mark.snapshot_id = incoming.snapshot_id;
+  storage_.log().snapshot_mark(begin.range, mark);
+  storage_.when_log_durable(loop_.unless_stopped([this, key] {
+    const Incoming& in = incoming_.at(key);
+    storage_.store().install(in.begin.range, in.dir, in.begin.manifest, in.begin.position,
+                             loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
+  }));
+}
+
+void Snapshots::installed(uint64_t key, const Result<void>& result) {
+  // The mark says that this replica's state is the snapshot: without it there is no state.
+  if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
+  const SnapshotBeginFrame& begin = incoming_.at(key).begin;
+  if (Replica* replica = ranges_.find(begin.range)) {
+    replica->applier().end_install(true, begin.position, begin.configuration);
+    events_.snapshot_installed(*replica);
+  }
+  metrics_.received.add_owned();
+  end_incoming(key, "");
+}
+
+void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
+  const auto found = incoming_.find(key);
+  if (found == incoming_.end()) return;
+  const Incoming incoming = std::move(found->second);
+  incoming_.erase(found);
+  if (!failure.empty()) {
+    loop_.note(LogLevel::kError, incoming.begin.range,
+               fmt::format("the snapshot from node {} is not taken over: {}", incoming.from.value, failure));
+  }
+  reply(incoming, failure.empty() ? SnapshotReplyFrame::Status::kInstalled : SnapshotReplyFrame::Status::kFailed);
+  storage_.store().remove_snapshot(incoming.dir);  // leftovers go at start
+}
+
+void Snapshots::tell_progress(Instant now) {
+  std::vector<uint64_t> late, homeless;
+  for (auto& [key, incoming] : incoming_) {
+    if (const uint64_t steps = *incoming.steps; steps != std::exchange(incoming.steps_seen, steps)) {
+      incoming.progress = now;
+    }
+    const bool works = incoming.writing || incoming.installing;
+    const Duration limit = works ? kDiskStandstill + (incoming.installing ? incoming.expected * kNanosecondsAByte : 0)
+                           : incoming.broken ? kResumeWithin
+                                             : kStandstill;
+    if (!works && ranges_.find(incoming.begin.range) == nullptr) {
+      homeless.push_back(key);
+    } else if (now > incoming.progress + limit) {
+      if (!works) late.push_back(key);
+    } else if (works && now >= incoming.told_at + kTellEvery) {
+      incoming.told_at = now;
+      reply(incoming, SnapshotReplyFrame::Status::kContinue);
+    }
+  }
+  for (uint64_t key : late) end_incoming(key, "nothing has come for too long");
+  for (uint64_t key : homeless) end_incoming(key, "its replica has left this node");
+}
+
+}  // namespace cairn::server

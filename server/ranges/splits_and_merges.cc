@@ -1,0 +1,118 @@
+#include "server/ranges/splits_and_merges.h"
+
+#include <fmt/format.h>
+
+#include "base/assert.h"
+#include "server/cluster/state/node_state.h"
+#include "server/replica/replica.h"
+#include "sharding/range_orders.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+using Birth = Ranges::Birth;
+constexpr Duration kMergeAgainAfter = kSecond;
+
+storage::Reshape::Child child_of(const sharding::RangeDescriptor& range) {
+  storage::Reshape::Child child{range.id, {}};
+  sharding::encode(child.state, range);
+  return child;
+}
+
+storage::RowSum keys_of_parent(Ranges& ranges, Replica& parent) {
+  const auto inherited = ranges.inherited_keys().find(parent.range());
+  const bool is_uncounted =
+      inherited != ranges.inherited_keys().end() && inherited->second.generation == parent.shape().generation;
+  return is_uncounted ? inherited->second.sum : parent.tablet().row_sum();
+}
+
+Birth birth_of(const sharding::RangeDescriptor& right, const consensus::ReplicatedLog& parent) {
+  if (parent.role() != consensus::Role::kLeader) return Birth::kFollows;
+  return parent.term() == right.begins_term ? Birth::kInherits : Birth::kCampaigns;
+}
+}  // namespace
+
+void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& order,
+                            const storage::AppliedPosition& at) {
+  auto [left, right] = sharding::after_split(order, at.index, at.term);
+  // If the entry is applied a second time, after damage, the right half may be here already or have left.
+  const bool both = ranges_.may_make(right) && storage_.store().find(right.id) == nullptr;
+  storage::Reshape what{{left.id}, right.start_key, {child_of(left)}, at};
+  if (both) {
+    what.children.push_back(child_of(right));
+    ranges_.record(right);
+  }
+  auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
+                                    keys = keys_of_parent(ranges_, parent)](const Result<void>& result) {
+    parent.applier().end_reshape();
+    if (!result) {
+      return loop_.note(LogLevel::kError, parent.range(),
+                        fmt::format("the split has failed: {}", to_string(result.error())));
+    }
+    if (both) {
+      ranges_.inherited_keys()[parent.range()] = {right.generation, keys};
+      ranges_.inherited_keys()[right.id] = {right.generation, {}};
+      ranges_.add_born(right, birth_of(right, parent.core()));
+    }
+    ranges_.shapes_changed();
+    host_.touch(parent);
+    loop_.note(LogLevel::kInfo, parent.range(),
+               fmt::format("{} are range {} now, after {} us", sharding::bounds_text(right), right.id.value,
+                           (loop_.now() - began) / kMicrosecond));
+  });
+  storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), done = std::move(done)]() mutable {
+    storage_.store().reshape(std::move(what), std::move(done));
+  }));
+}
+
+bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
+  if (const auto known = merges_.find(row.id); known != merges_.end()) return known->second == Merge::kUnderWay;
+  // After its first order the row is no longer what the other replicas began with.
+  if (row.made_from.empty() || row.serial != 0 || storage_.store().find(row.id) != nullptr) return false;
+  std::vector<Replica*> parents;
+  for (const auto& [range, serial] : row.made_from) {
+    Replica* parent = ranges_.find(range);
+    if (parent == nullptr || !parent->applier().sound() || parent->shape().serial != serial ||
+        parent->applier().changes_tablet())
+      return false;
+    parents.push_back(parent);
+  }
+  merges_[row.id] = Merge::kUnderWay;
+  for (Replica* parent : parents) parent->applier().begin_reshape();
+  ranges_.record(row);
+  const storage::AppliedPosition at{row.begins_at, row.begins_term};
+  storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
+  const storage::RowSum keys = keys_of_parent(ranges_, *parents[0]) + keys_of_parent(ranges_, *parents[1]);
+  storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
+    storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {
+      if (result) ranges_.inherited_keys()[row.id] = {row.generation, keys};
+      merged(row, result);
+    }));
+  }));
+  return true;
+}
+
+void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<void>& result) {
+  CAIRN_ASSERT_MSG(merges_.contains(row.id), "a merge is known until it ends");
+  const RangeId left = row.made_from[0].first, right = row.made_from[1].first;
+  if (result) {
+    merges_.erase(row.id);
+    ranges_.add_born(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
+    ranges_.destroy(left);
+    ranges_.destroy(right);
+    ranges_.shapes_changed();
+    return loop_.note(LogLevel::kInfo,
+                      fmt::format("ranges {} and {} are range {} now", left.value, right.value, row.id.value));
+  }
+  loop_.note(LogLevel::kError, row.id, fmt::format("the merge has failed: {}", to_string(result.error())));
+  ranges_.find(left)->applier().end_reshape();
+  ranges_.find(right)->applier().end_reshape();
+  loop_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
+    merges_.erase(id);
+    if (damaged) merges_[id] = Merge::kDamaged;  // it begins blank
+    ranges_.shapes_changed();
+  });
+}
+
+}  // namespace cairn::server

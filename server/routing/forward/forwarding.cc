@@ -1,0 +1,815 @@
+#include "server/routing/forward/forwarding.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "consensus/protocol.h"
+#include "server/call/command_sink.h"
+#include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/commands/leaving.h"
+#include "server/commands/rows/level.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/resp/messages.h"
+#include "server/resp/reply_limit.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kRetry = 5 * kMillisecond;
+// A split or a transfer of leadership is over sooner than a failover.
+constexpr Duration kEarlyRetry = kMillisecond;
+constexpr Duration kEarly = 20 * kMillisecond;
+constexpr std::string_view kNoLeader =
+    "-CLUSTERDOWN no leader of the key's range was found in time; the command was not applied\r\n";
+const std::string kWithdrawn = error_reply(kClientClosed);
+constexpr std::string_view kNoRange =
+    "-CLUSTERDOWN this node knows no range of the key yet; the command was not applied\r\n";
+// A leader that commits nothing answers by itself after cluster.wait_for_leader: this is for one that does not.
+constexpr Duration kAnswerMin = 10 * kSecond;
+constexpr Duration kAnswerForByte = kMicrosecond;  // more for long commands, which travel, and are written, for a while
+// Long commands wait for each other where memory or the disk is short: as long as one after another is answered, the
+// rest has more time, up to this.
+constexpr Duration kLargeAnswerMax = 300 * kSecond;
+// Of a read: connections that were lost while it waited for its answer. An answer that is too long for a frame, which
+// leaders of earlier versions send all the same, takes one along every time.
+constexpr uint32_t kLostMax = 16;  // the end of a peer is noticed up to five times
+constexpr std::string_view kNoAnswer =
+    "-CLUSTERDOWN the leader of the key's range has not answered in time; the command changes nothing\r\n";
+constexpr std::string_view kNoOutcome =
+    "-INDETERMINATE the request may have been applied: the leader of its range has not answered in time\r\n";
+constexpr std::string_view kTooLong =
+    "-ERR the command takes more than 83886080 bytes, or has more than 1048576 arguments, and its range is led by "
+    "another node: send it in parts\r\n";
+constexpr std::string_view kLost =
+    "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
+constexpr std::string_view kPassedBy =
+    "-CLUSTERDOWN the leader of the range was lost, and later commands of the connection may have been applied; the "
+    "command was not applied\r\n";
+
+// Leaders that each hold a command for a while and then go must not keep it for ever.
+constexpr uint8_t kCreditsMax = 4;
+// A receipt carries the reply through the log. A longer reply costs more there than a round trip does.
+constexpr size_t kReadReceiptBytesMax = 16U << 10U;
+// A write that lies further behind a read waits for its reply. So many commands share that round trip.
+constexpr size_t kWriteLookAhead = 32;
+
+constexpr Duration kFirstElectionWithin = kSecond;
+
+constexpr size_t kSpareStreamsMax = 1024;
+constexpr size_t kArgumentsKept = 1024;
+
+auto each_of(auto& items) {
+  return items | std::views::transform([](const auto& item) -> auto& { return *item; });
+}
+
+bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
+
+// A PUBLISH whose answer is lost is sent again like a read. But its subscribers may have the message already, so it
+// must not end with a refusal, which says that nothing has happened.
+bool may_have_published(const auto& item) {
+  const bool only_publishes = (item.command.spec()->flags & (kSendsMessages | kWrite)) == kSendsMessages;
+  return only_publishes && (item.lost > 0 || item.request != 0);
+}
+
+std::string_view refusal_for(const auto& item, std::string_view refusal) {
+  return may_have_published(item) ? kLost : refusal;
+}
+
+[[gnu::noinline]] void trace_answer(const Loop& loop, const OwnedCommand& command, RangeId range, NodeId from,
+                                    uint64_t request, const char* what) {
+  loop.traces().add_arrival(command.target().trace, range, from, what, message_id(TracedMessage::kReply, request));
+}
+
+// A few words can make a healthy leader work for long: a script, or a write of a whole collection.
+Duration longest_work(const CommandSpec& spec) {
+  if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
+  if ((spec.flags & kWrite) == 0) return 0;
+  const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
+  return on_collections || (spec.flags & kWorksLong) != 0 ? kLargeAnswerMax : 0;
+}
+}  // namespace
+
+std::string sent_back_reply(const CommandCall& call) {
+  std::string reply;
+  write_leaving(reply);
+  append_leaving_call(reply, call);
+  return reply;
+}
+
+Forwarding::Streams::iterator Forwarding::open_stream(const Key& key) {
+  auto at = streams_.lower_bound(key);
+  if (at != streams_.end() && at->first == key) return at;
+  if (spare_streams_.empty()) {
+    at = streams_.try_emplace(at, key);
+  } else {
+    spare_streams_.back().key() = key;
+    at = streams_.insert(at, std::move(spare_streams_.back()));
+    spare_streams_.pop_back();
+  }
+  at->second.epoch = ++last_epoch_;
+  return at;
+}
+
+void Forwarding::end_stream(Streams::iterator at) {
+  ++streams_ended_;
+  Streams::node_type ended = streams_.extract(at);
+  Stream& stream = ended.mapped();
+  CAIRN_ASSERT(stream.sent <= stream.items.size());
+  if (spare_streams_.size() == kSpareStreamsMax || !stream.items.empty()) return;
+  static_cast<StreamState&>(stream) = {};
+  spare_streams_.push_back(std::move(ended));
+}
+
+Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, Instant deadline) {
+  // A replica may hand a command back while later ones wait here.
+  const auto is_later = [&](const std::unique_ptr<Item>& other) {
+    const ReplyTarget& target = other->command.target();
+    return other->request == 0 && target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
+           target.sequence > call.target.sequence;
+  };
+  const Instant now = loop_.now();
+  auto made = std::make_unique<Item>(call, now, std::min(deadline, now + wait_for_leader_));
+  Items& items = stream.items;
+  if (items.empty() || !is_later(items.back())) return *items.emplace_back(std::move(made));
+  return **items.insert(std::find_if_not(items.rbegin(), items.rend(), is_later).base(), std::move(made));
+}
+
+void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
+  const auto at = open_stream({session, range});
+  insert(at->second, call, deadline);
+  ++waiting_;
+  pump(at);
+}
+
+void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
+                             std::string reply, Instant deadline) {
+  const auto at = open_stream({session, range});
+  Stream& stream = at->second;
+  Item& item = insert(stream, call, deadline);
+  item.range = range;
+  item.request = next_request_++;
+  requests_[item.request] = {at, &item};
+  ++stream.sent;
+  inquire(stream, item, doubt, std::move(reply));
+}
+
+void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
+  if (closed(session) && !keeps_unrouted(session)) return host_.deliver(call.target, kWithdrawn);
+  if (call.target.trace != 0) loop_.traces().add_wait(call.target.trace, {}, "the range of its key to be known");
+  unrouted_.add(session, call, loop_.now() + wait_for_leader_);
+  pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
+}
+
+bool Forwarding::has_outdated(uint64_t session) const {
+  for (auto at = outdated_.lower_bound({session, RangeId{0}}); at != outdated_.end() && at->first == session; ++at) {
+    if (streams_.contains(*at) || host_.reads_beside(session, at->second)) return true;
+  }
+  return false;
+}
+
+bool Forwarding::has_script(uint64_t session) const {
+  const auto script = scripts_.lower_bound({session, 0});
+  return script != scripts_.end() && script->first == session;
+}
+
+void Forwarding::script_answered(uint64_t session) {
+  for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session; ++at)
+    at->second.patient_until = loop_.now() + wait_for_leader_;
+  unrouted_.postpone(session, loop_.now() + wait_for_leader_);
+  pump_later(0);
+}
+
+void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
+  if (!ranges.empty()) newborn_until_ = loop_.now() + kFirstElectionWithin;
+  for (const auto& [key, stream] : streams_) {
+    if (std::ranges::binary_search(ranges, key.second)) outdated_.insert(key);
+  }
+}
+
+void Forwarding::route_all() {
+  std::vector<uint64_t> overdue;
+  for (const auto& [session, until] : unrouted_until_) {
+    if (loop_.now() >= until) overdue.push_back(session);
+  }
+  for (const uint64_t session : overdue) withdraw_unrouted(session);
+  std::erase_if(outdated_,
+                [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
+  const auto is_held = [this](uint64_t session) {
+    return has_script(session) || (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"));
+  };
+  unrouted_.offer(is_held, [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
+}
+
+void Forwarding::pump(const Key& key) {
+  if (const auto found = streams_.find(key); found != streams_.end()) pump(found);
+}
+
+// Sends or runs what can go, in order. Items that were sent form a prefix unless something was refused.
+void Forwarding::pump(Streams::iterator at) {
+  const Key key = at->first;
+  Stream& stream = at->second;
+  if (stream.pumping || (stream.refused && stream.sent > 0)) return;
+  if (stream.sent == 0) {
+    if (stream.lacks_leader && !stream.sent_back && closed(key.first)) return withdraw(key);
+    stream.lacks_leader = stream.sent_back = false;
+    if (std::exchange(stream.refused, false)) stream.epoch = ++last_epoch_;
+  }
+  stream.pumping = true;
+  while (!stream.refused && stream.sent < std::min(stream.items.size(), stream.window)) {
+    Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
+    CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
+    if (follows_script(next)) break;
+    const auto [kind, range] = host_.destination(next.command, key.second);
+    if (kind == Destination::Kind::kUnknown) break;
+    const bool passed_by = next.doubted && next.overtaken;
+    const bool gone = kind != Destination::Kind::kRange || passed_by;
+    const bool here = gone || host_.leads(range);
+    if (here ? stream.sent > 0 : !may_send(range, stream, next)) break;  // earlier ones are still away
+    if (follows_read(stream, next) && !CAIRN_PLANTED("write-passes-read")) {
+      stream.read_receipts = !CAIRN_PLANTED("deadline-counts-queueing");
+      break;
+    }
+    if (std::string frame = here ? std::string() : encode(key.first, stream, next); !frame.empty()) {
+      send_next(at, next, std::move(frame));
+      continue;
+    }
+    const std::unique_ptr<Item> item = std::move(stream.items[stream.sent]);
+    stream.items.erase(stream.items.begin() + static_cast<std::ptrdiff_t>(stream.sent));
+    --waiting_;
+    const uint64_t epoch = stream.epoch;
+    std::vector<std::string_view> argv;
+    std::string reply;
+    if (passed_by) {
+      host_.deliver(item->command.target(), kPassedBy);
+    } else if (kind == Destination::Kind::kSplit) {
+      host_.deliver(item->command.target(), sent_back_reply(item->command.call(argv)));
+    } else if (gone) {
+      host_.deliver(item->command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
+    } else if (!here) {
+      host_.deliver(item->command.target(), kTooLong);
+    } else if (host_.execute_here(range, item->command.call(argv), reply)) {
+      host_.deliver(item->command.target(), reply);
+    }
+    // Delivering may have ended the connection, and with it this stream.
+    const auto still = streams_.find(key);
+    if (still == streams_.end() || still->second.epoch != epoch) return;
+  }
+  stream.pumping = false;
+  if (stream.items.empty()) {
+    end_stream(at);
+    if (outdated_.contains(key)) pump_later(0);
+  } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
+    if (const OwnedCommand& next = stream.items.front()->command;
+        consensus::is_convergent(next.place().keyspace) && host_.is_behind(next)) {
+      stream.patient_until = loop_.now() + wait_for_leader_;  // The earlier commands have their own time limits.
+      return;
+    }
+    if (is_in_grace(stream, *stream.items.front(), key.second)) return;
+    stream.lacks_leader = true;
+    const ReplyTarget& first = stream.items.front()->command.target();
+    note_leader_search(first);
+    if (first.trace != 0) loop_.traces().add_wait(first.trace, key.second, "a node that serves the range");
+    if (closed(key.first)) withdraw(key);
+  }
+}
+
+// True: the item does not count as lacking a leader yet, so it goes on even if its client has closed the connection. A
+// leader takes no commands while it logs a change of its range, such as a new index or a merge, and a prompt refusal
+// that names the leader only corrects what this node has known. The time behind promptly answered commands is no wait.
+bool Forwarding::is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named) const {
+  const Instant now = loop_.now();
+  return now < std::max(item.arrived, stream.flowed_until) + kClosedClientGrace &&
+         (leader_is_named || now < newborn_until_ || host_.counts_as_led(range));
+}
+
+// True: the unrouted commands of a closed connection may wait for a moment, because ranges have just split or merged.
+bool Forwarding::keeps_unrouted(uint64_t session) {
+  const Instant now = loop_.now();
+  return now < newborn_until_ && now < unrouted_until_.try_emplace(session, now + kClosedClientGrace).first->second;
+}
+
+void Forwarding::withdraw_unrouted(uint64_t session) {
+  unrouted_until_.erase(session);
+  for (const ReplyTarget& target : unrouted_.take(session)) {
+    metrics_.withdrawn.add_owned();
+    host_.deliver(target, kWithdrawn);
+  }
+}
+
+// Nothing of the stream is under way, and its client has closed the connection.
+void Forwarding::withdraw(const Key& key) {
+  const auto found = streams_.find(key);
+  const Items items = std::exchange(found->second.items, {});
+  end_stream(found);
+  CAIRN_ASSERT(waiting_ >= items.size());
+  waiting_ -= items.size();
+  metrics_.withdrawn.add_owned(items.size());
+  for (const auto& item : items) host_.deliver(item->command.target(), refusal_for(*item, kWithdrawn));
+  withdraw_unrouted(key.first);
+}
+
+bool Forwarding::follows_script(const Item& item) const {
+  const ReplyTarget& target = item.command.target();
+  if (scripts_.empty() || target.kind != ReplyTarget::Kind::kSession) return false;
+  const auto script = scripts_.lower_bound({target.id, 0});
+  return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
+}
+
+// True: `next` is a write, and a read of one of its keys has no answer yet and leaves no receipt.
+bool Forwarding::follows_read(Stream& stream, Item& next) {
+  if (stream.sent == 0) stream.reads = false;
+  if (!stream.reads || !is_write(next.command)) return false;
+  stream.reads = false;
+  for (size_t at = stream.sent; at-- > 0;) {
+    Item& earlier = *stream.items[at];
+    if (is_write(earlier.command) || earlier.log) continue;
+    stream.reads = true;
+    if (earlier.prints().may_share(next.prints())) return true;
+  }
+  return false;
+}
+
+// True: a write of one of the keys of `read`, which is the next to be sent, follows soon.
+bool Forwarding::precedes_write(Stream& stream, Item& read) {
+  const size_t end = std::min(stream.items.size(), stream.sent + 1 + kWriteLookAhead);
+  for (size_t at = stream.sent + 1; at < end; ++at) {
+    Item& later = *stream.items[at];
+    if (is_write(later.command) && later.prints().may_share(read.prints())) return true;
+  }
+  return false;
+}
+
+// False: no leader is known, it is another one than what was sent before went to, or it has to set a fence first.
+// Or the command would overtake one that still runs here.
+bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
+  if (!unfenced_.empty() && unfenced_.contains(range) && item.command.spec() != &kOutcomeCommand) return false;
+  const NodeId leader = host_.leader_of(range);
+  if (leader.value == 0 || (consensus::is_convergent(item.command.place().keyspace) && host_.is_behind(item.command))) {
+    pump_later(kRetry);
+    return false;
+  }
+  const NodeId hop = relay_.hop_to(leader);
+  const Item& first = *stream.items.front();
+  // Wait for the answers of the former leader, and for what takes another way. A large command travels alone.
+  if (stream.sent > 0 &&
+      (first.range != range || first.peer != leader || first.hop != hop || first.large() || item.large()))
+    return false;
+  item.range = range;
+  item.peer = leader;
+  item.hop = hop;
+  const CommandSpec& spec = *item.command.spec();
+  const bool read_receipt = stream.read_receipts && !stream.long_reads && !is_write(item.command) &&
+                            item.command.target().kind == ReplyTarget::Kind::kSession &&
+                            spec.place != CommandPlace::kHome && precedes_write(stream, item);
+  item.log = may_be_doubted(spec) || read_receipt ? host_.known_log(range) : std::nullopt;
+  return true;
+}
+
+std::string Forwarding::encode(uint64_t session, const Stream& stream, const Item& item) {
+  const CommandCall call = item.command.call(frame_.argv);
+  if (call.argv.data() != frame_.argv.data()) frame_.argv.assign(call.argv.begin(), call.argv.end());
+  frame_.request = next_request_;
+  frame_.range = item.range;
+  frame_.session = session;
+  frame_.epoch = stream.epoch;
+  frame_.proto = call.proto;
+  frame_.slot = call.place.slot;
+  frame_.needs_all_keys = call.place.needs_all_keys;
+  frame_.database = call.place.database;
+  frame_.consistency = call.target.consistency;
+  frame_.no_touch = call.target.no_touch;
+  frame_.trace = call.target.trace;
+  frame_.terms.reset();
+  if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
+  std::string frame = frame_.encode();
+  const bool fits = frame.size() <= kFrameBytesMax - kRelayHeaderMax && frame_.argv.size() <= kForwardArgumentsMax;
+  if (frame_.argv.capacity() > kArgumentsKept) frame_.argv = std::vector<std::string_view>();
+  if (!fits) frame = std::string();
+  return frame;
+}
+
+void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) {
+  const uint64_t session = at->first.first;
+  Stream& stream = at->second;
+  ++stream.sent;
+  item.request = next_request_++;
+  item.sent = loop_.now();
+  stream.reads = stream.reads || !(is_write(item.command) || item.log);
+  requests_[item.request] = {at, &item};
+  --waiting_;
+  metrics_.forwarded.add_owned();
+  if (const TraceId trace = item.command.target().trace; trace != 0) [[unlikely]] {
+    loop_.traces().add(trace, item.range,
+                       {.kind = TraceStepKind::kForwarded, .node = item.peer, .why = call_noun(*item.command.spec())},
+                       message_id(TracedMessage::kCommand, item.request));
+  }
+  relay_.send_command(item.way(), std::move(frame));
+  if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());
+}
+
+void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
+  const auto found = requests_.find(frame.request);
+  if (found == requests_.end() || found->second.item->peer != from) return;  // given up
+  const Request request = found->second;
+  const Key key = request.stream->first;
+  Stream& stream = request.stream->second;
+  Item* item = request.item;
+  if (item->command.target().trace != 0) [[unlikely]] {
+    const bool refused = frame.status == ForwardReplyFrame::Status::kRefused;
+    trace_answer(loop_, item->command, item->range, from, frame.request, refused ? "a refusal" : "the reply");
+  }
+  if (frame.status == ForwardReplyFrame::Status::kReply) {
+    if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(request, frame.reply);
+    if (item->asking) return;
+    credit_time_at_leader(stream, *item);
+    item->deadline = std::max(item->deadline, loop_.now() + wait_for_leader_ / 2);  // it may have been running for long
+    return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
+  }
+  metrics_.refused.add_owned();
+  credit_time_at_leader(stream, *item);
+  const bool lacked_leader = stream.lacks_leader;
+  take_back(stream, *item);
+  if (is_in_grace(stream, *item, item->range, frame.leader.value != 0)) stream.lacks_leader = lacked_leader;
+  const Duration age = loop_.now() - item->arrived;
+  host_.learn_leader(item->range, frame.leader);
+  // Tried again after a pause, when everything sent has come back; or never.
+  if (closed(key.first) && stream.lacks_leader) return pump(key);
+  pump_later(age < kEarly || stream.sent_back ? kEarlyRetry : kRetry);
+}
+
+// A leader has answered, so the commands behind that answer have not been without one.
+void Forwarding::note_progress(const Key& key, Stream& stream) {
+  stream.patient_until = stream.heard + wait_for_leader_;
+  stream.credits = 0;
+  if (unrouted_.size() > 0) unrouted_.postpone(key.first, stream.patient_until);
+}
+
+// A node that does not lead refuses at once. So a command that comes back late has been in the queue of a leader.
+void Forwarding::credit_time_at_leader(Stream& stream, const Item& item) {
+  const Duration prompt = wait_for_leader_ / 4;
+  const Instant until = loop_.now() + wait_for_leader_;
+  // Commands that come back together earn one credit.
+  const bool just_credited = stream.refused && until < stream.patient_until + prompt;
+  if (just_credited || loop_.now() <= item.sent + prompt || stream.credits == kCreditsMax) return;
+  ++stream.credits;
+  stream.patient_until = until;
+}
+
+// It was not applied, and waits to be sent again.
+void Forwarding::take_back(Stream& stream, Item& item) {
+  CAIRN_ASSERT(item.request != 0 && stream.sent > 0);
+  requests_.erase(std::exchange(item.request, 0));
+  --stream.sent;
+  ++waiting_;
+  stream.refused = stream.lacks_leader = true;
+  note_leader_search(item.command.target());
+  item.peer = item.hop = {};
+  item.pieces = {};
+  item.asking = false;
+}
+
+// Its first reply may still come, and counts as well.
+void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply) {
+  CAIRN_ASSERT(item.request != 0 && !item.asking);
+  metrics_.doubted.add_owned();
+  if (const TraceId trace = item.command.target().trace; trace != 0)
+    loop_.traces().add(trace, item.range, {TraceStepKind::kInDoubt});
+  note_leader_search(item.command.target());
+  stream.refused = item.asking = item.doubted = true;
+  item.sent = loop_.now();
+  auto done = [this, request = item.request, kept = std::move(kept_reply)](WriteStatus finding,
+                                                                           std::string_view reply) {
+    if (CAIRN_PLANTED("repeat-whatever-is-found")) finding = WriteStatus::kNotApplied;
+    settle(request, finding, reply.empty() ? kept : reply);
+  };
+  const Consistency level = is_write(item.command) ? item.command.target().consistency : Consistency::kQuorum;
+  host_.inquire({item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)});
+}
+
+void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view reply) {
+  const auto found = requests_.find(request);
+  if (found == requests_.end()) return;
+  const Request asked = found->second;
+  if (finding == WriteStatus::kApplied) return answered(asked, reply);
+  // A forwarded read may run again whatever became of it, unless a later write has overtaken it.
+  if (finding == WriteStatus::kNotApplied || (asked.item->log && !is_write(asked.item->command))) {
+    take_back(asked.stream->second, *asked.item);
+    return pump_later(0);
+  }
+  if (!is_write(asked.item->command)) return answered(asked, kNoAnswer);
+  metrics_.lost.add_owned();
+  fence(*asked.item);
+  answered(asked, kNobodyTells);
+}
+
+// The write may still be on its way, and its client is about to hear that nobody knows its outcome. The question for
+// that outcome makes a leader refuse it, and all earlier requests of this node.
+void Forwarding::fence(const Item& given_up) {
+  // No leader has the term 0, so a write that names it never runs.
+  if (!given_up.log || given_up.log->term.value == 0 || !is_write(given_up.command)) return;
+  if (CAIRN_PLANTED("given-up-write-unfenced")) return;
+  const auto [at, is_first] = unfenced_.try_emplace(given_up.range);
+  InDoubtWrite& last = at->second;
+  if (given_up.request > last.request) last = {given_up.log->term, given_up.log->commit, given_up.request};
+  if (is_first) ask_for_fence(given_up.range);
+}
+
+void Forwarding::ask_for_fence(RangeId range) {
+  const InDoubtWrite write = unfenced_.at(range);
+  auto done = [this, range, request = write.request](WriteStatus /*finding*/, std::string_view /*reply*/) {
+    if (unfenced_.at(range).request != request) return ask_for_fence(range);
+    unfenced_.erase(range);
+    pump_later(0);
+  };
+  host_.inquire({range, write, Consistency::kQuorum, kNever, std::move(done), true});
+}
+
+// The item may have been applied, or is a read whose reply is that of a lost leader. A command before it that has left
+// no receipt must not run behind it, for it would undo that write, or see more than that read.
+void Forwarding::note_overtaking(Stream& stream, Item& item) {
+  if (!is_write(item.command) && (!item.asking || CAIRN_PLANTED("receipt-passes-doubt"))) return;
+  for (Item& earlier : each_of(stream.items)) {
+    if (&earlier == &item) return;
+    if (!earlier.overtaken && (earlier.log || earlier.doubted))
+      earlier.overtaken = earlier.prints().may_share(item.prints());
+  }
+}
+
+void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
+  const auto found = requests_.find(frame.request);
+  if (found == requests_.end() || found->second.item->peer != from) return;
+  const Request request = found->second;
+  Item* item = request.item;
+  request.stream->second.heard = loop_.now();
+  // They come in order, over one connection.
+  if (frame.total > kReplyBytesMax || frame.offset != item->pieces.size() ||
+      frame.data.size() > frame.total - frame.offset) {
+    return;
+  }
+  if (item->pieces.empty() && !frame.data.empty()) {
+    // The reply of a write cannot be refused, because the write has happened.
+    MemoryBudget& budget = host_.memory_budget();
+    item->pieces_memory = std::make_unique<MemoryReservation>();
+    if (is_write(item->command) || !takes_memory_turn(*item->command.spec()) ||
+        (item->command.spec()->flags & kReadOnly) == 0) {
+      budget.reserve(*item->pieces_memory, MemoryConsumer::kConnections, frame.total);
+    } else if (!budget.try_reserve_reply(*item->pieces_memory, frame.total)) {
+      return answered(request, error_reply(budget.refuse(MemoryConsumer::kConnections)));
+    }
+    item->pieces.reserve(frame.total);
+  }
+  item->pieces += frame.data;
+  if (item->pieces.size() < frame.total) return;
+  if (item->command.target().trace != 0)
+    trace_answer(loop_, item->command, item->range, from, frame.request, "the reply");
+  const std::string reply = std::move(item->pieces);
+  item->pieces_memory.reset();
+  answered(request, reply);
+}
+
+void Forwarding::answered(Request request, std::string_view reply) {
+  const Key key = request.stream->first;
+  Stream& stream = request.stream->second;
+  Item& item = *request.item;
+  CAIRN_ASSERT(stream.sent > 0);
+  CAIRN_ASSERT_MSG(!item.log || item.request >= floor_, "the floor has passed a request that needs its receipt");
+  ReplyTarget target = item.command.target();
+  requests_.erase(item.request);
+  --stream.sent;
+  target.replied_at = stream.heard = loop_.now();
+  if (stream.heard < std::max(item.arrived, stream.flowed_until) + kClosedClientGrace)
+    stream.flowed_until = stream.heard;
+  if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
+  if (outcome_of(reply) == Outcome::kDone) note_progress(key, stream);
+  if (reply.size() > kReadReceiptBytesMax && !is_write(item.command)) stream.long_reads = true;
+  stream.sent_back = stream.sent_back || leaves_slot(reply);
+  stream.window = leaves_slot(reply) ? 1 : stream.window + 1;
+  if (stream.items.front().get() == &item) {
+    stream.items.pop_front();
+  } else {
+    note_overtaking(stream, item);
+    stream.items.erase(std::ranges::find(stream.items, &item, &std::unique_ptr<Item>::get));
+  }
+  const uint64_t ended = streams_ended_;
+  host_.deliver(target, reply);
+  ended == streams_ended_ ? pump(request.stream) : pump(key);
+}
+
+// A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
+void Forwarding::peer_lost(NodeId peer) {
+  give_back(true, [&](const Item& item) { return item.hop == peer || relay_.hop_to(item.peer) == peer; });
+}
+
+void Forwarding::relay_lost(NodeId peer, NodeId hop) {
+  give_back(true,
+            [&](const Item& item) { return item.peer == peer && (item.hop == hop || relay_.hop_to(peer) == hop); });
+}
+
+void Forwarding::peer_unsent(NodeId peer, bool large) {
+  give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
+  if (waiting_ + unrouted_.size() > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
+}
+
+// Of what waits for an answer, all that `lost` picks. `sent`: it may have run; otherwise it has not.
+void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lost) {
+  std::vector<Key> keys;
+  for (const auto& [key, stream] : streams_) {
+    if (stream.sent > 0) keys.push_back(key);
+  }
+  for (const Key& key : keys) {
+    const auto found = streams_.find(key);
+    if (found == streams_.end()) continue;
+    Stream& stream = found->second;
+    std::vector<ReplyTarget> unknown, expired;
+    for (auto at = stream.items.begin(); at != stream.items.end();) {
+      Item* const item = at->get();
+      if (item->request == 0 || item->asking || !lost(*item)) {
+        ++at;
+        continue;
+      }
+      const bool too_often = sent && ++item->lost == kLostMax;
+      if (sent) credit_time_at_leader(stream, *item);
+      if (sent && item->log && !too_often) {
+        item->deadline = loop_.now() + wait_for_leader_;  // it may have been running for long
+        inquire(stream, *item, {item->log->term, item->log->commit, item->request});
+        ++at;
+        continue;
+      }
+      const bool may_have_run = sent && is_write(item->command);
+      if (may_have_run) fence(*item);
+      take_back(stream, *item);
+      if (!may_have_run && !too_often && loop_.now() < std::max(item->deadline, stream.patient_until)) {
+        ++at;
+        continue;
+      }
+      if (may_have_run) note_overtaking(stream, *item);
+      (may_have_run || may_have_published(*item) ? unknown : expired).push_back(item->command.target());
+      --waiting_;
+      at = stream.items.erase(at);
+    }
+    const bool empty = stream.items.empty();  // what is delivered may end the stream
+    for (const ReplyTarget& target : unknown) {
+      metrics_.lost.add_owned();
+      host_.deliver(target, kLost);
+    }
+    for (const ReplyTarget& target : expired) {
+      metrics_.expired.add_owned();
+      host_.deliver(target, kNoLeader);
+    }
+    if (sent || empty) pump(key);
+  }
+}
+
+void Forwarding::client_closed(uint64_t session) {
+  if (!closed_.insert(session).second) return;
+  if (unrouted_.has(session) && !keeps_unrouted(session)) withdraw_unrouted(session);
+  std::vector<Key> keys;
+  std::set<ForwardWay> ways;
+  for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;
+       ++at) {
+    keys.push_back(at->first);
+    for (const Item& item : each_of(at->second.items)) {
+      if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
+    }
+  }
+  for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, false}.encode());
+  for (const Key& key : keys) pump(key);
+}
+
+void Forwarding::session_closed(uint64_t session) {
+  closed_.erase(session);
+  unrouted_until_.erase(session);
+  scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
+  std::vector<ReplyTarget> dropped = unrouted_.take(session);
+  const auto drop = [&](const Item& item) {
+    dropped.push_back(item.command.target());
+    if (item.request != 0) {
+      requests_.erase(item.request);
+    } else {
+      --waiting_;
+    }
+  };
+  std::set<ForwardWay> ways;
+  for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;) {
+    for (const Item& item : each_of(at->second.items)) {
+      if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
+      drop(item);
+    }
+    end_stream(at++);
+  }
+  for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, true}.encode());
+  // A command that runs in several ranges counts the answers of its parts.
+  for (const ReplyTarget& target : dropped) {
+    if (target.kind == ReplyTarget::Kind::kCallback) host_.deliver(target, kWithdrawn);
+  }
+}
+
+void Forwarding::pump_all() {
+  const auto is_behind_others = [this](uint64_t session) { return has_script(session) || has_outdated(session); };
+  for (const ReplyTarget& target : unrouted_.take_expired(loop_.now(), is_behind_others)) {
+    metrics_.expired.add_owned();
+    host_.deliver(target, kNoRange);
+  }
+  std::vector<Key> keys;
+  for (const auto& [key, stream] : streams_) keys.push_back(key);
+  for (const Key& key : keys) {
+    expire(key);  // first: what nobody takes is always on its way to somebody
+    pump(key);
+  }
+  route_all();
+  raise_floor();
+  if (waiting_ + unrouted_.size() > 0) pump_later(4 * kRetry);
+}
+
+void Forwarding::raise_floor() {
+  CAIRN_ASSERT_MSG(floor_ <= next_request_, "the floor would fall");
+  floor_ = next_request_;
+  for (const auto& [number, request] : requests_) {
+    if (request.item->log) floor_ = std::min(floor_, number);
+  }
+}
+
+void Forwarding::pump_later(Duration delay) {
+  if (waiting() == 0 || loop_.now() + delay >= pump_at_) return;
+  pump_at_ = loop_.now() + delay;
+  loop_.run_after(delay, [this, at = pump_at_] {
+    if (at != pump_at_) return;
+    pump_at_ = kNever;
+    pump_all();
+  });
+}
+
+// Until when the leader may take to answer what was sent to it.
+Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
+  const Duration patience =
+      std::max(2 * wait_for_leader_, kAnswerMin) + longest_work(*stream.items.front()->command.spec());
+  const Instant due = std::max(item.sent, stream.heard) + patience;
+  if (!item.large()) return due;
+  const Duration longer = patience + item.command.size() * kAnswerForByte;
+  const auto heard = large_heard_.find(item.peer);
+  const Instant others = heard == large_heard_.end() ? 0 : std::min(heard->second, item.sent + kLargeAnswerMax);
+  return std::max(due, std::max(item.sent, others) + longer);
+}
+
+// True: what the stream has not sent waits for other commands, and these have their own time limits. A leader may work
+// on one command and refuse the next, so a refusal alone does not show that the stream lacks a leader.
+bool Forwarding::waits_behind_work(const Stream& stream) const {
+  const auto is_at_leader = [](const Item& item) { return item.request != 0 && !item.asking; };
+  return loop_.now() < stream.patient_until ||
+         (stream.sent > 0 && std::ranges::any_of(each_of(stream.items), is_at_leader));
+}
+
+void Forwarding::expire(const Key& key) {
+  const auto found = streams_.find(key);
+  if (found == streams_.end() || found->second.pumping) return;
+  Stream& stream = found->second;
+  const Instant now = loop_.now();
+  const bool behind_work = waits_behind_work(stream);
+  std::vector<std::pair<ReplyTarget, std::string_view>> expired;
+  for (auto at = stream.items.begin(); at != stream.items.end();) {
+    Item* const item = at->get();
+    const bool sent = item->request != 0;
+    const bool spared = !sent && (behind_work || follows_script(*item)) && !CAIRN_PLANTED("deadline-counts-queueing");
+    if (spared && !stream.refused) break;  // So are all behind it.
+    if (spared || now < (sent ? answer_due(stream, *item) : item->deadline)) {
+      ++at;
+      continue;
+    }
+    const bool writes = is_write(item->command);
+    expired.emplace_back(item->command.target(), refusal_for(*item, !sent    ? kNoLeader
+                                                                    : writes ? kNoOutcome
+                                                                             : kNoAnswer));
+    if (sent) {
+      fence(*item);
+      note_overtaking(stream, *item);
+      requests_.erase(item->request);
+      --stream.sent;
+    } else {
+      --waiting_;
+    }
+    at = stream.items.erase(at);
+  }
+  if (stream.items.empty()) end_stream(found);
+  for (const auto& [target, error] : expired) {
+    (error == kNoOutcome ? metrics_.lost : metrics_.expired).add_owned();
+    host_.deliver(target, error);
+  }
+}
+
+void Forwarding::fail_all(std::string_view error) {
+  auto streams = std::exchange(streams_, {});
+  const std::vector<ReplyTarget> unrouted = unrouted_.take_all();
+  ++streams_ended_;
+  requests_.clear();
+  waiting_ = 0;
+  for (auto& [key, stream] : streams) {
+    for (const Item& item : each_of(stream.items))
+      host_.deliver(item.command.target(), item.request == 0 ? refusal_for(item, error) : kLost);
+  }
+  for (const ReplyTarget& target : unrouted) host_.deliver(target, error);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,185 @@
+#include "server/routing/forward/relay.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "server/cluster/state/node_state.h"
+
+namespace cairn::server {
+namespace {
+// The nodes notice the end of a node one after the other. Only later is a node that others hear one that is cut off.
+constexpr Duration kCutOffAfter = kSecond;
+constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
+
+bool is_answer_frame(std::string_view frame) {
+  const auto kind = static_cast<FrameKind>(frame_kind(frame));
+  return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece || kind == FrameKind::kKnownLog;
+}
+
+bool may_be_passed_on(std::string_view frame) {
+  switch (static_cast<FrameKind>(frame_kind(frame))) {
+    case FrameKind::kForward:
+    case FrameKind::kForwardWrite:
+    case FrameKind::kKnownLog:
+    case FrameKind::kForwardReply:
+    case FrameKind::kForwardPiece:
+    case FrameKind::kWithdraw:
+    case FrameKind::kNotices:
+    case FrameKind::kUnderstands: return true;
+    default: return false;
+  }
+}
+}  // namespace
+
+std::string RelayFrame::encode(const PeerIdentity& origin, NodeId to, std::string_view inner) {
+  std::string out;
+  out.reserve(inner.size() + 32);
+  put_u8(out, static_cast<uint8_t>(FrameKind::kRelay));
+  put_varint(out, origin.node.value);
+  put_varint(out, origin.incarnation.value);
+  put_varint(out, to.value);
+  out += inner;
+  return out;
+}
+
+std::optional<RelayFrame> RelayFrame::decode(const SharedBytes& frame) {
+  Decoder in(frame.view());
+  if (in.u8() != static_cast<uint8_t>(FrameKind::kRelay)) return std::nullopt;
+  RelayFrame relay;
+  relay.origin.node = in.number<NodeIdTag>();
+  relay.origin.incarnation = in.number<IncarnationTag>();
+  relay.to = in.number<NodeIdTag>();
+  if (!in.ok()) return std::nullopt;
+  const std::string_view inner = in.rest();
+  relay.inner = frame.slice(frame.size() - inner.size(), inner.size());
+  if (relay.origin.node.value == 0 || relay.to.value == 0 || !may_be_passed_on(inner)) return std::nullopt;
+  return relay;
+}
+
+std::string RelayLostFrame::encode() const {
+  std::string out;
+  put_u8(out, static_cast<uint8_t>(FrameKind::kRelayLost));
+  put_varint(out, to.value);
+  return out;
+}
+
+std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (in.u8() != static_cast<uint8_t>(FrameKind::kRelayLost)) return std::nullopt;
+  RelayLostFrame lost{in.number<NodeIdTag>()};
+  if (!in.ok() || !in.at_end() || lost.to.value == 0) return std::nullopt;
+  return lost;
+}
+
+NodeId Relay::hop_to(NodeId to) const {
+  if (node_.peer(to).reachable) {
+    if (node_.network.ill_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
+    const NodeId detour = go_between(to, false);
+    return detour.value != 0 ? detour : to;
+  }
+  const auto since = unreached_since_.find(to);
+  if (since == unreached_since_.end() || loop_.now() < since->second + kCutOffAfter) return {};
+  const NodeId quick = go_between(to, false);
+  return quick.value != 0 ? quick : go_between(to, true);
+}
+
+NodeId Relay::hop_for_notices(NodeId to) const {
+  if (const NodeId hop = hop_to(to); hop.value != 0) return hop;
+  const auto report = node_.liveness.find(to);
+  return report != node_.liveness.end() && report->second.contact == PeerReport::Contact::kShunned ? to : NodeId{};
+}
+
+NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
+  for (const auto& [id, report] : node_.liveness) {
+    if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
+    if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
+    if (std::ranges::find(report.reachable, to) != report.reachable.end()) return id;
+  }
+  return {};
+}
+
+NodeId Relay::hop_back(NodeId to) const {
+  const auto through = back_through_.find(to);
+  return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
+}
+
+void Relay::send(const ForwardWay& way, std::string frame) {
+  if (way.hop != way.to) frame = RelayFrame::encode({node_.identity.node, node_.identity.incarnation}, way.to, frame);
+  sender_.send(way.hop, std::move(frame), way.large);
+}
+
+void Relay::send_command(const ForwardWay& way, std::string frame) {
+  if (told_.insert(way).second) send(way, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+  send(way, std::move(frame));
+}
+
+void Relay::connection_lost(NodeId hop, Channel channel) {
+  if (!carries_forwards(channel)) return;
+  std::erase_if(told_,
+                [&](const ForwardWay& way) { return way.hop == hop && way.large == (channel == Channel::kLarge); });
+}
+
+bool Relay::understands(NodeId node, uint64_t feature) const {
+  const auto known = features_.find(node);
+  return known != features_.end() && known->second.first == node_.peer(node).incarnation &&
+         (known->second.second & feature) != 0;
+}
+
+// Another life of the peer may be of another version.
+void Relay::command_came(const PeerIdentity& from) {
+  const auto known = features_.find(from.node);
+  if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
+}
+
+bool Relay::takes_pieces(NodeId node) const {
+  return features_.contains(node) && (features_.at(node).second & UnderstandsFrame::kPieces) != 0;
+}
+
+std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
+  auto relay = RelayFrame::decode(frame);
+  if (!relay || relay->origin.node == node_.identity.node) return std::nullopt;
+  if (relay->to == node_.identity.node) {
+    back_through_[relay->origin.node] = from.node;
+    return relay;
+  }
+  // One hop only. The sender is the origin: nobody speaks for others.
+  if (relay->origin.node == from.node) pass_on(from.node, *relay, frame);
+  return std::nullopt;
+}
+
+void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
+  const bool notices =
+      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+  const bool large = frame.size() > kLargeFrameBytes && !notices;
+  const bool answer = is_answer_frame(relay.inner.view());
+  const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
+  // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
+  if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {
+    if (notices) return;  // their receiver notices the gap
+    // Who has sent the command has to know.
+    const NodeId sender = answer ? relay.to : from, other = answer ? from : relay.to;
+    return sender_.send(sender, RelayLostFrame{other}.encode());
+  }
+  passed_[relay.to].insert(from);
+  sender_.send(relay.to, std::string(frame.view()), large);
+}
+
+void Relay::reachable(NodeId peer, bool reachable) {
+  if (reachable) {
+    unreached_since_.erase(peer);
+  } else {
+    unreached_since_.try_emplace(peer, loop_.now());
+  }
+}
+
+void Relay::peer_lost(NodeId peer) {
+  const auto passed = passed_.find(peer);
+  if (passed == passed_.end()) return;
+  const std::set<NodeId> origins = std::move(passed->second);
+  passed_.erase(passed);
+  for (const NodeId origin : origins) {
+    if (origin != peer) sender_.send(origin, RelayLostFrame{peer}.encode());
+  }
+}
+
+}  // namespace cairn::server

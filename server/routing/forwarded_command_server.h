@@ -1,0 +1,57 @@
+// Commands that other nodes have forwarded, and the answers to them.
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "base/memory_budget.h"
+#include "server/call/standstill.h"
+#include "server/routing/forward/forwarding.h"
+#include "server/routing/forward/large_reply_sender.h"
+#include "server/routing/forward/refused_forward_streams.h"
+
+namespace cairn::server {
+
+class RangeRouter;
+class Ranges;
+class Replica;
+
+class ForwardedCommandServer : DataPlanePart {
+ public:
+  ForwardedCommandServer(const DataPlanePart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
+      : DataPlanePart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
+
+  void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
+  void tick() { (void)standstill_.look(loop_.now()); }
+  void connection_lost(NodeId peer, Channel channel);
+  void answer(const ReplyTarget& target, std::string_view reply);
+  void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
+  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
+  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
+  bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
+
+ private:
+  void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  bool may_be_abandoned(const CommandCall& call);
+  void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
+  void send_reply(NodeId to, std::string frame);
+  void send_long_replies();
+
+  RangeRouter& range_router_;
+  Ranges& ranges_;
+  Relay& relay_;
+  RefusedForwardStreams refused_;
+  Standstill standstill_;
+  // The frames that wait because too many replies are queued already.
+  std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
+  LargeReplySender long_replies_;
+  MemoryReservation long_replies_memory_;
+  // The commit index that tell_log() has last sent to each node for each range.
+  std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
+  std::vector<std::string_view> spare_argv_;
+  bool deferred_armed_ = false, long_replies_armed_ = false;
+};
+
+}  // namespace cairn::server

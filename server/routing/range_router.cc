@@ -1,0 +1,392 @@
+#include "server/routing/range_router.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/call/outcome.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/eviction.h"
+#include "server/commands/inner_commands.h"
+#include "server/commands/leaving.h"
+#include "server/ranges/convergent/convergent_ranges.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
+constexpr size_t kSpareReplyMax = 64U << 10U;
+constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
+
+void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) {
+  const Outcome outcome = outcome_of(reply);
+  if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
+  if (outcome == Outcome::kUnknown) (tells_of_silence(reply) ? metrics.no_majority : metrics.cannot_tell).add_owned();
+}
+}  // namespace
+
+RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay,
+                         SessionHub& hub, Resume resume)
+    : DataPlanePart(part),
+      ranges_(ranges),
+      convergent_(convergent),
+      relay_(relay),
+      hub_(hub),
+      resume_(std::move(resume)),
+      forwarding_(loop_, *this, relay, node_.options.wait_for_leader),
+      in_doubt_resolver_(loop_, [this](const CommandCall& call, RangeId range, Instant deadline, ReplyDone done) {
+        ask(call, range, std::move(done), deadline);
+      }) {}
+
+// ---- the way to a range ----
+
+bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
+  const uint64_t session = call.target.id;
+  const KeyPlace place = call.place;
+  Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, ordering_key(call)) : ranges_.at(place);
+  const bool reading = replica != nullptr && follower_reads_.busy(session, replica->range());
+  if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(session, replica->range())) {
+    counters_.commands_local.add_owned();
+    follower_reads_.passed_by(session, replica->range());
+    return run_here(*replica, call, reply);
+  }
+  if (replica != nullptr) {
+    // A leader that takes no commands just now may still have earlier ones of this connection in its queues. A read
+    // beside them would miss their writes.
+    Execution execution = execution_of(call);
+    if (replica->is_elected() && execution != Execution::kAsItIs) execution = Execution::kOnLeader;
+    const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
+    if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
+  }
+  const std::optional<RangeId> range = range_at(call);
+  follower_reads_.passed_by(session, range);
+  if (range) return route(session, *range, call, reply);
+  forwarding_.add_unrouted(session, call);
+  return false;
+}
+
+std::string RangeRouter::admit_convergent(CommandCall& call) {
+  return convergent_.admit(call, range_at(call).value_or(kAnyRange));
+}
+
+bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply) {
+  const uint64_t session = call.target.id;
+  const RangeId range = range_at(call).value_or(kAnyRange);
+  if (!forwarding_.busy(session, range) && !leads(range) && convergent_.is_behind(call) &&
+      convergent_.execute(call, range))
+    return false;
+  return route(session, range, call, reply);
+}
+
+bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
+  Replica* replica = taker(range, call);
+  if (replica != nullptr && forwarding_.busy(stream, range)) replica = nullptr;
+  if (replica == nullptr) forwarding_.add(stream, range, call, deadline);
+  return replica != nullptr && run_here(*replica, call, reply);
+}
+
+void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  if (route(stream, range, call, reply, deadline)) deliver(call.target, bytes);
+}
+
+void RangeRouter::serve(RangeId range, const CommandCall& call, bool behind_refusal) {
+  Replica* const leader = call.spec == nullptr || behind_refusal ? nullptr : taker(range, call);
+  if (leader == nullptr) {
+    const Replica* replica = ranges_.find(range);
+    return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
+  }
+  std::string bytes = std::move(spare_reply_);
+  bytes.clear();
+  if (RespWriter reply(bytes, call.proto); run_here(*leader, call, reply)) deliver(call.target, bytes);
+  if (bytes.capacity() <= kSpareReplyMax) spare_reply_ = std::move(bytes);
+}
+
+void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
+  peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.origin_after_this(range) : leader);
+}
+
+void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline) {
+  call.target.reply_to(callback(std::move(done)));
+  route(stream_of(call.target), range, call, deadline);
+}
+
+void RangeRouter::ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument) {
+  const std::string_view argv[] = {spec.name, argument};
+  ask({&spec, Argv(argv).first(argument.empty() ? 1 : 2), {}, 2, {}}, range, std::move(done));
+}
+
+void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
+  using Kind = ReplyAddress::Kind;
+  const ReplyTarget& target = call.target;
+  if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;  // whoever leads next finds these keys
+  if (target.kind == Kind::kPeer) {
+    // A leader that logs a change of its range hands commands back too. Their origin must not take it for missing.
+    if (is_elected(range)) return refuse(target, range, node_.identity.node);
+    return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+  }
+  if (target.kind == Kind::kStep || call.spec == &kEvictCommand) return deliver(target, kCallbackLost);
+  forwarding_.note_leader_search(target);
+  if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
+}
+
+void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) {
+  if (call.spec == &kEvictCommand) return deliver(call.target, kCallbackLost);  // The next leader weighs the range.
+  if (awaited(call.target))
+    forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
+}
+
+void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
+  if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
+  if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.hold_behind(script);
+}
+
+std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
+  if (node_.directory.level() < kWriteReceiptsLevel || range == kSystemRange) return std::nullopt;
+  const Replica* replica = ranges_.find(range);
+  if (replica != nullptr ? replica->convergent() : is_convergent(range)) return std::nullopt;
+  KnownLog log = known_logs_[range];
+  if (replica != nullptr) log.commit = std::max(log.commit, replica->core().commit_index());
+  return log;
+}
+
+Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
+  Replica* replica = ranges_.find(range);
+  if (replica != nullptr && replica->convergent())
+    return (call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range)) ? replica
+                                                                                                          : nullptr;
+  return replica != nullptr && replica->leads() && is_within_bounds(*replica, call) ? replica : nullptr;
+}
+
+bool RangeRouter::is_elected(RangeId range) const {
+  const Replica* replica = ranges_.find(range);
+  return replica != nullptr && !replica->convergent() && replica->is_elected();
+}
+
+bool RangeRouter::is_behind(const OwnedCommand& command) const {
+  std::vector<std::string_view> argv;
+  return command.target().kind == ReplyTarget::Kind::kSession && convergent_.is_behind(command.call(argv));
+}
+
+bool RangeRouter::counts_as_led(RangeId range) const {
+  if (is_elected(range)) return true;
+  if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges()) return true;
+  return std::ranges::all_of(row->members, [this](const auto& member) { return node_.reaches(member.first); });
+}
+
+bool RangeRouter::leads(RangeId range) {
+  Replica* replica = ranges_.find(range);
+  if (replica != nullptr && replica->convergent()) return convergent_.origin(range) == node_.identity.node;
+  return replica != nullptr && replica->leads();
+}
+
+bool RangeRouter::is_convergent(RangeId range) const {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  return row != nullptr && consensus::is_convergent(row->keyspace_id);
+}
+
+bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
+  RespWriter reply(bytes, call.proto);
+  return run_here(*ranges_.find(range), call, reply);
+}
+
+[[gnu::always_inline]] inline bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
+  if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
+  const bool replied = replica.execute(call, reply);
+  if (call.served_at != nullptr) *call.served_at = replica.served_at();
+  if (replied) return true;
+  if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id))
+    withdraw({}, call.target.id, false);
+  return false;
+}
+
+NodeId RangeRouter::leader_of(RangeId range) {
+  if (is_convergent(range)) {
+    const NodeId origin = convergent_.origin(range);
+    return origin == node_.identity.node ? NodeId{} : origin;
+  }
+  const auto takes_commands = [this](NodeId node) {
+    return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
+           relay_.hop_to(node).value != 0;
+  };
+  const NodeId hint = last_leader(range);
+  if (const Replica* replica = ranges_.find(range); replica != nullptr && !replica->blank()) {
+    const NodeId leader = replica->core().leader();
+    if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
+    // Others may still follow a leader that this node is cut off from.
+    const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && takes_commands(node); };
+    if (cut_off(hint)) return hint;
+    for (const auto& member : replica->core().configuration().voters) {
+      if (cut_off(member.node)) return member.node;
+    }
+    return {};
+  }
+  if (takes_commands(hint)) return hint;
+  if (const NodeId owner = node_.directory.owner(range); takes_commands(owner)) return owner;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  if (row == nullptr) return {};
+  for (const auto& [node, replica] : row->members) {
+    if (takes_commands(node)) return node;
+  }
+  return {};
+}
+
+void RangeRouter::learn_leader(RangeId range, NodeId leader) {
+  if (is_convergent(range)) return convergent_.refused(range, leader);
+  if (leader.value != 0 && leader != node_.identity.node) {
+    leader_hints_[range] = leader;
+  } else {
+    leader_hints_.erase(range);
+  }
+}
+
+std::optional<RangeId> RangeRouter::range_at(KeyPlace place, std::string_view key) const {
+  const Replica* replica = ranges_.at(place);
+  return replica != nullptr ? replica->range() : ranges_.map().locate(place, key);
+}
+
+bool RangeRouter::ranges_known(KeyspaceId keyspace) const {
+  return node_.directory_loaded && ranges_.map().covers(keyspace);
+}
+
+bool RangeRouter::deleted(KeyspaceId keyspace) const {
+  return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
+}
+
+bool RangeRouter::has_sole_range(KeyspaceId keyspace) const {
+  const auto spans = ranges_.map().spans(keyspace);
+  if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !ranges_known(keyspace)) return false;
+  const Replica* replica = ranges_.at({keyspace, 0});
+  return replica == nullptr || replica->shape().has_all_slots();
+}
+
+Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
+  if (range == kSystemRange) return {.range = range};
+  if (deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
+  if (!goes_by_slot(*command.spec())) {
+    const bool gone = ranges_known() && !ranges_.map().has(range);
+    return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
+  }
+  const std::optional<RangeId> now = range_at(command.place(), command.key());
+  if (!now) return {Destination::Kind::kUnknown};
+  if (has_split(command.place()))
+    return {command.spec() == &kAttemptCommand ? Destination::Kind::kReshaped : Destination::Kind::kSplit, *now};
+  // The ticket of an attempt names a term and an index of its range.
+  const bool bound = now != range && command.spec() == &kAttemptCommand;
+  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, *now};
+}
+
+// ---- the way back ----
+
+MemoryBudget& RangeRouter::memory_budget() const { return *node_.memory; }
+
+ReplyAddress RangeRouter::callback(ReplyDone done) {
+  callbacks_.emplace(next_callback_, std::move(done));
+  return {ReplyAddress::Kind::kCallback, {}, next_callback_++};
+}
+
+bool RangeRouter::awaited(const ReplyAddress& address) const {
+  return address.kind != ReplyAddress::Kind::kSession || hub_.find(address.id) != nullptr;
+}
+
+void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
+  switch (target.kind) {
+    case ReplyTarget::Kind::kSession:
+      if (reply.starts_with('-')) count_indeterminate(reply, counters_.indeterminate);
+      leaves_slot(reply) ? hold_behind(target, {}) : forwarding_.go_on_behind(target);
+      return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
+    case ReplyTarget::Kind::kPeer: hub_.peers->before_reply(target.node); return peer_commands_.answer(target, reply);
+    case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
+    case ReplyTarget::Kind::kCallback:
+      if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);
+  }
+}
+
+// ---- events ----
+
+void RangeRouter::session_closed(uint64_t session) {
+  forwarding_.session_closed(session);
+  follower_reads_.session_closed(session);
+  convergent_.session_closed(session);
+  withdraw({}, session, true);
+}
+
+void RangeRouter::withdraw_closed() {
+  while (!withdrawn_.empty()) {
+    const ClosedClients clients = std::exchange(withdrawn_, {});
+    for (const auto& [range, replica] : ranges_.all()) replica->withdraw(clients);
+  }
+}
+
+void RangeRouter::leader_changed(const Replica& replica) {
+  if (replica.convergent()) return forwarding_.pump_later(0);
+  if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
+  if (replica.core().leader().value != 0) {
+    leader_hints_[replica.range()] = replica.core().leader();
+    known_logs_[replica.range()] = {replica.core().term(), replica.core().commit_index()};
+  }
+  forwarding_.pump_later(0);
+}
+
+void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
+  forwarding_.ranges_changed(changed);
+  for (const RangeId range : changed) {
+    for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.outdate(session, range);
+    if (ranges_.map().has(range)) continue;
+    leader_hints_.erase(range);
+    known_logs_.erase(range);
+  }
+  forwarding_.pump_later(0);
+}
+
+void RangeRouter::outdate_logs() {
+  for (auto& [range, log] : known_logs_) {
+    if (ranges_.find(range) == nullptr) log.term = {};
+  }
+}
+
+void RangeRouter::replica_removed(RangeId range) {
+  if (last_leader(range) == node_.identity.node) leader_hints_.erase(range);
+  follower_reads_.applied(range);
+}
+
+// Its clients must not get elements that nobody can bring to them.
+void RangeRouter::peer_lost(NodeId peer) {
+  for (const auto& [range, replica] : ranges_.all()) replica->dismiss_waiters(peer);
+  forwarding_.peer_lost(peer);
+  convergent_.peer_lost(peer);
+}
+
+// What has waited in a stalled replica finds no leader in time either.
+void RangeRouter::tick() {
+  peer_commands_.tick();
+  const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
+  for (Replica* replica : ranges_.attended()) {
+    if (!replica->stalled(limit)) continue;
+    loop_.note(LogLevel::kWarn, replica->range(),
+               fmt::format("nothing was committed for {} ms: its commands are given up", limit / kMillisecond));
+    redispatch_by_ = loop_.now();
+    replica->give_up_pending();
+    redispatch_by_ = kNever;
+  }
+  for (Replica* replica : ranges_.attended()) replica->tick();
+  forwarding_.pump_all();
+  follower_reads_.expire();
+}
+
+void RangeRouter::fail_all() {
+  follower_reads_.fail_all(kShuttingDown);
+  forwarding_.fail_all(kShuttingDown);
+}
+
+void RangeRouter::fail_own_calls() {
+  for (auto& [id, callback] : std::exchange(callbacks_, {})) callback(kCallbackLost);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,133 @@
+// Brings a call to its range, and its reply back: for this node's clients, for peers and for the node itself. A call
+// runs in the local replica if that leads, may go to FollowerReads if it only reads, and otherwise goes to Forwarding.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "server/call/peers.h"
+#include "server/routing/follower_reads.h"
+#include "server/routing/forward/forwarding.h"
+#include "server/routing/forwarded_command_server.h"
+
+namespace cairn::server {
+
+class ConvergentRanges;
+
+inline constexpr RangeId kAnyRange{~uint64_t{0}};  // The range of a call that has to find its range by its slot.
+
+class RangeRouter final : DataPlanePart, private ForwardingHost {
+ public:
+  // This callback takes up a command of a client that has waited for its range. See ForwardingHost::resume().
+  using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
+  RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay, SessionHub& hub,
+              Resume resume);
+
+  // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.
+  bool execute(const CommandCall& call, RespWriter& reply);
+  bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
+  // Returns why a convergent keyspace refuses the command, or nothing. It may choose the consistency of the call.
+  std::string admit_convergent(CommandCall& call);
+  // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
+  void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
+  // The call of a peer runs here, or is refused.
+  void serve(RangeId range, const CommandCall& call, bool behind_refusal);
+  // Sends the call to the leader of the range. `done` gets the reply once, and inside this call only if this node
+  // leads.
+  void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
+  // Asks the leader of the range that has the call's slot or key. `done` gets its reply once.
+  void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
+  void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
+  // Routes a call again that a local replica has handed back without any effect.
+  void redispatch(const CommandCall& call, RangeId range);
+  // Has Forwarding find out whether a write was applied. See ReplicaHost::doubt().
+  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply);
+  void hold_behind(const ReplyTarget& script, RangeId range);  // See ReplicaHost::hold_behind().
+  std::optional<KnownLog> known_log(RangeId range) override;
+  void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
+
+  ReplyAddress callback(ReplyDone done);
+  bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
+  void deliver(const ReplyTarget& target, std::string_view reply) override;
+  // Notes that a client has closed its connection. The commands of all such clients leave the replicas together, at the
+  // end of this iteration of the event loop.
+  void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
+  void withdraw_closed();
+  void session_closed(uint64_t session);
+
+  // None: this node does not know the range yet, or its keyspace is deleted. For `key` see ordering_key().
+  std::optional<RangeId> range_at(KeyPlace place, std::string_view key) const;
+  std::optional<RangeId> range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
+  bool ranges_known(KeyspaceId keyspace = {}) const;
+  bool deleted(KeyspaceId keyspace) const;
+  bool has_sole_range(KeyspaceId keyspace) const;  // Whether it is a hash keyspace in which one range has all slots.
+  // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
+  bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
+  // The last leader of the range that this node has heard of, or 0.
+  NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
+
+  void leader_changed(const Replica& replica);
+  void ranges_changed(const std::vector<RangeId>& changed);
+  void replica_removed(RangeId range);
+  void peer_lost(NodeId peer);
+  // Marks the known term and commit index as outdated for each range without a local replica, so that they are learned
+  // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
+  void outdate_logs();
+  void tick();
+  void fail_all();        // At shutdown, this answers the waiting commands of clients with an error.
+  void fail_own_calls();  // At shutdown, this fails the calls that the node itself has made.
+
+  Forwarding& forwarding() { return forwarding_; }
+  FollowerReads& follower_reads() { return follower_reads_; }
+  ForwardedCommandServer& peer_commands() { return peer_commands_; }
+
+ private:
+  MemoryBudget& memory_budget() const override;
+  // ForwardingHost
+  Destination destination(const OwnedCommand& command, RangeId range) override;
+  bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
+  bool is_behind(const OwnedCommand& command) const override;
+  bool counts_as_led(RangeId range) const override;
+  bool leads(RangeId range) override;
+  bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
+  NodeId leader_of(RangeId range) override;
+  void learn_leader(RangeId range, NodeId leader) override;
+  void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.begin(std::move(inquiry)); }
+  bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
+
+  // Returns the local replica if it can run the call: it has the keys, and leads or coordinates the range. Otherwise
+  // null.
+  Replica* taker(RangeId range, const CommandCall& call);
+  // False: the reply comes later. A client that has closed its connection does not wait for memory.
+  bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
+  bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
+  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  bool is_convergent(RangeId range) const;
+  bool is_elected(RangeId range) const;  // This node is the leader of the range, even if it takes no commands just now.
+
+  Ranges& ranges_;
+  ConvergentRanges& convergent_;
+  Relay& relay_;
+  SessionHub& hub_;
+  const Resume resume_;
+  Forwarding forwarding_;
+  InDoubtResolver in_doubt_resolver_;
+  FollowerReads follower_reads_{*this, *this, ranges_, hub_};
+  ForwardedCommandServer peer_commands_{*this, *this, ranges_, relay_};
+  std::map<RangeId, NodeId> leader_hints_;
+  std::map<RangeId, KnownLog> known_logs_;
+  std::string spare_reply_;
+  ClosedClients withdrawn_;
+  // The deadline of the calls that a stalled replica is handing back. Otherwise kNever.
+  Instant redispatch_by_ = kNever;
+  std::map<uint64_t, ReplyDone> callbacks_;
+  uint64_t next_callback_ = 1;
+};
+
+// Returns the id of the queue in which a call keeps its order. A client's calls share one queue. Each call of the node
+// itself has its own, so none waits for another.
+inline uint64_t stream_of(const ReplyAddress& address) {
+  return address.kind == ReplyAddress::Kind::kCallback ? uint64_t{1} << 63 | address.id : address.id;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,108 @@
+#include "server/routing/range_walk.h"
+
+#include <algorithm>
+#include <array>
+
+#include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
+#include "server/resp/messages.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kScanTimeMax = 100 * kMillisecond;  // after it SCAN begins no further page
+constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
+constexpr std::string_view kCursorLifeSeconds = "3600";
+}  // namespace
+
+RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done, MemoryBudget* memory)
+    : loop_(loop),
+      form_(call.spec->form),
+      place_(call.place),
+      proto_(call.proto),
+      done_(std::move(done)),
+      ask_(std::move(ask)),
+      consistency_(call.target.consistency),
+      trace_(call.target.trace),
+      memory_(memory) {}
+
+bool RangeWalk::hold_reply(uint64_t bytes) {
+  if (memory_.set_reply(bytes)) return true;
+  rewind();
+  memory_.turn() = {};
+  if (!memory_.must_wait()) {
+    fail(memory_.refuse());
+    return false;
+  }
+  auto start = [this, self = shared_from_this()](MemoryReservation turn) {
+    if (turn.bytes() == 0) return fail(memory_.refuse());
+    memory_.begin();
+    memory_.turn() = std::move(turn);
+    ask();
+  };
+  memory_.budget().await_turn(memory_.wanted_bytes(), loop_.unless_stopped(std::move(start)));
+  return false;
+}
+
+bool RangeWalk::hold_reply_without_turn(uint64_t bytes) {
+  memory_.turn() = {};
+  MemoryBudget& budget = memory_.budget();
+  if (budget.try_reserve(without_turn_, MemoryConsumer::kQueries, 2 * bytes)) return true;
+  rewind();
+  fail(budget.refuse(MemoryConsumer::kQueries));
+  return false;
+}
+
+void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
+  CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
+  call.target.trace = trace_;
+  // In a convergent keyspace one replica answers a page.
+  if (place.keyspace == place_.keyspace && !consensus::is_convergent(place.keyspace))
+    call.target.consistency = consistency_;
+  ask_(call, [this, self = shared_from_this(), next = std::move(next)](std::string_view reply) {
+    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
+    ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
+    if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
+    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(error_of_parts(reply, false)) : next(reply);
+  });
+}
+
+std::string RangeWalk::cursor_key(uint64_t cursor) const {
+  return std::to_string(place_.keyspace.value) + ":" + std::to_string(cursor);
+}
+
+void RangeWalk::keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t)> next) {
+  const uint64_t cursor = kept_cursor(slot, loop_.random());
+  const std::string key = cursor_key(cursor);
+  const std::array<std::string_view, 6> argv{"SET", key, position, "NX", "EX", kCursorLifeSeconds};
+  send(argv, {kCursorKeyspace, sharding::key_slot(key)},
+       [this, slot, position, cursor, next = std::move(next)](std::string_view reply) {
+         reply.starts_with('+') ? next(cursor) : keep_position(slot, position, next);
+       });
+}
+
+void RangeWalk::find_position(uint64_t cursor, ReplyDone next) {
+  const std::string key = cursor_key(cursor);
+  const std::array<std::string_view, 2> argv{"GET", key};
+  send(argv, {kCursorKeyspace, sharding::key_slot(key)}, [this, next = std::move(next)](std::string_view reply) {
+    const ReplyHead position = take_head(reply);
+    if (position.type == '$' && position.number >= 0) return next(position.text);
+    fail(is_ordered(place_.keyspace) ? "ERR invalid cursor: in an ordered keyspace a cursor holds for an hour"
+                                     : "ERR invalid cursor: within a tag a cursor holds for an hour");
+  });
+}
+
+void RangeWalk::filter_by(const ScanOptions& options) {
+  pattern_ = options.pattern.value_or("*");
+  if (options.type) type_ = options.type->empty() ? "none" : *options.type;  // an empty one would stand for all
+}
+
+bool RangeWalk::scan_goes_on(uint64_t keys_left, uint64_t bytes) {
+  if (keys_left == 0 || bytes >= kScanBytesMax) return false;
+  scan_until_ = std::min(scan_until_, loop_.now() + kScanTimeMax);  // most have enough with their first page
+  return loop_.now() < scan_until_;
+}
+
+void RangeWalk::fail(std::string_view error) { done_(error_reply(error)); }
+
+}  // namespace cairn::server

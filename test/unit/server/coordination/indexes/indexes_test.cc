@@ -1,0 +1,134 @@
+// Secondary indexes in a quiet cluster.
+#include <catch2/catch.hpp>
+
+#include "server/node/node_admin.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet.h"
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+struct Indexed : test::QuietRange {
+  Indexed()
+      : QuietRange([](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.ranges = 4;
+        }) {
+    h.run_for(3 * kSecond);
+  }
+  Session& any_client() { return client(*nodes.at(GENERATE(0U, 1U, 2U))); }
+  Words pipeline(Session& session, const Commands& commands) {
+    send(session, commands);
+    return replies(session, commands.size());
+  }
+  void create(Session& session, const Words& scope, const Words& schema) {
+    Words words{"FT.CREATE", "i", "PREFIX", "1", "d"};
+    words.insert(words.end(), scope.begin(), scope.end());
+    words.emplace_back("SCHEMA");
+    words.insert(words.end(), schema.begin(), schema.end());
+    REQUIRE(last_reply(session, {words}) == "+OK\r\n");
+    h.run_for(3 * kSecond);
+  }
+  static Words count(const std::string& query) { return {"FT.SEARCH", "i", query, "LIMIT", "0", "0"}; }
+  static std::string total(int hits) { return "*1\r\n:" + std::to_string(hits) + "\r\n"; }
+  // Of one node, but for the heads.
+  size_t index_rows() {
+    size_t rows = 0;
+    for (const auto& [id, replica] : nodes[0]->node->replicas()) {
+      REQUIRE(replica->tablet().scan("", "", [&](std::string_view key, std::string_view /*value*/) {
+        rows += sharding::is_index_row(key) && !key.ends_with("Ih") ? 1 : 0;
+        return true;
+      }));
+    }
+    return rows;
+  }
+};
+
+TEST_CASE_METHOD(Indexed, "a write that brings a global term is not overtaken on its key") {
+  Session& session = any_client();
+  create(session, {"SCOPE", "GLOBAL"}, {"n", "NUMERIC"});
+  Commands commands;
+  Words expected;
+  for (int n = 1; n <= 20; ++n) {
+    commands.insert(commands.end(), {{"HINCRBY", "d1", "n", "1"}, {"HSTRLEN", "d1", "n"}, {"HINCRBY", "d1", "x", "1"}});
+    const std::string number = ":" + std::to_string(n) + "\r\n";
+    expected.insert(expected.end(), {number, n < 10 ? ":1\r\n" : ":2\r\n", number});
+  }
+  CHECK(pipeline(session, commands) == expected);
+  CHECK(pipeline(session, {count("@n:[20 20]"), count("@n:[19 19]")}) == Words{total(1), total(0)});
+}
+
+TEST_CASE_METHOD(Indexed, "a taken unique value undoes the whole command, script or EXEC") {
+  Session& session = any_client();
+  create(session, {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
+  pipeline(session, {{"HSET", "d1", "u", "a"}, {"HSET", "d2", "u", "b"}});
+  const std::string taken = "-ERR unique index i: the value of u belongs to another key\r\n";
+  CHECK(last_reply(session, {{"HSET", "d3", "x", "1", "u", "a"}}) == taken);
+  CHECK(last_reply(session, {{"MULTI"}, {"SET", "{d3}x", "1"}, {"HSETNX", "d3", "u", "a"}, {"EXEC"}}) == taken);
+  CHECK(last_reply(session, {{"EVAL", "redis.call('SET', '{d3}x', 1) redis.pcall('HSET', 'd3', 'u', 'b')", "1",
+                              "d3"}}) == taken);
+  CHECK(last_reply(session, {{"EXISTS", "d3", "{d3}x"}}) == ":0\r\n");
+  CHECK(last_reply(session, {{"MULTI"}, {"HSET", "d1", "u", "b"}, {"HSET", "d2", "u", "a"}, {"EXEC"}}) ==
+        "*2\r\n:0\r\n:0\r\n");
+  CHECK(last_reply(session, {{"RENAME", "d1", "d4"}}) == "+OK\r\n");
+  CHECK(last_reply(session, {{"DEL", "d4"}, {"HSET", "d5", "u", "b"}}) == ":1\r\n");
+}
+
+TEST_CASE_METHOD(Indexed, "a token remembers that a unique value was taken") {
+  Session& session = client(*nodes[0]);
+  create(session, {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
+  pipeline(session, {{"HSET", "d1", "u", "a"}});
+  const std::string taken = "-ERR unique index i: the value of u belongs to another key\r\n";
+  const Commands alone{{"CAIRN.ONCE", "t", "HSET", "d2", "u", "a"}};
+  const Commands across{{"MULTI"}, {"SET", "x", "1"}, {"HSET", "d3", "u", "a"}, {"CAIRN.ONCE", "t", "EXEC"}};
+  for (const char* deleted : {":1\r\n", ":0\r\n"}) {
+    CHECK(last_reply(session, alone) == taken);
+    CHECK(last_reply(session, across) == taken);
+    CHECK(last_reply(session, {{"DEL", "d1"}}) == deleted);
+  }
+  CHECK(last_reply(session, {{"CAIRN.SETTLE", "x", "t"}}) == taken);
+  CHECK(last_reply(session, {{"EXISTS", "d2", "d3", "x"}}) == ":0\r\n");
+}
+
+TEST_CASE_METHOD(Indexed, "a dropped index leaves no rows, and neither do deleted documents") {
+  Session& session = client(*nodes[0]);
+  const auto fill = [&] {
+    for (int n = 0; n < 300; ++n) last_reply(session, {{"HSET", "d" + std::to_string(n), "t", std::to_string(n % 7)}});
+  };
+  fill();
+  create(session, GENERATE(Words{}, Words{"SCOPE", "GLOBAL"}, Words{"SCOPE", "GLOBAL", "ASYNC"}), {"t", "TAG"});
+  CHECK(last_reply(session, {count("@t:{3}")}) == total(43));
+  CHECK(index_rows() >= 900);
+  for (int n = 0; n < 300; ++n) last_reply(session, {{"DEL", "d" + std::to_string(n)}});
+  h.run_for(3 * kSecond);
+  CHECK(index_rows() == 0);
+  fill();
+  REQUIRE(last_reply(session, {{"FT.DROPINDEX", "i"}}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  CHECK(index_rows() == 0);
+  CHECK(last_reply(session, {{"DBSIZE"}}) == ":300\r\n");
+}
+
+TEST_CASE_METHOD(Indexed, "a transaction with more documents than one turn indexes is found at once") {
+  Session& session = client(*nodes[1]);
+  create(session, {}, {"t", "TAG"});
+  const Words got = pipeline(
+      session, {{"EVAL", "for n = 1, 6000 do redis.call('HSET', 'd' .. n, 't', n % 2) end", "0"}, count("@t:{1}")});
+  CHECK(got == Words{"$-1\r\n", total(3000)});
+  h.run_for(3 * kSecond);
+  CHECK(index_rows() == 3 * 6000);
+}
+
+TEST_CASE_METHOD(Indexed, "an index row is no change of a watched key") {
+  Session &session = any_client(), &other = client(*nodes[0]);
+  create(session, {"SCOPE", "GLOBAL", "ASYNC"}, {"t", "TAG"});
+  pipeline(other, {{"HSET", "d1", "t", "a"}});
+  pipeline(session, {{"WATCH", "d1"}});
+  h.run_for(kSecond);  // its term is published
+  CHECK(last_reply(session, {{"MULTI"}, {"HLEN", "d1"}, {"EXEC"}}) == "*1\r\n:1\r\n");
+  CHECK(last_reply(session, {count("@t:{a}")}) == total(1));
+}
+
+}  // namespace
+}  // namespace cairn::server

@@ -1,0 +1,311 @@
+// Whole nodes on small disks that stay full, until clients delete keys.
+#include "server/node/duties/disk_keeper.h"
+
+#include <catch2/catch.hpp>
+
+#include "server/cluster/wire/requests.h"
+#include "server/replica/replica.h"
+#include "test/support/node_harness.h"
+
+namespace cairn::test {
+namespace {
+
+class SmallDisks {
+ public:
+  static constexpr uint64_t kVolume = 4U << 20;
+
+  explicit SmallDisks(uint32_t count, const std::function<void(server::NodeOptions&)>& change = nullptr)
+      : disks_(count), options_(count) {
+    for (size_t node = 0; node < count; ++node) {
+      server::NodeOptions& o = options_[node] = NodeHarness::options("n" + std::to_string(node + 1));
+      o.bootstrap = node == 0;
+      o.initial_nodes = count;
+      if (node != 0) o.join = {"n1:7379"};
+      o.ranges = 4;
+      o.rebalancing = sharding::Rebalancing::kFixed;
+      o.reserve_bytes = o.volume_bytes = kVolume;
+      o.log = {.first_segment_bytes = 64U << 10, .segment_bytes = 64U << 10, .batch_bytes_max = 32U << 10};
+      o.log_budget_bytes = kVolume / 16;
+      o.store.memtable_bytes = o.store.memtable_budget_bytes = kVolume / 32;
+      o.store.compaction.ics.table_bytes_max = kVolume / 128;
+      o.store.compaction.space.reserve_bytes = kVolume / 8;
+      o.store.compression = storage::Compression::kNone;
+      if (change) change(o);
+      disks_[node].set_capacity(kVolume);
+      h_.disks[o.data_dir] = &disks_[node];
+      h_.start(o);
+    }
+    wait_until_ready();
+  }
+  SmallDisks(const SmallDisks&) = delete;
+  SmallDisks& operator=(const SmallDisks&) = delete;
+  ~SmallDisks() {
+    while (!h_.nodes.empty()) h_.stop(h_.nodes.begin()->first);
+    h_.machine.settle();  // What is under way refers to the disks.
+  }
+
+  NodeHarness& harness() { return h_; }
+  server::Node& node(size_t number) { return *running(number).node; }
+  storage::MemoryFileSystem& disk(size_t number) { return disks_[number]; }
+
+  std::string ask(const std::vector<std::string>& argv, size_t number = 0) {
+    running(number).session->on_input(request(argv));
+    std::string got;
+    h_.run_until([&] { return !(got += running(number).take()).empty(); });
+    return got;
+  }
+
+  // The client of the first node goes on in a new keyspace of this protocol.
+  void select_keyspace(consensus::Protocol protocol, uint32_t ranges = 4) {
+    server::KeyspaceRecord record;
+    record.name = "other";
+    record.number = 1;
+    record.ranges = ranges;
+    record.replication = {.protocol = protocol};
+    node(0).admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
+                            [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
+    h_.run_for(5 * kSecond);
+    REQUIRE(ask({"SELECT", "1"}) == "+OK\r\n");
+  }
+
+  // Writes until the cluster has refused for some seconds. Returns the number of keys.
+  size_t fill() {
+    // Without a leader, the first replica may still have room for a write that the others refuse.
+    const auto is_refusal = [](const std::string& reply) {
+      return reply.starts_with("-MISCONF") || reply.contains("too few replicas of the key");
+    };
+    for (size_t keys = 0;; ++keys) {
+      const auto write = [&] { return ask({"SET", key(keys), value()}); };
+      std::string reply = write();
+      for (int tries = 0; tries < 10 && is_refusal(reply); ++tries, reply = write()) h_.run_for(kSecond);
+      if (is_refusal(reply)) return keys;
+      REQUIRE(reply == "+OK\r\n");
+      if (keys % 20 == 0) h_.run_for(50 * kMillisecond);
+    }
+  }
+
+  void write_keys(size_t count) {
+    for (size_t number = 0; number < count; ++number) {
+      REQUIRE(ask({"SET", key(number), value()}) == "+OK\r\n");
+      if (number % 20 == 0) h_.run_for(50 * kMillisecond);
+    }
+  }
+
+  // The disk shrinks and a client writes, until the node has stayed full for some seconds and leads nothing.
+  void make_full(size_t number) {
+    const auto leads = [](const auto& entry) { return entry.first != server::kSystemRange && entry.second->leads(); };
+    for (size_t full_rounds = 0, added = 0; full_rounds < 50; h_.run_for(100 * kMillisecond)) {
+      if (node(number).has_room()) {
+        disks_[number].set_capacity(disks_[number].used_bytes());
+        ask({"SET", "added:" + std::to_string(added++), value()});
+      }
+      full_rounds =
+          node(number).has_room() || std::ranges::any_of(node(number).replicas(), leads) ? 0 : full_rounds + 1;
+    }
+  }
+
+  // The process dies, and another program takes every free byte before the start.
+  void restart_without_space(size_t number) {
+    h_.stop(options_[number].addresses.peer);
+    h_.machine.settle();
+    disks_[number].set_capacity(disks_[number].used_bytes());
+    h_.start(options_[number]);
+  }
+
+  bool takes_writes_within(Duration time) {
+    for (Duration waited = 0; waited < time; waited += kSecond) {
+      if (ask({"SET", "probe", "1"}) == "+OK\r\n") return true;
+      h_.run_for(kSecond);
+    }
+    return false;
+  }
+
+  bool all_say(std::string_view name) {
+    return std::ranges::all_of(h_.nodes, [&](const auto& entry) {
+      return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
+    });
+  }
+  bool any_says(std::string_view name) {
+    return std::ranges::any_of(h_.nodes, [&](const auto& entry) {
+      return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
+    });
+  }
+  bool has_given_up(size_t number) {
+    return std::ranges::any_of(node(number).replicas(),
+                               [](const auto& entry) { return entry.second->core().damaged(); });
+  }
+  bool has_caught_up(size_t number) {
+    return !has_given_up(number) && std::ranges::all_of(node(number).replicas(), [&](const auto& entry) {
+      return entry.second->applied() >= node(0).replicas().at(entry.first)->applied();
+    });
+  }
+  bool is_well() {
+    return std::ranges::all_of(
+        h_.nodes, [](const auto& entry) { return entry.second.node->health().summary().messages.empty(); });
+  }
+  void wait_until_ready() {
+    REQUIRE(h_.run_until([&] {
+      return std::ranges::all_of(h_.nodes, [](const auto& entry) { return entry.second.node->ready(nullptr); });
+    }));
+  }
+
+  static std::string key(size_t number) { return "key:" + std::to_string(number); }
+  static std::string value() { return std::string(2000, 'v'); }
+
+ private:
+  HarnessNode& running(size_t number) { return h_.nodes.at(options_[number].addresses.peer); }
+
+  std::vector<storage::MemoryFileSystem> disks_;  // They outlive the harness.
+  std::vector<server::NodeOptions> options_;
+  NodeHarness h_;
+};
+
+}  // namespace
+
+TEST_CASE("full disks serve reads and deletions, and take writes again when half of the keys are gone") {
+  const uint32_t nodes = GENERATE(1U, 3U);
+  SmallDisks c(nodes);
+  for (int round = 0; round < 2; ++round) {
+    const size_t keys = c.fill();
+    CHECK(keys * SmallDisks::value().size() > SmallDisks::kVolume * 6 / 10);
+    CHECK(c.all_say("disk_full"));
+    for (size_t key = 0; key < keys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+    REQUIRE(c.takes_writes_within(30 * kSecond));
+    CHECK(c.harness().run_until([&] { return c.is_well(); }, 90 * kSecond));
+    for (size_t key = 1; key < keys; key += 2) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == ":2000\r\n");
+  }
+}
+
+TEST_CASE("a keyspace without a leader leaves full disks by deletions too") {
+  const uint32_t nodes = GENERATE(1U, 3U);
+  SmallDisks c(nodes);
+  c.select_keyspace(consensus::Protocol::kQuorum);
+  const size_t keys = c.fill();
+  for (size_t key = 0; key < keys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  REQUIRE(c.takes_writes_within(30 * kSecond));
+  for (size_t key = 1; key < keys; key += 2) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == ":2000\r\n");
+}
+
+TEST_CASE("a node starts again and again without a free byte") {
+  SmallDisks c(1);
+  const size_t keys = c.fill();
+  for (size_t start = 0; start < 10; ++start) {
+    c.restart_without_space(0);
+    c.wait_until_ready();
+    CHECK(c.ask({"DEL", SmallDisks::key(start)}) == ":1\r\n");
+    CHECK(c.ask({"STRLEN", SmallDisks::key(keys - 1)}) == ":2000\r\n");
+    c.harness().run_for(kSecond);
+  }
+}
+
+TEST_CASE("a budget bounds the files of a node on a larger disk") {
+  SmallDisks c(1, [](server::NodeOptions& o) { o.disk_budget_bytes = SmallDisks::kVolume; });
+  c.disk(0).set_capacity(100 * SmallDisks::kVolume);
+  CHECK(c.fill() * SmallDisks::value().size() > SmallDisks::kVolume * 6 / 10);
+  CHECK(c.disk(0).used_bytes() <= SmallDisks::kVolume * 101 / 100);
+}
+
+TEST_CASE("on a full disk a script may read, delete and finish, but not begin by adding data") {
+  SmallDisks c(1);
+  for (const char* key : {"a", "b", "c", "d"}) REQUIRE(c.ask({"SET", key, "1"}) == "+OK\r\n");
+  c.fill();
+  const auto eval = [&](const std::string& text, const std::string& first, const std::string& second) {
+    return c.ask({"EVAL", text, "2", first, second});
+  };
+  constexpr const char* kDeletesAndAdds = "redis.call('DEL', KEYS[1]) return redis.call('INCR', KEYS[2])";
+  CHECK(eval("return redis.call('GET', KEYS[1])", "a", "a") == "$1\r\n1\r\n");
+  CHECK(eval("return redis.call('INCR', KEYS[1])", "a", "a").starts_with("-MISCONF"));
+  CHECK(eval(kDeletesAndAdds, "a", "{a}count") == ":1\r\n");
+  // The keys b and d lie in different ranges.
+  CHECK(eval(kDeletesAndAdds, "b", "d").starts_with("-MISCONF"));
+  CHECK(eval("return redis.call('DEL', KEYS[1], KEYS[2])", "b", "d") == ":2\r\n");
+  const auto exec_with_script = [&](const std::vector<std::string>& beside) {
+    c.ask({"MULTI"});
+    c.ask({"EVAL", "return 1", "1", "c"});
+    c.ask(beside);
+    return c.ask({"EXEC"});
+  };
+  CHECK(exec_with_script({"INCR", "c"}).starts_with("-MISCONF"));
+  CHECK(exec_with_script({"DEL", "c"}) == "*2\r\n:1\r\n:1\r\n");
+  c.disk(0).set_capacity(2 * SmallDisks::kVolume);
+  REQUIRE(c.takes_writes_within(5 * kSecond));
+  c.ask({"MULTI"});
+  c.ask({"INCR", "c"});
+  CHECK(c.ask({"EXEC"}) == "*1\r\n:1\r\n");
+}
+
+TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshots, also across a start") {
+  const bool restarts = GENERATE(false, true);
+  SmallDisks c(3, [](server::NodeOptions& o) { o.replica.catchup_bytes = 8U << 10; });
+  c.disk(2).set_capacity(SmallDisks::kVolume * 6 / 10);
+  const size_t keys = c.fill();
+  CHECK(keys * SmallDisks::value().size() > SmallDisks::kVolume * 6 / 10);
+  // The small node learns of the deletions only when all are done.
+  c.harness().only_heartbeats_to = "n3:7379";
+  c.harness().run_for(10 * kSecond);
+  for (size_t key = 0; key < keys; ++key) {
+    if (key % 4 != 0) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  }
+  c.harness().only_heartbeats_to.clear();
+  REQUIRE(c.harness().run_until([&] { return c.has_given_up(2); }, 120 * kSecond));
+  if (restarts) {
+    const RangeId range = std::ranges::find_if(c.node(2).replicas(), [](const auto& entry) {
+                            return entry.second->core().damaged();
+                          })->first;
+    const Term term = c.node(2).replicas().at(range)->core().term();
+    c.restart_without_space(2);
+    CHECK(c.node(2).replicas().at(range)->core().term() == term);
+    c.disk(2).set_capacity(SmallDisks::kVolume * 6 / 10);
+  }
+  REQUIRE(c.harness().run_until([&] { return c.is_well(); }, 180 * kSecond));
+  c.harness().stop("n2:7379");
+  REQUIRE(c.takes_writes_within(10 * kSecond));
+  for (size_t key = 0; key < keys; key += 4) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}, 2) == ":2000\r\n");
+}
+
+TEST_CASE("a full follower that has missed the deletions gets its room back without further writes") {
+  constexpr size_t kKeys = 600;
+  const uint32_t ranges = GENERATE(1U, 4U, 32U);
+  const auto protocol =
+      GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
+  CAPTURE(ranges, protocol);
+  // The others have room, and their logs keep all that the follower lacks.
+  SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
+  for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
+  c.select_keyspace(protocol, ranges);
+  c.write_keys(kKeys);
+  c.make_full(2);
+  for (size_t key = 0; key < kKeys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  REQUIRE(c.harness().run_until([&] { return c.node(2).has_room() && !c.any_says("disk_full"); }, 60 * kSecond));
+  REQUIRE(c.harness().run_until([&] { return c.has_caught_up(2); }, 60 * kSecond));
+  c.harness().stop("n2:7379");
+  REQUIRE(c.takes_writes_within(10 * kSecond));
+  for (size_t key = 0; key < kKeys; ++key)
+    REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == (key % 2 == 0 ? ":0\r\n" : ":2000\r\n"));
+}
+
+TEST_CASE("a full follower keeps its copies while snapshots would free nothing") {
+  SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
+  for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
+  c.write_keys(600);
+  c.make_full(2);
+  for (size_t key = 600; key < 700; ++key)
+    REQUIRE(c.ask({"SET", SmallDisks::key(key), SmallDisks::value()}) == "+OK\r\n");
+  CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(2) || c.node(2).has_room(); }, 60 * kSecond));
+  c.disk(2).set_capacity(100 * SmallDisks::kVolume);
+  CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
+}
+
+TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
+  SmallDisks c(3);
+  c.write_keys(300);
+  c.make_full(2);
+  c.harness().stop("n2:7379");
+  c.harness().run_for(5 * kSecond);
+  REQUIRE(c.ask({"SET", "probe", "1"}).starts_with("-MISCONF"));
+  c.disk(2).set_capacity(SmallDisks::kVolume);
+  c.harness().run_for(kSecond);
+  CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
+}
+
+}  // namespace cairn::test

@@ -1,0 +1,204 @@
+// Nodes whose disks hang, are slow or stutter, and nodes whose range loop stands still.
+#include <catch2/catch.hpp>
+
+#include "server/node/data_plane/timed_log_writer.h"
+#include "test/support/node_cluster.h"
+
+using namespace cairn;
+using namespace cairn::server;
+using cairn::test::HarnessNode;
+using cairn::test::NodeHarness;
+
+namespace {
+
+// A write ends after `takes`, but not while the disk hangs.
+class TardyWriter final : public storage::DurableWriter {
+ public:
+  explicit TardyWriter(Executor& loop) : loop_(loop) {}
+  void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override {
+    end_after(takes, {&file, offset, data, std::move(done)});
+  }
+  Duration takes = 0;
+  bool hangs = false;
+
+ private:
+  void end_after(Duration time, Job job) {
+    loop_.run_after(time, [this, job = std::move(job)]() mutable {
+      if (hangs) return end_after(10 * kMillisecond, std::move(job));
+      job.done(job.file->write_durable(job.offset, job.data));
+    });
+  }
+  Executor& loop_;
+};
+
+// A range loop that gets to none of its tasks while it spins.
+class SpinningLoop final : public Executor {
+ public:
+  explicit SpinningLoop(Executor& loop) : loop_(loop) {}
+  void post(Task task) override { loop_.post(unless_spinning(std::move(task))); }
+  TimerId run_after(Duration delay, Task task) override {
+    return loop_.run_after(delay, unless_spinning(std::move(task)));
+  }
+  void cancel(TimerId timer) override { loop_.cancel(timer); }
+  void spin(bool spins) {
+    spins_ = spins;
+    for (Task& task : std::exchange(held_, {})) post(std::move(task));
+  }
+
+ private:
+  Task unless_spinning(Task task) {
+    return [this, task = std::move(task)]() mutable { spins_ ? held_.push_back(std::move(task)) : task(); };
+  }
+  Executor& loop_;
+  bool spins_ = false;
+  std::vector<Task> held_;
+};
+
+// Three nodes. A client of the first writes to all ranges.
+struct TardyNodes {
+  TardyNodes() {
+    for (size_t i = 0; i < disks.size(); ++i) {
+      NodeOptions options = NodeHarness::options("n" + std::to_string(i + 1));
+      options.bootstrap = i == 0;
+      options.initial_nodes = 3;
+      options.ranges = 6;
+      if (i != 0) options.join = {"n1:7379"};
+      h.writers[options.data_dir] = &disks.at(i);
+      if (i == 2) h.loops[options.data_dir] = &last_loop;
+      nodes.push_back(&h.start(options));
+    }
+    REQUIRE(h.run_until([&] { return nodes[0]->node->cluster_ready(nullptr); }));
+    h.run_for(4 * kSecond);
+    REQUIRE(led_by_last() == 2);
+  }
+  ~TardyNodes() {
+    while (!h.nodes.empty()) h.stop(h.nodes.begin()->first);
+  }
+  TardyNodes(const TardyNodes&) = delete;
+  TardyNodes& operator=(const TardyNodes&) = delete;
+
+  // Returns the number of OKs.
+  size_t write_for(Duration time) {
+    size_t oks = 0;
+    for (const Instant end = h.machine.clock.now() + time; h.machine.clock.now() < end; h.run_for(kPause)) {
+      nodes[0]->session->on_input(test::request({"SET", "k" + std::to_string(++written), "v"}));
+      oks += static_cast<size_t>(std::ranges::count(nodes[0]->take(), '+'));
+    }
+    return oks;
+  }
+  bool every_write_is_quick() {
+    (void)nodes[0]->take();
+    const size_t before = written, oks = write_for(2 * kSecond);
+    return oks + 1 >= written - before;
+  }
+  size_t led_by_last() const {
+    const NodeId last = nodes[2]->node->identity().node;
+    return static_cast<size_t>(std::ranges::count_if(nodes[0]->node->replicas(), [&](const auto& replica) {
+      return replica.second->core().leader() == last && replica.first != kSystemRange;
+    }));
+  }
+  uint64_t terms() const {
+    uint64_t sum = 0;
+    for (const auto& [id, replica] : nodes[0]->node->replicas()) sum += replica->core().term().value;
+    return sum;
+  }
+  std::string status() const {
+    std::string text;
+    for (const HealthMessage& message : nodes[0]->node->health().summary().messages) text += message.text + "\n";
+    return text;
+  }
+  void check_comes_back() {
+    write_for(16 * kSecond);
+    CHECK(led_by_last() == 2);
+    CHECK(status().empty());
+  }
+
+  static constexpr Duration kPause = 40 * kMillisecond;
+  NodeHarness h;
+  std::array<TardyWriter, 3> disks{TardyWriter(h.machine.loop), TardyWriter(h.machine.loop),
+                                   TardyWriter(h.machine.loop)};
+  SpinningLoop last_loop{h.machine.loop};
+  std::vector<HarnessNode*> nodes;
+  size_t written = 0;
+};
+
+}  // namespace
+
+TEST_CASE("a node whose disk hangs or is slow leads nothing, and the status names it") {
+  const bool hangs = GENERATE(true, false);
+  TardyNodes c;
+  c.disks[2].hangs = hangs;
+  c.disks[2].takes = 200 * kMillisecond;
+  c.write_for(8 * kSecond);
+  CHECK(c.led_by_last() == 0);
+  CHECK_THAT(c.status(), Catch::Contains(hangs ? "(n3:6379) hangs" : "(n3:6379) is much slower"));
+  const uint64_t terms = c.terms();
+  c.write_for(4 * kSecond);
+  CHECK(c.every_write_is_quick());
+  CHECK(c.terms() == terms);
+  c.disks[2].hangs = false;
+  c.disks[2].takes = 0;
+  c.check_comes_back();
+}
+
+TEST_CASE("a node whose disk stutters leads nothing between the stalls either") {
+  TardyNodes c;
+  for (int stall = 0; stall < 6; ++stall) {
+    c.disks[2].hangs = true;
+    c.write_for(kSecond);
+    c.disks[2].hangs = false;
+    c.write_for(2 * kSecond);
+    if (stall == 0) CHECK(c.led_by_last() == 2);
+  }
+  CHECK(c.led_by_last() == 0);
+  CHECK_THAT(c.status(), Catch::Contains("(n3:6379) is much slower"));
+}
+
+TEST_CASE("no leader changes while all disks are slow, or after all have hung") {
+  TardyNodes c;
+  const uint64_t terms = c.terms();
+  for (TardyWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
+  c.disks[2].takes = 300 * kMillisecond;
+  c.write_for(10 * kSecond);
+  CHECK(c.status().empty());
+  for (TardyWriter& disk : c.disks) disk.hangs = true;
+  c.write_for(8 * kSecond);
+  for (TardyWriter& disk : c.disks) disk.hangs = false;
+  c.write_for(3 * kSecond);
+  CHECK(c.terms() == terms);
+}
+
+TEST_CASE("a range loop that spins loses its leaderships") {
+  TardyNodes c;
+  const uint64_t terms = c.terms();
+  c.last_loop.spin(true);
+  c.write_for(3 * kSecond);
+  CHECK(c.terms() == terms);
+  c.write_for(3 * kSecond);
+  CHECK(c.led_by_last() == 0);
+  CHECK_THAT(c.status(), Catch::Contains("(n3:6379) runs, but"));
+  CHECK(c.every_write_is_quick());
+  c.last_loop.spin(false);
+  c.check_comes_back();
+}
+
+TEST_CASE("long turns of the loop and large writes do not count against a disk") {
+  DiskLatencyGauge gauge;
+  Instant now = kSecond;
+  const auto writes = [&](size_t bytes, int looks, Duration between_looks, bool held_the_loop) {
+    for (int write = 0; write < 50; ++write) {
+      gauge.began(now, bytes);
+      for (int look = 0; look < looks; ++look) {
+        now += between_looks;
+        if (!held_the_loop) gauge.look(now);
+      }
+      gauge.ended(now, held_the_loop);
+      if (held_the_loop) gauge.look(now);
+    }
+    return gauge.pace();
+  };
+  CHECK(writes(4096, 1, 700 * kMillisecond, false) == DiskPace::kFine);
+  CHECK(writes(size_t{32} << 20, 8, 50 * kMillisecond, false) == DiskPace::kFine);
+  CHECK(writes(4096, 1, 20 * kMillisecond, true) == DiskPace::kFine);
+  CHECK(writes(4096, 1, 100 * kMillisecond, true) == DiskPace::kSlow);
+}
