@@ -20,8 +20,8 @@ RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> 
                          uint32_t level, const Clock& clock, std::string run)
     : target_(target),
       convergent_(convergent),
-      needs_groups_first_(level < kSafetyLevel),
-      takes_blocks_(level >= kDocumentsLevel),
+      needs_groups_first_(level < kFencedRestoresLevel),
+      takes_blocks_(level >= kRestoreInPartsLevel),
       keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
   plan_.databases = std::move(databases);
   plan_.writes_due_keys = true;
@@ -118,7 +118,7 @@ Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& pi
       if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {
         return Error{ErrorCode::kUnsupported,
                      fmt::format("{} is a long series with stale marks, which the cluster takes from level {} on",
-                                 piece.key.text(), kDocumentsLevel)};
+                                 piece.key.text(), kRestoreInPartsLevel)};
       }
       words.insert(words.end(), {piece.key.name, std::to_string(sample.ms), fmt::format("{}", sample.value)});
     }

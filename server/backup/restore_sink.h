@@ -15,9 +15,9 @@ class RestoreSink final : public transfer::Sink {
   RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
               const Clock& clock, std::string run);
 
-  // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below kSafetyLevel,
-  // `read` is called a second time if there are large streams, because their consumer groups must then be written
-  // before their entries.
+  // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below
+  // kFencedRestoresLevel, `read` is called a second time if there are large streams, because their consumer groups must
+  // then be written before their entries.
   Result<void> write(const std::function<Result<void>()>& read);
   Result<void> take(const transfer::Piece& piece) override;
 

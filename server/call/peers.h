@@ -45,7 +45,7 @@ class Peers {
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
   // Returns the cluster's format level, which says what formats and features may be used.
-  virtual uint32_t level() const { return kBuildLevel; }
+  virtual uint32_t level() const = 0;
   virtual const SubscriberCounts& audience() const = 0;
   // Tells the other nodes that this node now has so many listeners to a name.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;

@@ -51,7 +51,7 @@ struct RowRequest {
   std::string marks = {};     // The state of each watched key at its WATCH (WatchMark), encoded as in EXEC.
   std::vector<std::string> rows = {};
   std::vector<storage::RowPage> pages = {};
-  // The next two fields may be used only from the cluster format level kSoleRangeLevel on.
+  // The next two fields may be used only from kScriptTimeLevel and kScriptListingsLevel on.
   bool wants_script_time = false;
   std::optional<KeysRequest> keys = {};
 

@@ -200,6 +200,8 @@ void add_dump_commands(CliTable& table) {
                 [](const CliInput&) { return commands_page(); }),
        printing("dump keys", "print the configuration keys, as Markdown", {},
                 [](const CliInput&) { return key_table(); }),
+       printing("dump levels", "print the features of each cluster level, as Markdown", {},
+                [](const CliInput&) { return level_table(); }),
        printing("dump routes", "print the operations of the admin API, as Markdown", {},
                 [](const CliInput&) { return route_table(); }),
        printing(

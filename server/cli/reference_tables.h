@@ -7,6 +7,7 @@
 namespace cairn::server {
 
 std::string key_table();    // docs/operating/configuration.md: the configuration keys
+std::string level_table();  // docs/operating/upgrading.md: the features of each cluster level
 std::string route_table();  // docs/operating/admin-api.md: the operations
 // docs/operating/admin-api.md: the families of `page`, which GET /metrics has answered in Prometheus' format.
 std::string metric_table(std::string_view page);

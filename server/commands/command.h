@@ -291,7 +291,8 @@ struct CommandSpec {
   std::string_view differs =
       {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/using/clients.md
   uint32_t level = kFirstLevel;  // that the cluster needs for it
-  // With more words it needs kCostsLevel, because an older leader would ignore them; 0: that leader refuses them.
+  // With more words it needs kLaterCommandsLevel, because an older leader would ignore them; 0: that leader refuses
+  // them.
   uint32_t older_words_max = 0;
   // The command runs at any level, but an older build could not read a user whose rules name it below this one.
   uint32_t rule_level = kFirstLevel;

@@ -32,9 +32,10 @@ bool passes_fence(const CommandSpec& spec, Argv argv, uint32_t level) {
       "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
       "\001PROBE",                                     // It changes no key.
   });
-  // Below kUndoLevel the flush of an import brings no number, so only the session can judge it.
-  if (spec.evaluate == &evaluate_flush_of_range) return import_of_range_flush(argv) != 0 || level < kUndoLevel;
-  if (spec.place == CommandPlace::kEverywhere) return level < kUndoLevel;
+  // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
+  if (spec.evaluate == &evaluate_flush_of_range)
+    return import_of_range_flush(argv) != 0 || level < kNumberedFlushesLevel;
+  if (spec.place == CommandPlace::kEverywhere) return level < kNumberedFlushesLevel;
   // The origin of a transaction across ranges has judged its commands before it sends the steps.
   return spec.step_kind != StepKind::kNone || std::ranges::count(kPassing, spec.name) != 0;
 }
@@ -177,7 +178,7 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
   if (number == number_of(ctx)) return std::nullopt;
   if (!has_databases(ctx) && number >= 0 && number < kDatabases)
     return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
-  if (!has_databases(ctx) || ctx.rows.level < kOrdersLevel || number < 0 || number >= kDatabases)
+  if (!has_databases(ctx) || ctx.rows.level < kDatabasesLevel || number < 0 || number >= kDatabases)
     return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
 }

@@ -121,7 +121,8 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
   }
   const std::string row =
       TokenRow{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
-               std::string_view(ctx.reply.buffer()).substr(start), ctx.rows.level >= kSoleRangeLevel ? token.owner : 0}
+               std::string_view(ctx.reply.buffer()).substr(start),
+               ctx.rows.level >= kTokenOwnersLevel ? token.owner : 0}
           .encode();
   const size_t end = ctx.reply.size();
   std::string row_key;

@@ -129,7 +129,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "SENTINEL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands by which Sentinel clients find a node", .since = "2.8.4",
      .differs = "Every node answers as a sentinel, and names itself or a healthy node as the master. [Sentinel](sentinel.md)",
-     .rule_level = kMachinesLevel},
+     .rule_level = kSentinelRulesLevel},
     {.name = "SLOWLOG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the log of slow commands", .since = "2.2.12",
      .differs = "Commands that came through this node. An EXEC shows what it ran. [Times](#times)"},

@@ -68,7 +68,7 @@ void Snapshots::forget_refused_bytes(RangeId range, NodeId peer) {
     failure->second.bytes = UINT64_MAX;
 }
 
-bool Snapshots::resumes() const { return node_.level() >= kOrdersLevel; }
+bool Snapshots::resumes() const { return node_.level() >= kResumedSnapshotsLevel; }
 
 // ---- sending ----
 

@@ -47,7 +47,7 @@ void CommandRunner::begin_turn() {
     replica_.host.maintain_indexes(replica_.range, true);
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
-      replica_.host.level() >= kCollectionsLevel)
+      replica_.host.level() >= kMarkRowsLevel)
     evaluator_.reserve_versions(kMarkedVersions);
 }
 
@@ -398,7 +398,7 @@ bool CommandRunner::expire_due(size_t keys_max) {
 void CommandRunner::turn_time_back() {
   const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
   if (!replica_.due_keys.empty() || replica_.tablet.has_due(batches_.turn_ms())) return;
-  if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kCrossingsLevel || !can_store()) return;
+  if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kRangeTimeLevel || !can_store()) return;
   batches_.go_back();
   write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
 }

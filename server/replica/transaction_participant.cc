@@ -565,8 +565,8 @@ void TransactionParticipant::release_if(Test test) {
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
   // An origin of an older build would never give back a reservation that it does not need.
   if (!change_waiters_.empty())
-    change_waiters_.changed(operations,
-                            replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
+    change_waiters_.changed(
+        operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
   if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }

@@ -198,7 +198,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   if (intents == nullptr) return std::nullopt;
   const Intents none(replica.keyspace());
   if (CAIRN_PLANTED("follower-ignores-intent")) intents = &none;
-  FollowerView view(replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,
+  FollowerView view(node_.level(), replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,
                     [this] { return loop_.random(); });
   view.set_retention(replica.retention());
   if (call.target.trace != 0) view.traced_reads().begin(loop_.traces(), replica.range(), call);

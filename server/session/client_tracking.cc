@@ -297,7 +297,7 @@ void ClientTracking::invalidate(Session& session, Keys keys, bool behind_replies
   }
   Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
   if (keys.empty()) return take(notice);
-  if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kCostsLevel)) {
+  if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kJoinedNoticesLevel)) {
     notice.kind = Notice::Kind::kRedirectedKeys;
     append_words(notice.data, keys);
     return take(notice);

@@ -55,7 +55,7 @@ void ConnectionCall::answer_when_heard(std::string text, bool alone) const {
 }
 
 bool ConnectionCall::sees_all_nodes() const {
-  return hub.peers != nullptr && sink.level() >= kSoleRangeLevel && !session.of_cluster_client();
+  return hub.peers != nullptr && sink.level() >= kOneServerLevel && !session.of_cluster_client();
 }
 
 AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand) {

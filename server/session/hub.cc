@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kOrdersLevel; }
+bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kDatabasesLevel; }
 
 acl::NodePasswords node_passwords(CommandSink& sink) {
   return {sink.requirepass(), sink.hub().settings.second_password};
@@ -21,7 +21,7 @@ AccessGuard guard_of(ClientState& client, CommandSink& sink) {
 }
 
 bool has_lazy_keyspaces(CommandSink& sink) {
-  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kCrossRangeLevel;
+  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kVacanciesLevel;
 }
 
 std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {

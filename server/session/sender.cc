@@ -184,7 +184,7 @@ void CommandSender::send_to_range(const Invocation& command) {
   auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (redirected(spec, *place)) return;
-  if (spec.evaluate == &evaluate_settle && sink_.level() >= kSoleRangeLevel) {
+  if (spec.evaluate == &evaluate_settle && sink_.level() >= kTokenOwnersLevel) {
     const std::string owner = client_.login.restricted ? std::to_string(token_owner(client_.login.user->name)) : "";
     const std::array<std::string_view, 4> words{kSettleForUserCommand.name, argv[1], argv[2], owner};
     return send(kSettleForUserCommand, words, *place, {command});

@@ -18,7 +18,7 @@ constexpr size_t kScansAtOnce = 16;  // of one connection; each may gather some 
 
 // A CAIRN.WITH has a consistency if its command may run.
 std::optional<Consistency> prefixed_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
-  if (argv.size() < 3 || sink.level() < kProtocolsLevel) return std::nullopt;
+  if (argv.size() < 3 || sink.level() < kConsistencyLevel) return std::nullopt;
   const Invocation next = look_up(argv.subspan(2));
   const CommandSpec* inner = behind_token(next).value_or(next).spec;
   const SessionCommand kind = inner != nullptr ? inner->session : SessionCommand::kNone;
@@ -130,8 +130,8 @@ bool needs_shared_values(const ClientState& client, CommandSink& sink, const Inv
   const Argv argv = command.argv;
   if (spec.form == CommandForm::kFunction) return true;
   if (spec.session == SessionCommand::kSelect)
-    return argv.size() == 2 && sink.level() >= kOrdersLevel && !find_selection(sink, argv[1]);
-  if (sink.hub().keyspaces.known || sink.level() < kOrdersLevel) return false;
+    return argv.size() == 2 && sink.level() >= kKeyspacesLevel && !find_selection(sink, argv[1]);
+  if (sink.hub().keyspaces.known || sink.level() < kKeyspacesLevel) return false;
   if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
   return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
          client.transaction.open() || prefixed;
@@ -313,7 +313,7 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
     return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
                                      : needs_level(newest->name));
   }
-  if (spec->older_words_max != 0 && argv.size() > spec->older_words_max && sink_.level() < kCostsLevel)
+  if (spec->older_words_max != 0 && argv.size() > spec->older_words_max && sink_.level() < kLaterCommandsLevel)
     return reject(needs_level(std::string(spec->name) + " with an option"));
   if (client_.subscribed && client_.proto == 2 && !subscribers_may_run(*spec)) {
     return reject("ERR Can't execute '" + full_name(*spec, subcommand) +

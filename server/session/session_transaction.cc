@@ -213,7 +213,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     place.keyspace = first_script->selected.keyspace;
   // The leader of an older build does not hold the keys that a SORT reads by a pattern.
   const auto needs_locks = [this](const QueuedCommand& one) {
-    return reads_by_pattern(*one.spec) && sink_.level() < kPreparedMergesLevel;
+    return reads_by_pattern(*one.spec) && sink_.level() < kSortInExecLevel;
   };
   if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, needs_locks))
     sender_.choose_sole_range(place, {});
@@ -319,7 +319,7 @@ void TransactionCommands::run_import(const Invocation& command) {
   const auto followed = imports.find(sender_.places().selection().keyspace);
   if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
   constexpr std::array<std::string_view, 1> kFlush{"FLUSHDB"};
-  const uint64_t import = sink_.level() >= kUndoLevel ? import_number(argv[2]) : 0;
+  const uint64_t import = sink_.level() >= kNumberedFlushesLevel ? import_number(argv[2]) : 0;
   if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush, import);
   const Invocation change = look_up(argv.subspan(3));
   if (!change.known() || !change.has_arity() || (change.flags() & (kOfIndexes | kWrite)) != (kOfIndexes | kWrite))

@@ -26,7 +26,7 @@ constexpr std::string_view kRuleApart = " between two slots of a keyspace withou
 Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
 
 std::string needs_documents_level(std::string_view what) {
-  return fmt::format("{} for a cluster below level {}", what, kDocumentsLevel);
+  return fmt::format("{} for a cluster below level {}", what, kModuleImportsLevel);
 }
 
 bool fits(const Piece& piece, const TargetFacts& facts) {

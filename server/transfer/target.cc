@@ -73,7 +73,8 @@ Result<TargetFacts> TargetFacts::of(Target& target) {
     std::array<char, 65> name{};
     if (std::sscanf(line.c_str(), "keyspace_%5u:name=%64[^,]", &number, name.data()) == 2)
       facts.keyspaces[number] = {name.data(), line.contains("consensus=quorum") || line.contains("consensus=sites")};
-    if (std::sscanf(line.c_str(), "cluster_level:%5u", &number) == 1) facts.takes_modules = number >= kDocumentsLevel;
+    if (std::sscanf(line.c_str(), "cluster_level:%5u", &number) == 1)
+      facts.takes_modules = number >= kModuleImportsLevel;
     if (!line.starts_with("whole_keyspaces:")) continue;
     for (const auto digits : std::views::split(line.substr(line.find(':') + 1), ',')) {
       if (std::sscanf(std::string(digits.begin(), digits.end()).c_str(), "%5u", &number) == 1)

@@ -62,7 +62,7 @@ struct TargetFacts {
   };
   std::map<uint64_t, Keyspace> keyspaces = {};
   std::set<uint64_t> whole = {};  // The numbers of the keyspaces with the sharding `whole`.
-  // The cluster has kDocumentsLevel, from which on an import takes data of modules.
+  // The cluster has kModuleImportsLevel, from which on an import takes data of modules.
   bool takes_modules = true;
 
   static Result<TargetFacts> of(Target& target);

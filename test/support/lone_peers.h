@@ -11,6 +11,7 @@ namespace cairn::test {
 
 class LonePeers final : public server::Peers, public server::ClusterWideValues {
  public:
+  uint32_t level() const override { return server::kBuildLevel; }
   NodeId self() const override { return {1}; }
   const server::SubscriberCounts& audience() const override { return audience_; }
   void listen(server::Topic topic, std::string_view name, uint64_t listeners) override {

@@ -22,6 +22,8 @@ class MemoryRows final : public server::RowView {
  public:
   using Rows = std::map<std::string, std::string, std::less<>>;
 
+  MemoryRows() : RowView(server::kBuildLevel) {}
+
   uint64_t now = 1'700'000'000'000;  // ms
   bool cold = false;                 // every row must be fetched once before it can be read
   size_t warm_reads = 0;        // so many are served before `cold` holds: a cache may drop a row during an evaluation

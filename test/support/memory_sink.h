@@ -32,6 +32,8 @@ class MemorySink final : public server::CommandSink {
     rows.audience = &peers.audience();
   }
 
+  uint32_t level() const override { return server::kBuildLevel; }
+
   MemoryRows rows;
   LonePeers peers;
   bool is_whole = false;

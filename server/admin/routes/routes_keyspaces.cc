@@ -205,12 +205,12 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     // A leader of an older version would not read these choices.
     if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
       return done_(conflict(replication_objection(record_, s_.node->directory()), "consensus"));
-    if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kSeriesLevel) {
+    if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kRetentionLevel) {
       const bool retained = record_.retention_ms != 0;
       return done_(conflict(retention_objection(record_, retained, s_.node->directory().level()),
                             retained ? "retention" : "compaction.window"));
     }
-    if (record_.ranges_min != 0 && s_.node->directory().level() < kSoleRangeLevel)
+    if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
       return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
     if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
       return done_(conflict(why, "max_bytes"));
@@ -290,8 +290,8 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
 void change_default(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
-    if (!body.contains(field) || directory.level() >= kOrdersLevel) continue;
-    return done(conflict(fmt::format("the cluster is below level {}", kOrdersLevel), field,
+    if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
+    return done(conflict(fmt::format("the cluster is below level {}", kKeyspacesLevel), field,
                          "The level rises when all nodes have run this version for cluster.upgrade_delay."));
   }
   KeyspaceRecord record = directory.keyspace();

@@ -75,7 +75,7 @@ BackgroundPool& BackupService::threads() {
 }
 
 void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
-  if (node_.admin.level() < kTransferLevel) return done(needs_higher_level("backups need", kTransferLevel));
+  if (node_.admin.level() < kCutsLevel) return done(needs_higher_level("backups need", kCutsLevel));
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -200,7 +200,7 @@ void BackupService::lead() {
       const uint64_t now_ms = node_.clock.wall_ms();
       const std::string* store = catalog.due(now_ms);
       if (store == nullptr) return Result<void>();
-      const bool skips_census = node_.admin.level() >= kUndoLevel && catalog.may_skip_census(*store, now_ms);
+      const bool skips_census = node_.admin.level() >= kKeptBackupsLevel && catalog.may_skip_census(*store, now_ms);
       return catalog.begin({.store = *store, .skips_census = skips_census}, now_ms);
     };
     return change(edit, [this](const Result<void>&) { writing_ = false; });

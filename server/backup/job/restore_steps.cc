@@ -231,10 +231,10 @@ class Restoration {
   }
 
   Result<void> check_all() {
-    if (saved_.level() >= kDocumentsLevel && live_.level() < kDocumentsLevel) {
+    if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
       return objection(
           "the backup may have JSON documents and Bloom filters, and the cluster takes those from level {} on",
-          kDocumentsLevel);
+          kRestoreInPartsLevel);
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
@@ -404,7 +404,7 @@ class Restoration {
       CAIRN_TRY(const auto databases, databases_of(id));
       for (const auto& [saved, live] : databases) fenced.push_back(live);
     }
-    if (backup_task_.level < kSafetyLevel) fenced.clear();
+    if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
     CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
     return CatalogEdit(
         [fenced, first = first.name, now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {

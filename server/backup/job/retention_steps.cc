@@ -53,7 +53,7 @@ RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cu
 }
 
 Result<void> note_losses(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
-  if (backup_task.level < kUndoLevel) return {};
+  if (backup_task.level < kKeptBackupsLevel) return {};
   CAIRN_TRY(const std::optional<Manifest> previous, previous_backup(store, manifest.id));
   if (!previous) return {};
   CAIRN_TRY(const uint64_t lost, keys_lost_since(backup_task, *previous, manifest.keys()));
@@ -85,7 +85,7 @@ Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& stor
   const std::vector<std::string> expired =
       expired_backups(readable, deletes ? known.schedule : BackupSchedule(), restore_sources(catalog, store.name()));
   for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup(store, id));
-  if (backup_task.level >= kUndoLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
+  if (backup_task.level >= kKeptBackupsLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
     CAIRN_TRY_VOID(remove_parts(store));
     return Cleared{expired.size(), false};
   }

@@ -92,7 +92,7 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
   // This comes before the listing: a sweep takes its list away only when those chunks are gone. The release of level 13
   // could not read a chunk under another name.
   std::set<std::string> condemned;
-  if (backup_task.level >= kSafetyLevel) {
+  if (backup_task.level >= kFencedRestoresLevel) {
     CAIRN_TRY(condemned, store.condemned_chunks());
   }
   CAIRN_TRY(Listing present, store.sound_chunks());

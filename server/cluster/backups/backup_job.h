@@ -70,7 +70,7 @@ struct BackupJob {
   struct Restored {
     bool admitted = false;  // The keyspaces are made, and may have keys by now.
     // The databases that refuse all writes but those of this restore. The list is empty in a cluster whose format level
-    // is below kSafetyLevel, and after the restore has been verified.
+    // is below kFencedRestoresLevel, and after the restore has been verified.
     std::vector<uint64_t> fenced = {};
     // This number rises to revoke the right of earlier workers to write, so that their late writes are refused.
     uint64_t epoch = 0;

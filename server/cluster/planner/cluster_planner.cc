@@ -175,7 +175,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
 
 // Only cluster clients read a slot map, and they are told that of `default`.
 bool lends_slots(const Directory& directory, KeyspaceId keyspace) {
-  return is_default(keyspace) && !directory.whole() && directory.level() >= kSoleRangeLevel;
+  return is_default(keyspace) && !directory.whole() && directory.level() >= kLentSlotsLevel;
 }
 
 // Once, in one entry that carries each range's full initial configuration.

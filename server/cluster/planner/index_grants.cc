@@ -33,7 +33,7 @@ class IndexGrant {
   }
 
   Result<DirectoryChange> change() {
-    if (directory_.level() < kDocumentsLevel) return refuse(std::string(kNeedsDocumentsLevel));
+    if (directory_.level() < kDocumentIndexesLevel) return refuse(std::string(kNeedsDocumentsLevel));
     std::vector<std::string_view> words;
     Decoder in(request_.text);
     while (!in.at_end()) words.push_back(in.bytes());
@@ -64,7 +64,7 @@ class IndexGrant {
     });
     if (index == record_.indexes.end() || !index->failure.empty()) return unknown();
     if (!request_.text.empty()) {
-      if (index->predecessor && index->definition.id == request_.serial && directory_.level() >= kIndexOptionsLevel)
+      if (index->predecessor && index->definition.id == request_.serial && directory_.level() >= kUndoneAlterLevel)
         return undo_change(*index);
       index->failure = request_.text;
       index->predecessor.reset();
@@ -210,7 +210,7 @@ Result<DirectoryChange> grant_index(const Request& request, const Directory& dir
 
 Result<void> fit_to_level(search::Definition& index, uint32_t level) {
   if (level >= kIndexOptionsLevel) return {};
-  if (level < kDocumentsLevel && index.needs_documents_level())
+  if (level < kDocumentIndexesLevel && index.needs_documents_level())
     return Error{ErrorCode::kInvalidArgument, std::string(kNeedsDocumentsLevel)};
   index.forget_inert_options();
   if (!index.needs_options_level()) return {};

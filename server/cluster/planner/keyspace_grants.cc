@@ -101,15 +101,15 @@ class KeyspaceGrant {
     CAIRN_TRY_VOID(choose_number(cluster));
     const bool compound = wanted_.sharding == Sharding::kCompound, ordered = wanted_.sharding == Sharding::kRange;
     const bool hash = compound || wanted_.sharding == Sharding::kHash;
-    if (compound && directory_.level() < kIndexesLevel)
+    if (compound && directory_.level() < kCompoundShardingLevel)
       return objection("the sharding compound needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kIndexesLevel);
+                       kCompoundShardingLevel);
     if (wanted_.ranges > (hash ? kNewRangesMax : 1))
       return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
     const consensus::Protocol protocol = wanted_.replication.protocol;
     // Only a number that somebody has named is a floor.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
-        directory_.level() >= kSoleRangeLevel)
+        directory_.level() >= kRangesMinLevel)
       wanted_.ranges_min = 1;
     if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
@@ -335,7 +335,7 @@ Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& 
 
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kCrossRangeLevel)
+  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kVacanciesLevel)
     return objection("the number {} gets no keyspace by itself", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;

@@ -38,7 +38,7 @@ struct ClusterRecord {
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
   bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
-  // These two exist from kSoleRangeLevel on.
+  // These two exist from kRangesMinLevel and kCrossingMergesLevel on.
   uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
   std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
   std::string encode() const;

@@ -74,7 +74,7 @@ struct KeyspaceRecord {
   uint64_t window_ms = 0;
   uint64_t retention_ms = 0;  // For how long the samples of time series stay. 0: for ever.
 
-  // The least number of ranges that merges leave. 0: as many as at creation. It is stored from kSoleRangeLevel on.
+  // The least number of ranges that merges leave. 0: as many as at creation. It is stored from kRangesMinLevel on.
   uint32_t ranges_min = 0;
 
   SizeLimit limit = {};  // It is stored from kEvictionLevel on.

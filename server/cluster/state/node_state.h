@@ -70,7 +70,7 @@ struct NodeState final : consensus::LivenessView {
   uint32_t rest_rounds() const {
     constexpr size_t kRoundsMax = 16;  // Otherwise a cut between two nodes would stay unnoticed for too long.
     const size_t peers = std::max<size_t>(directory.nodes().size(), 1) - 1, full_rate = options.link.full_rate_peers;
-    if (peers <= full_rate || level() < kManyNodesLevel) return 1;
+    if (peers <= full_rate || level() < kRestingLinksLevel) return 1;
     return static_cast<uint32_t>(full_rate == 0 ? kRoundsMax
                                                 : std::min((peers + full_rate - 1) / full_rate, kRoundsMax));
   }

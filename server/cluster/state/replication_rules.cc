@@ -48,9 +48,9 @@ size_t count_sites(const Directory& directory) {
 
 std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level) {
   if (record.ranges_min == 0) return {};
-  if (level < kSoleRangeLevel) {
+  if (level < kRangesMinLevel) {
     return fmt::format("ranges_min needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kSoleRangeLevel);
+                       kRangesMinLevel);
   }
   if (whole) return "a keyspace with the sharding whole has one range";
   const Protocol protocol = record.replication.protocol;

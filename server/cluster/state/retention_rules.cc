@@ -15,9 +15,9 @@ std::string retention_objection(const KeyspaceRecord& record, bool retained, uin
   if (retained && record.retention_ms == 0) return "a retention can be changed, but not removed";
   if (!retained && record.retention_ms != 0) return "a keyspace gets its retention when it is created";
   if (!retained && record.window_ms == 0) return {};
-  if (level < kSeriesLevel) {
+  if (level < kRetentionLevel) {
     return fmt::format("the cluster is below level {}; docs/operating/upgrading.md tells when the level rises",
-                       kSeriesLevel);
+                       kRetentionLevel);
   }
   if (retained && is_convergent(record.replication.protocol))
     return "a retention needs one leader: the consensus quorum and sites keep no time series";

@@ -254,8 +254,8 @@ std::string JoinFrame::encode() const {
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
   if (level > kFirstLevel) put_varint(out, level);
-  const bool names_tls = level >= kUsersLevel && !addresses.tls.empty();
-  if (names_tls || (level >= kCostsLevel && cluster_address)) put_bytes(out, cluster_address.value_or(""));
+  const bool names_tls = level >= kTlsPortsLevel && !addresses.tls.empty();
+  if (names_tls || (level >= kClusterPortsLevel && cluster_address)) put_bytes(out, cluster_address.value_or(""));
   if (names_tls) {
     put_u8(out, cluster_address ? 1 : 0);
     put_bytes(out, addresses.tls);
@@ -274,8 +274,8 @@ std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
   if (!in.at_end()) {
     f.level = static_cast<uint32_t>(in.varint());
     if (f.level <= kFirstLevel) return std::nullopt;
-    if (f.level >= kCostsLevel && !in.at_end()) f.cluster_address = in.bytes();
-    if (f.level >= kUsersLevel && in.ok() && !in.at_end()) {
+    if (f.level >= kClusterPortsLevel && !in.at_end()) f.cluster_address = in.bytes();
+    if (f.level >= kTlsPortsLevel && in.ok() && !in.at_end()) {
       if (in.u8() == 0) f.cluster_address.reset();
       f.addresses.tls = in.bytes();
       if (f.addresses.tls.empty()) return std::nullopt;

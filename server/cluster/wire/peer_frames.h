@@ -187,7 +187,7 @@ struct ClusterClientFrame {
 
 struct NodeAddresses {
   std::string peer, client, admin;  // "host:port" to advertise; `client` is empty if clients need TLS
-  std::string tls = {};             // of clients with TLS, from kUsersLevel on; empty: none
+  std::string tls = {};             // of clients with TLS, from kTlsPortsLevel on; empty: none
   const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
   friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
 };
@@ -197,7 +197,7 @@ struct JoinFrame {
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
   uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
-  // It is sent only to a cluster of kCostsLevel, and with `level`. Empty: the node has no cluster port.
+  // It is sent only to a cluster of kClusterPortsLevel, and with `level`. Empty: the node has no cluster port.
   std::optional<std::string> cluster_address = {};
   std::string encode() const;
   static std::optional<JoinFrame> decode(std::string_view frame);

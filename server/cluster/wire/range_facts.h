@@ -13,7 +13,7 @@ namespace cairn::server {
 
 inline constexpr size_t kSplitKeyMax = 1024;  // The most bytes of a key at which a range of an ordered keyspace splits.
 
-// What kinds of commands a range serves. Leaders report this only from the cluster level kSoleRangeLevel on.
+// What kinds of commands a range serves. Leaders report this only from the cluster level kCrossingMergesLevel on.
 struct CommandMix {
   uint64_t writes = 0;    // The writes in a second, without transactions.
   uint64_t crossing = 0;  // The commands in a second that use several slots or list keys.
@@ -47,7 +47,7 @@ struct RangeFactsFrame {
   std::string zone;     // The sender's zone.
   FactsByRange ranges;  // The ranges whose facts have changed, and now and then all that the sender leads.
   // The sender's counts of transactions, which the leader of each range adds to the range's load. They are sent from
-  // the cluster level kSoleRangeLevel on.
+  // the cluster level kCrossingMergesLevel on.
   TransactionTallies transactions = {};
   std::string machine = {};  // The sender's machine. It is sent from the cluster level kMachinesLevel on.
   std::string encode() const;

@@ -12,10 +12,10 @@ constexpr std::string_view kUnknownName = "Unknown command or category name in A
 constexpr std::string_view kLaterName =
     "Cairn does not have this name, and takes it only when all nodes have run the new version";
 
-// A build below kSafetyLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
+// A build below kForeignRulesLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
 Result<void> check_foreign_name(std::string_view name, uint32_t level) {
   if (!is_foreign_name(name, level < kDocumentsLevel || level == kStoredRules)) return rule_error(kUnknownName);
-  if (level >= kSafetyLevel) return {};
+  if (level >= kForeignRulesLevel) return {};
   return rule_error(kLaterName);
 }
 }  // namespace
@@ -42,7 +42,8 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
   if (name.starts_with('@')) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
     if (!category) CAIRN_TRY_VOID(check_foreign_name(name, level));
-    if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kSafetyLevel) return rule_error(kLaterName);
+    if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kForeignRulesLevel)
+      return rule_error(kLaterName);
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)

@@ -16,7 +16,7 @@ constexpr std::string_view kForeignNames =
     "cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog "
     "hotkeys increx script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem "
     "vsetattr vsim xcfgset xidmprecord "
-    // The modules that come with them. JSON.NUMPOWBY is foreign only below kIndexOptionsLevel.
+    // The modules that come with them. JSON.NUMPOWBY is foreign only below kNumpowbyLevel.
     "@cms @cuckoo @tdigest @topk bf.debug json.numpowby ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx "
     "ft._debug "
     "ft._dropifx ft._dropindexifx ft.add ft.del ft.get ft.mget ft.synadd";

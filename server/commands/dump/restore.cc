@@ -250,7 +250,7 @@ void run_restore(Call& call) {
   if (!value) return;
   const bool adds = begins_with(call.argv[3], rdb::kAddition);
   const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
-  if (of_documents_level && !allows_option(call.ctx, kDocumentsLevel, "the type of this payload")) return;
+  if (of_documents_level && !allows_option(call.ctx, kRestoreInPartsLevel, "the type of this payload")) return;
   if (begins_with(call.argv[3], rdb::kStreamEnd)) return extend_stream(call, *value);
   if (adds && value->type != ValueType::kSeries && value->type != ValueType::kBloom)
     return call.reply.error("ERR Bad data format: only a time series and a Bloom filter take more blocks");

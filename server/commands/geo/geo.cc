@@ -109,7 +109,7 @@ class GeoSearch {
   bool parse_polygon() {
     constexpr int64_t kVerticesMax = 10'000;
     int64_t count = 0;
-    if (!allows_option(call_.ctx, kSoleRangeLevel, "BYPOLYGON")) return false;
+    if (!allows_option(call_.ctx, kPolygonSearchLevel, "BYPOLYGON")) return false;
     if (!call_.integer(at_++, count, "ERR invalid number of vertices")) return false;
     if (count < 3 || count > std::ssize(call_.argv.subspan(at_)) / 2)
       return call_.reject("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");

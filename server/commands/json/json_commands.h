@@ -108,7 +108,7 @@ inline constexpr auto kCommands = std::to_array<CommandSpec>({
             "key:key path json-number", "Adds to the numbers at a path"),
     command("JSON.NUMMULTBY", 4, kWrite | kDenyOom, &evaluate<run_nummultby>, "RW access update",
             "key:key path json-number", "Multiplies the numbers at a path"),
-    from_level(kIndexOptionsLevel,
+    from_level(kNumpowbyLevel,
                command("JSON.NUMPOWBY", 4, kWrite | kDenyOom, &evaluate<run_numpowby>, "RW access update",
                        "key:key path json-number", "Raises the numbers at a path to a power")),
     command("JSON.OBJKEYS", -2, kReadOnly, &evaluate<run_objkeys>, "RO access",

@@ -1,41 +1,82 @@
-// The level of a cluster says which rows, entries and commands every member can read (docs/operating/upgrading.md).
+// The level of a cluster says which rows, entries and commands every member can read. Each feature has its own
+// constant, which is the first level that has it. server/cli/level_table.cc says what each feature is.
 #pragma once
 
 #include <cstdint>
 
 namespace cairn::server {
 
-inline constexpr uint32_t kFirstLevel = 2;        // The feature level of builds that name none.
-inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
-inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
-inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, durability, consistency
-inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
-inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
-inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
-inline constexpr uint32_t kWriteReceiptsLevel = 9;  // Log entries carry receipts for forwarded writes.
-inline constexpr uint32_t kCrossRangeLevel = 10;    // transactions across ranges
-inline constexpr uint32_t kIndexesLevel = 11;       // secondary indexes; the sharding compound
-inline constexpr uint32_t kUsersLevel = 12;         // stored users; the TLS ports of nodes
-inline constexpr uint32_t kTransferLevel = 13;      // Continuous imports, consistent snapshots and backups.
-inline constexpr uint32_t kSafetyLevel = 14;        // the formats that docs/operating/upgrading.md lists for it
-// The leader of a keyspace's only range runs commands of any slots, and scripts may list keys.
+inline constexpr uint32_t kFirstLevel = 2;  // Builds that name no level have this one.
+inline constexpr uint32_t kCollectionsLevel = 3;
+inline constexpr uint32_t kFieldExpiryLevel = 3;
+inline constexpr uint32_t kValueCommandsLevel = 3;
+inline constexpr uint32_t kScriptsLevel = 3;
+inline constexpr uint32_t kMessagesLevel = 3;
+inline constexpr uint32_t kMarkRowsLevel = 3;
+inline constexpr uint32_t kRejoinLevel = 3;
+inline constexpr uint32_t kOrdersLevel = 4;
+inline constexpr uint32_t kKeyspacesLevel = 4;
+inline constexpr uint32_t kDatabasesLevel = 4;
+inline constexpr uint32_t kResumedSnapshotsLevel = 4;
+inline constexpr uint32_t kProtocolsLevel = 5;
+inline constexpr uint32_t kConsistencyLevel = 5;
+inline constexpr uint32_t kValueExpiryLevel = 6;
+inline constexpr uint32_t kRangeTimeLevel = 6;
+inline constexpr uint32_t kSeriesLevel = 7;
+inline constexpr uint32_t kRetentionLevel = 7;
+inline constexpr uint32_t kLaterCommandsLevel = 8;
+inline constexpr uint32_t kPendingIndexesLevel = 8;
+inline constexpr uint32_t kJoinedNoticesLevel = 8;
+inline constexpr uint32_t kClusterPortsLevel = 8;
+inline constexpr uint32_t kWriteReceiptsLevel = 9;
+inline constexpr uint32_t kCrossRangeLevel = 10;
+inline constexpr uint32_t kTokensLevel = 10;
+inline constexpr uint32_t kVacanciesLevel = 10;
+inline constexpr uint32_t kIndexesLevel = 11;
+inline constexpr uint32_t kCompoundShardingLevel = 11;
+inline constexpr uint32_t kUsersLevel = 12;
+inline constexpr uint32_t kTlsPortsLevel = 12;
+inline constexpr uint32_t kCutsLevel = 13;
+inline constexpr uint32_t kLiveImportsLevel = 13;
+inline constexpr uint32_t kFencedRestoresLevel = 14;
+inline constexpr uint32_t kSettleLevel = 14;
+inline constexpr uint32_t kTypedExpiryLevel = 14;
+inline constexpr uint32_t kUnreadableKeysLevel = 14;
+inline constexpr uint32_t kForeignRulesLevel = 14;
 inline constexpr uint32_t kSoleRangeLevel = 15;
-// A keyspace may have a size limit and evict keys, and a query may ask for the ranks of its hits first.
+inline constexpr uint32_t kScriptListingsLevel = 15;
+inline constexpr uint32_t kScriptTimeLevel = 15;
+inline constexpr uint32_t kKeyReservationsLevel = 15;
+inline constexpr uint32_t kCrossingMergesLevel = 15;
+inline constexpr uint32_t kRangesMinLevel = 15;
+inline constexpr uint32_t kLentSlotsLevel = 15;
+inline constexpr uint32_t kOneServerLevel = 15;
+inline constexpr uint32_t kTokenOwnersLevel = 15;
+inline constexpr uint32_t kXnackLevel = 15;
+inline constexpr uint32_t kAggregateCountLevel = 15;
+inline constexpr uint32_t kPolygonSearchLevel = 15;
 inline constexpr uint32_t kEvictionLevel = 16;
-inline constexpr uint32_t kTraceLevel = 17;  // Frames between nodes may name the trace of a command.
-// Nodes report their machines, and their records keep them. The rules of a user may name SENTINEL.
+inline constexpr uint32_t kRankedPagesLevel = 16;
+inline constexpr uint32_t kTraceLevel = 17;
 inline constexpr uint32_t kMachinesLevel = 18;
-inline constexpr uint32_t kManyNodesLevel = 19;  // Idle nodes of a large cluster send fewer heartbeats and reports.
-// The indexes of a stream's pending entries keep no counts, and a group's only consumer has no index of its own.
+inline constexpr uint32_t kSentinelRulesLevel = 18;
+inline constexpr uint32_t kRestingLinksLevel = 19;
 inline constexpr uint32_t kPlainIndexesLevel = 19;
-// JSON documents, Bloom filters, and indexes with the options that docs/operating/upgrading.md lists.
 inline constexpr uint32_t kDocumentsLevel = 20;
-// Flushes may wait for a backup, restores may replace keyspaces, and manifests say what the retention must keep.
+inline constexpr uint32_t kDocumentIndexesLevel = 20;
+inline constexpr uint32_t kSeriesOptionsLevel = 20;
+inline constexpr uint32_t kModuleImportsLevel = 20;
+inline constexpr uint32_t kRestoreInPartsLevel = 20;
 inline constexpr uint32_t kUndoLevel = 21;
-// Two ranges prepare before they freeze for a merge, and the leader of a sole range runs an EXEC with a SORT.
+inline constexpr uint32_t kKeptBackupsLevel = 21;
+inline constexpr uint32_t kNumberedFlushesLevel = 21;
 inline constexpr uint32_t kPreparedMergesLevel = 22;
-// Indexes keep all options of FT.CREATE, and outlive a failed FT.ALTER. KNN takes WITHSCORES, and JSON.NUMPOWBY runs.
+inline constexpr uint32_t kSortInExecLevel = 22;
 inline constexpr uint32_t kIndexOptionsLevel = 22;
-inline constexpr uint32_t kBuildLevel = kIndexOptionsLevel;
+inline constexpr uint32_t kUndoneAlterLevel = 22;
+inline constexpr uint32_t kKnnScoresLevel = 22;
+inline constexpr uint32_t kNumpowbyLevel = 22;
+
+inline constexpr uint32_t kBuildLevel = 22;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server

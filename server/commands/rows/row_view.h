@@ -73,6 +73,7 @@ struct DatabaseUse {
 // Reads see, newest first: writes of this evaluation, effects proposed but not committed, committed rows.
 class RowView : public RowLimits {
  public:
+  explicit RowView(uint32_t cluster_level) : level(cluster_level) {}
   virtual ~RowView() = default;
   virtual RowResult get(std::string_view row_key) = 0;
   // Visits the rows with `prefix` in key order. kFound: visited (perhaps none). kNeedsRows: nothing useful
@@ -225,7 +226,7 @@ class RowView : public RowLimits {
   // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
   bool crossed_slots = false;
   bool listed_keys = false;                    // A script of this evaluation has called use_all_keys().
-  uint32_t level = kBuildLevel;                // The cluster's level.
+  uint32_t level;                              // The cluster's level.
   const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
   indexing::VectorCache* vectors = nullptr;    // Only the leader's loop has packed vectors.
   ConvergentRowSteps* steps = nullptr;         // in a convergent range

@@ -104,7 +104,7 @@ class ScriptRun final : private lua::Host {
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
       return evaluate_keyless(ctx, spec, argv, sees_all_keys() && !in_foreign_keyspace());
-    if (spec.level >= kCostsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
+    if (spec.level >= kLaterCommandsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
   }
@@ -176,7 +176,7 @@ class ScriptRun final : private lua::Host {
     if (sees_all_keys() && !ctx_.rows.across_ranges) return {};
     if (!has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
       return "ERR " + std::string(name) + " concerns all slots, and `cluster.cross_range: parts` keeps a script in one";
-    return ctx_.rows.level < kSoleRangeLevel ? needs_level(std::string(name) + " in a script") : "";
+    return ctx_.rows.level < kScriptListingsLevel ? needs_level(std::string(name) + " in a script") : "";
   }
 
   void show(Argv argv) {

@@ -32,7 +32,7 @@ enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText, kVector };
 enum class Scope : uint8_t { kLocal, kGlobal, kAsync };  // An index with kAsync is global too.
 enum class Metric : uint8_t { kL2, kInnerProduct, kCosine };
 // An index keeps its way to fold case for life, because its stored terms depend on it. Indexes from before
-// kDocumentsLevel have kFixedTable.
+// kDocumentIndexesLevel have kFixedTable.
 enum class CaseFolding : uint8_t { kFixedTable, kUnicode };
 
 std::string_view name_of(FieldType type);
@@ -81,7 +81,7 @@ struct Definition {
   bool of_labels() const { return name.empty(); }
   bool covers(std::string_view key) const;
   std::optional<size_t> field_called(std::string_view alias) const;
-  bool needs_documents_level() const;  // Builds from before kDocumentsLevel cannot read the encoding.
+  bool needs_documents_level() const;  // Builds from before kDocumentIndexesLevel cannot read the encoding.
   bool needs_options_level() const;    // The same for kIndexOptionsLevel.
   void forget_inert_options();
   // Parses the paths of the fields and the filter. Every definition that is parsed or decoded has been through this.

@@ -90,10 +90,10 @@ class OptionWords {
     if (words_.rest().empty()) return true;
     const OptionSpec* option = words_.find(words_.rest()[0]);
     if (option == nullptr || option->word != words_.rest()[0]) return false;
-    return call_.ctx.rows.level >= kDocumentsLevel || older_builds_see_option(words_.rest());
+    return call_.ctx.rows.level >= kSeriesOptionsLevel || older_builds_see_option(words_.rest());
   }
 
-  // Below kDocumentsLevel, all leaders must make the same labels of a command.
+  // Below kSeriesOptionsLevel, all leaders must make the same labels of a command.
   static bool older_builds_see_option(Argv words) {
     uint64_t ms = 0;
     double value = 0;

@@ -94,7 +94,7 @@ Group::Group(Stream& stream, std::string_view name)
 
 void Group::save() {
   // A leader that has not yet heard of the level keeps up the indexes that another one has begun.
-  if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kCostsLevel) indexed_ = Indexed::kPartly;
+  if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kPendingIndexesLevel) indexed_ = Indexed::kPartly;
   if (indexed_ == Indexed::kPartly) extend_indexes();
   if (lowest_gone_ && !is_complete(std::nullopt)) {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
@@ -182,7 +182,7 @@ void Group::create() {
   number_ = ++stream_.groups_made;
   ++stream_.groups;
   const uint32_t level = rows_.call().ctx.rows.level;
-  if (level >= kCostsLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kButFirst : Indexed::kAll;
+  if (level >= kPendingIndexesLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kButFirst : Indexed::kAll;
 }
 
 void Group::destroy() {

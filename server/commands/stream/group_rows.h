@@ -39,9 +39,9 @@ struct Consumer {
 
 std::vector<std::string> group_names(Stream& stream);
 
-// One consumer group. From the cluster feature level kCostsLevel on, a group and each of its consumers have an index of
-// their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until the
-// indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. Once
+// One consumer group. From the cluster feature level kPendingIndexesLevel on, a group and each of its consumers have an
+// index of their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until
+// the indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. Once
 // there is a second one, it gets an index of its own in the same steps.
 class Group {
  public:

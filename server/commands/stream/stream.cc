@@ -38,7 +38,7 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
     } else if (left > 0 && call.is(at, "LIMIT")) {
       if (!read_not_negative(call, ++at, "LIMIT", options.limit.emplace())) return false;
     } else if (const auto rule = parse_on_reference(call, at); rule && !options.on_reference) {
-      if (!allows_option(call.ctx, kCostsLevel, call.argv[at])) return false;
+      if (!allows_option(call.ctx, kLaterCommandsLevel, call.argv[at])) return false;
       options.on_reference = rule;
     } else if (adding && call.is(at, "NOMKSTREAM")) {
       options.create = false;

@@ -91,7 +91,7 @@ class StreamRead {
     after = stream.last_id();
     if (call_.is(at, "$")) return true;
     if (const auto newest = stream.newest_entry()) after = newest->previous();
-    return allows_option(call_.ctx, kCostsLevel, "XREAD with +");
+    return allows_option(call_.ctx, kLaterCommandsLevel, "XREAD with +");
   }
 
   // False: the stream has no part in the reply.

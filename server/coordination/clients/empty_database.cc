@@ -9,9 +9,8 @@ namespace cairn::server {
 
 void read_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply) {
   const sharding::RangeDescriptor no_range;
-  ScratchRows rows(loop.wall_ms(), 0);
+  ScratchRows rows(level, loop.wall_ms(), 0);
   rows.range = &no_range;
-  rows.level = level;
   KeyLookups lookups;
   const size_t start = reply.size();
   if ((call.spec->flags & kWrite) == 0 &&

@@ -225,7 +225,7 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
   const auto work = std::make_shared<Work>();
   series::Search search;
   std::string refusal = series::parse_search(call.argv, search, work->shape);
-  if (refusal.empty() && work->shape.query.aggregators.size() > 1 && node_.level() < kDocumentsLevel)
+  if (refusal.empty() && work->shape.query.aggregators.size() > 1 && node_.level() < kSeriesOptionsLevel)
     refusal = needs_level(series::kSeveralAggregators);
   if (refusal.empty() && consensus::is_convergent(call.place.keyspace)) refusal = kNoSeriesThere;
   const ReplyTarget target = call.target;

@@ -50,7 +50,7 @@ class ConsistentCutCoordinator : DataPlanePart {
   }
 
   // Asks the nodes that hold the snapshot `cut` for a count and a digest of its keys that have not expired by `now_ms`.
-  // Requires: the cluster level is at least kSafetyLevel, and `cut.parts` is not empty.
+  // Requires: the cluster level is at least kFencedRestoresLevel, and `cut.parts` is not empty.
   void count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done);
 
   ConsistentCutRpc& calls() { return calls_; }

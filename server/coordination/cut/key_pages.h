@@ -28,7 +28,7 @@ struct ExportPageRequest {
   std::string place = {};
 
   // True: a key with damaged rows is left out and named. False: such a key is an error. Other nodes understand this
-  // option and `counts` only from the cluster level kSafetyLevel on.
+  // option and `counts` only from the cluster level kFencedRestoresLevel on.
   bool skips_unreadable = false;
   bool counts = false;       // The page gets a count and a digest of its keys, and no checksum.
   bool only_counts = false;  // With `counts`: the page has no records.

@@ -9,7 +9,8 @@ namespace cairn::server {
 // The view drops all writes, so an expired key is never deleted through it. Thread safety: one thread at a time.
 class PinnedView final : public ReadOnlyView {
  public:
-  PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : rows_(rows), now_ms_(now_ms) {}
+  // The level limits what may be written and asked. This view reads whatever the build can.
+  PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : ReadOnlyView(kBuildLevel), rows_(rows), now_ms_(now_ms) {}
 
   // Saves the lookup of a row that the caller has already. Its bytes must stay valid until the next call.
   void know(std::string_view key, std::string_view value) { known_ = {key, value}; }

@@ -39,7 +39,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
       self->directory_ = cuts.directory(*cut);
       self->page_request_.now_ms = cut->wall_ms;
-      self->page_request_.skips_unreadable = self->all_.node_.level() >= kSafetyLevel;
+      self->page_request_.skips_unreadable = self->all_.node_.level() >= kUnreadableKeysLevel;
       self->cut_ = std::move(*cut);
       self->directory_ ? self->go_on() : self->fail("ERR this node has dropped the moment, because its disk is full");
     });

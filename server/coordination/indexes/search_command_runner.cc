@@ -116,7 +116,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
 
 // The reply for a UNIQUE field waits until the ranges check it.
 void SearchCommandRunner::create(const CommandCall& call) {
-  const bool is_upgraded = node_.level() >= kDocumentsLevel;
+  const bool is_upgraded = node_.level() >= kDocumentIndexesLevel;
   Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return refuse(call, index.error().message);
@@ -248,17 +248,16 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
                         finds_by_terms(index), call.spec->name == "FT.PROFILE"};
-  if (plan.question->with_scores() && node_.level() < kIndexOptionsLevel)
-    return refuse(call, needs_level("WITHSCORES"));
+  if (plan.question->with_scores() && node_.level() < kKnnScoresLevel) return refuse(call, needs_level("WITHSCORES"));
   if (plan.question->cursor()) {
     if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
-    if (node_.level() < kDocumentsLevel) return refuse(call, kNeedsDocumentsLevel);
+    if (node_.level() < kDocumentIndexesLevel) return refuse(call, kNeedsDocumentsLevel);
     plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
                          std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
       cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
     };
   }
-  plan.may_rank_first = node_.level() >= kEvictionLevel;
+  plan.may_rank_first = node_.level() >= kRankedPagesLevel;
   plan.memory = node_.memory.get();
   plan.make_room = [this] { return cursors_.close_abandoned(); };
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();

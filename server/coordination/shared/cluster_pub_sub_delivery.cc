@@ -61,8 +61,8 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
         break;
       }
       case Notice::Kind::kScriptCalls:
-        client_node == self() || level() < kCostsLevel ? deliver(std::move(notice))
-                                                       : tell_before_reply(client_node, notice);
+        client_node == self() || level() < kJoinedNoticesLevel ? deliver(std::move(notice))
+                                                               : tell_before_reply(client_node, notice);
         break;
       default: changes.push_back(std::move(notice));
     }
@@ -114,7 +114,7 @@ void ClusterPubSub::send_change(NodeId client_node, Notices notices) {
   if (tracked.empty()) return;
   const auto& [keys, all] = distinct_keys(notices);
   const uint64_t writer = full_session_id(client_node, std::ranges::max_element(notices, {}, &Notice::sender)->sender);
-  const uint16_t more = level() >= kCostsLevel ? Notice::kMoreKeys : Notice::kNoSlot;
+  const uint16_t more = level() >= kJoinedNoticesLevel ? Notice::kMoreKeys : Notice::kNoSlot;
   for (const auto& [node, listeners] : tracked.begin()->second) {
     const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
     if (all) {

@@ -164,7 +164,7 @@ void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t 
   RangeShare& asked = shares_[share];
   const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
   RowRequest request{mode, plan_.watches, plan_.without_text};
-  request.wants_script_time = plan_.runs_scripts && evaluation().facts().level >= kSoleRangeLevel;
+  request.wants_script_time = plan_.runs_scripts && evaluation().facts().level >= kScriptTimeLevel;
   if (std::exchange(asked.lists, false)) request.keys = evaluation().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
   std::vector<std::string_view> keys;
@@ -320,7 +320,7 @@ size_t TransactionAttempt::release_share(size_t share) {
 // Returns the StepWords, as far as they say something.
 std::vector<std::string> TransactionAttempt::step_words() {
   const indexing::Catalog* indexes = evaluation().indexes();
-  const uint64_t time_us = evaluation().facts().level >= kSoleRangeLevel ? evaluation().last_script_time_us() : 0;
+  const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
   std::vector<std::string> words;
   if (indexes != nullptr || time_us != 0) put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
   if (time_us != 0) put_varint(words.emplace_back(), time_us);

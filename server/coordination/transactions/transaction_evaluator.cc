@@ -58,7 +58,8 @@ bool renames_across_ranges(const Notices& notices, TransactionReadCache& rows) {
 }  // namespace
 
 TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts)
-    : commands_(std::move(commands)),
+    : ReplicaView(facts.level),
+      commands_(std::move(commands)),
       facts_(std::move(facts)),
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
@@ -66,7 +67,6 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       patience_(kFirstPatience) {
   range = &facts_.keyspace;
   across_ranges = true;
-  level = facts_.level;
   audience = facts_.audience.get();
   set_limits(facts_.options);
   set_retention(facts_.retention);

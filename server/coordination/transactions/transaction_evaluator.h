@@ -30,7 +30,7 @@ class TransactionEvaluator final : private ReplicaView {
   struct Facts {
     sharding::RangeDescriptor keyspace;  // Only the fields that all ranges of the keyspace have in common are set.
     std::shared_ptr<const SubscriberCounts> audience;
-    uint32_t level = kBuildLevel;
+    uint32_t level = kFirstLevel;
     Retention retention;
     ReplicaOptions options;
     uint64_t seed = 0;

@@ -74,14 +74,15 @@ void RangeStatsReporter::tick(Instant now) {
   if (now >= sample_at_) sample_traffic(now);
 }
 
-// An older build could not read the tallies. So below kSoleRangeLevel only those for ranges that are led here count.
+// An older build could not read the tallies. So below kCrossingMergesLevel only those for ranges that are led here
+// count.
 TransactionTallies RangeStatsReporter::take_tallies() {
   TransactionTallies all;
   for (auto& [range, tally] : data_plane_.transactions().take_tallies()) {
     all[range].count += tally.count;
     all[range].key = std::move(tally.key);
   }
-  if (state_.level() < kSoleRangeLevel) count_transactions(std::exchange(all, {}));
+  if (state_.level() < kCrossingMergesLevel) count_transactions(std::exchange(all, {}));
   return all;
 }
 
@@ -115,7 +116,7 @@ void RangeStatsReporter::measure_rates(Replica& replica, Measured& known, Instan
     return ((total - std::min(total, before)) * (kSecond / kMicrosecond) + elapsed_us / 2) / elapsed_us;
   };
   facts.load = rate(counts.commands, known.counts.commands);
-  if (state_.level() < kSoleRangeLevel) return;
+  if (state_.level() < kCrossingMergesLevel) return;
   if (counts.too_large > known.counts.too_large) known.too_large_until = now + kTooLargeToldFor;
   facts.mix = {rate(counts.writes, known.counts.writes), rate(counts.crossing, known.counts.crossing),
                now < known.too_large_until};

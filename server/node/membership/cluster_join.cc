@@ -202,7 +202,7 @@ void ClusterJoin::record_level() {
 
 NodeAddresses ClusterJoin::own_addresses() const {
   NodeAddresses addresses = state_.options.addresses;
-  if (state_.level() < kUsersLevel) addresses.tls.clear();
+  if (state_.level() < kTlsPortsLevel) addresses.tls.clear();
   return addresses;
 }
 
@@ -346,7 +346,7 @@ void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
   who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
     // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
-    if (there || state_.directory.level() == kFirstLevel) return answer_join(frame, std::move(*answer), true);
+    if (there || state_.directory.level() < kRejoinLevel) return answer_join(frame, std::move(*answer), true);
     note_unanswered(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
                                                          frame.addresses.peer, kAdvertiseAdvice)});
@@ -397,7 +397,7 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
     return done(refusal_frame({}, std::string(kNameClusterPort)));
   const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
   NodeAddresses addresses = frame.addresses;
-  if (state_.directory.level() < kUsersLevel) addresses.tls.clear();
+  if (state_.directory.level() < kTlsPortsLevel) addresses.tls.clear();
   if (known != nullptr && known->addresses == addresses && known->cluster_address == cluster_address)
     return done(acceptance(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))

@@ -59,7 +59,7 @@ void TombstonePurge::read_page(const SweepPointer& sweep) {
   sweep->source = exchange_.source(range->replicas.epoch);
   sweep->began = loop_.now();
   sweep->marks.clear();
-  sweep->empties = exchange_.level() >= kCrossingsLevel;
+  sweep->empties = exchange_.level() >= kValueExpiryLevel;
   range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
     ConvergentReplica* copy = ranges_.copy_of(sweep->range);
     if (!ok || copy == nullptr) return end(sweep, false);

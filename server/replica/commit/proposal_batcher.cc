@@ -229,7 +229,7 @@ void ProposalBatcher::propose(const CommandCall& call, std::string payload, Repl
 }
 
 bool ProposalBatcher::append(std::string payload) {
-  const uint64_t stamp = replica_.host.level() >= kCrossingsLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
+  const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
   // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
   const bool answerable =
       (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||

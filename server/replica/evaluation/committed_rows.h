@@ -109,6 +109,7 @@ class CommittedRows {
 // What the views of a replica have in common.
 class ReplicaView : public RowView {
  public:
+  using RowView::RowView;
   RowState scan(std::string_view prefix, const RowVisit& visit) final {
     PageEnd end;
     return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
@@ -125,6 +126,7 @@ class ReplicaView : public RowView {
 // A view for commands that only read. It drops every effect, and notes that the command has needed a leader.
 class ReadOnlyView : public ReplicaView {
  public:
+  using ReplicaView::ReplicaView;
   void put(std::string_view /*row_key*/, std::string_view /*value*/) final { needs_leader_ = true; }
   void remove(std::string_view /*row_key*/) final { needs_leader_ = true; }
   void remove_prefix(std::string_view /*prefix*/) final { needs_leader_ = true; }

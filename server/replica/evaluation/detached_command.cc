@@ -64,7 +64,8 @@ storage::WriteBatch BulkRows::next_piece(storage::PinnedRows& rows) {
 
 DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                                  std::shared_ptr<storage::PinnedRows> rows, MemoryReservation turn)
-    : memory_(options.memory),
+    : ReplicaView(facts.level),
+      memory_(options.memory),
       command_(std::move(command)),
       facts_(facts),
       options_(options),
@@ -73,7 +74,6 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       last_version_(facts.version_counter),
       bulk_(options.bulk_piece_bytes) {
   range = &facts_.range;
-  level = facts_.level;
   catalog = facts_.indexes.get();
   set_retention(facts_.retention);
   set_limits(options);

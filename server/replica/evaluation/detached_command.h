@@ -66,7 +66,7 @@ class DetachedCommand final : private ReplicaView {
     uint64_t seed = 0;
     std::shared_ptr<const SubscriberCounts> audience;
     sharding::RangeDescriptor range;
-    uint32_t level = kBuildLevel;
+    uint32_t level = kFirstLevel;
     Retention retention = {};
     std::shared_ptr<const indexing::Catalog> indexes = {};
   };

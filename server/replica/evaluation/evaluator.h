@@ -89,7 +89,12 @@ class Evaluator final : private ReplicaView {
   // The references outlive the evaluator.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
             const Loop& loop, Setting setting)
-      : bounds_(bounds), options_(options), loop_(loop), setting_(std::move(setting)), committed_(tablet) {
+      : ReplicaView(kFirstLevel),
+        bounds_(bounds),
+        options_(options),
+        loop_(loop),
+        setting_(std::move(setting)),
+        committed_(tablet) {
     range = &bounds;
     audience = setting_.audience;
     steps = setting_.steps;
@@ -146,7 +151,7 @@ class Evaluator final : private ReplicaView {
 
   using ReplicaView::set_retention;
   using ReplicaView::vectors;
-  void set_level(uint32_t of_cluster) { level = of_cluster; }
+  void set_level(uint32_t of_cluster) { level = of_cluster; }  // It begins with the first level.
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }

@@ -16,9 +16,10 @@ namespace cairn::server {
 class FollowerView final : public ReadOnlyView {
  public:
   // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
-  FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const Intents& intents,
-               const FetchedRows* fetched, uint64_t leader_ms, std::function<uint64_t()> random)
-      : rows_(tablet),
+  FollowerView(uint32_t cluster_level, storage::Tablet& tablet, const sharding::RangeDescriptor& shape,
+               const Intents& intents, const FetchedRows* fetched, uint64_t leader_ms, std::function<uint64_t()> random)
+      : ReadOnlyView(cluster_level),
+        rows_(tablet),
         intents_(intents),
         now_ms_(std::max(leader_ms, tablet.applied().time_ms)),
         random_(std::move(random)) {

@@ -45,6 +45,9 @@ class LoadingSink final : public CommandSink {
   SessionHub& hub() override { return hub_; }
   std::string_view requirepass() const override { return requirepass_; }
 
+  // The level is not known yet. A command that needs one is refused as LOADING, or runs later on the node.
+  uint32_t level() const override { return kBuildLevel; }
+
  private:
   const Clock& clock_;
   const std::string requirepass_;

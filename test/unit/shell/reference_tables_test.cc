@@ -48,6 +48,11 @@ TEST_CASE("docs/operating/configuration.md has the keys, docs/operating/admin-ap
   CHECK(documented("admin-api.md", "routes") == route_table());
 }
 
+TEST_CASE("docs/operating/upgrading.md has the features of each level") {
+  INFO(mends("upgrading.md", "levels"));
+  CHECK(documented("upgrading.md", "levels") == level_table());
+}
+
 TEST_CASE("docs/operating/command-line.md has the commands") {
   INFO(mends("command-line.md", "command-line"));
   CHECK(documented("command-line.md", "command-line") == command_line_table(all_commands()));

@@ -99,7 +99,7 @@ EvalStatus evaluate_sample_page(EvalContext& ctx, Argv argv) {
   Query query;
   if (reading->kind == Reading::Kind::kSamples) {
     std::vector<std::string_view> words(reading->query.begin(), reading->query.end());
-    // Builds below kDocumentsLevel leave these two words among the options of the query.
+    // Builds below kSeriesOptionsLevel leave these two words among the options of the query.
     const auto is_of_labels = [](std::string_view word) {
       return equals_ignoring_case(word, "WITHLABELS") || equals_ignoring_case(word, "SELECTED_LABELS");
     };

@@ -105,9 +105,9 @@ class KeyCommand {
         state_(std::move(state)),
         context_(context),
         reply_(reply),
-        rows_(context.now_ms, context.seed),
+        rows_(context.level, context.now_ms, context.seed),
         key_(key_of(spec, argv)),
-        written_ms_(context.level >= kCrossingsLevel ? context.now_ms : 0),
+        written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
     clock_.observe(std::max(context.after, state_.newest()));
     expiries_.settle(state_, context.now_ms, written_ms_ != 0);
@@ -145,7 +145,7 @@ class KeyCommand {
   std::optional<consensus::KeyType> type_for_expiry() const {
     const auto parts = std::views::reverse(state_.parts);
     const auto newest = std::ranges::find_if(parts, &Part::is_value);
-    return context_.level >= kSafetyLevel && newest != parts.end() ? newest->type() : std::nullopt;
+    return context_.level >= kTypedExpiryLevel && newest != parts.end() ? newest->type() : std::nullopt;
   }
 
   void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {

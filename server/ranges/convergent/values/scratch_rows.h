@@ -16,7 +16,8 @@ namespace cairn::server {
 class ScratchRows final : public RowView {
  public:
   using Visit = std::function<bool(std::string_view key, std::string_view value)>;
-  ScratchRows(uint64_t now_ms, uint64_t seed) : now_ms_(now_ms), random_(seed) {}
+  ScratchRows(uint32_t cluster_level, uint64_t now_ms, uint64_t seed)
+      : RowView(cluster_level), now_ms_(now_ms), random_(seed) {}
 
   RowResult get(std::string_view row_key) override {
     const auto found = rows_.find(row_key);

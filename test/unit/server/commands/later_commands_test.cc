@@ -62,7 +62,7 @@ TEST_CASE("new options work from their level on, and change nothing below it") {
   CHECK(run_line(h, "ZSCAN z 0 NOSCORES") == "*2\r\n" + test::bulk("0") + test::request({"a"}));
   CHECK(run_line(h, "HSCAN h 0 NOVALUES COUNT 5") == "*2\r\n" + test::bulk("0") + test::request({"f"}));
   const auto before = h.sink.rows.rows();
-  h.sink.rows.level = kCostsLevel - 1;
+  h.sink.rows.level = kLaterCommandsLevel - 1;
   for (const char* line : {"ZRANK z a WITHSCORE", "ZSCAN z 0 NOSCORES", "HSCAN h 0 NOVALUES", "SET k v IFNE w",
                            "BITOP ONE k k", "XREAD STREAMS s +", "XTRIM s MAXLEN 0 ACKED", "XADD s DELREF 2 f v"})
     CHECK(run_line(h, line).contains("is available when all nodes have run the new version"));

@@ -353,7 +353,7 @@ TEST_CASE("series: it is a key like any other", "[series]") {
   CHECK(run("TS.ADD s 1 1") == "-ERR TSDB: the key is not a TSDB key");
   CHECK(run("EXISTS r") == "0");
   CHECK(run.rows.rows().size() == 1);
-  run.rows.level = kCrossingsLevel;
+  run.rows.level = kValueExpiryLevel;
   CHECK(run.h({"RESTORE", "r", "0", payload}).contains("new version"));
 }
 

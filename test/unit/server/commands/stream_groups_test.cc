@@ -43,7 +43,7 @@ std::string drawn_group_command(SeededRandom& random, uint64_t& ids, uint64_t co
 TEST_CASE("a group of a lower level answers the same before, while and after it gets its indexes") {
   const uint64_t pending = GENERATE(0U, 5U, 1500U);
   SessionHarness older, upgraded;
-  older.sink.rows.level = upgraded.sink.rows.level = kCostsLevel - 1;
+  older.sink.rows.level = upgraded.sink.rows.level = kPendingIndexesLevel - 1;
   uint64_t ids = pending + 100;
   for (SessionHarness* h : {&older, &upgraded}) {
     add_entries(*h, 1, ids);
@@ -55,8 +55,9 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   upgraded.sink.rows.cold = true;
   SeededRandom random(pending);
   for (int step = 0; step < 600; ++step) {
-    const uint32_t level = step < 300 ? kCostsLevel : kPlainIndexesLevel;  // The second drops the counts of indexes.
-    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;     // as under a leader that lags
+    const uint32_t level =
+        step < 300 ? kPendingIndexesLevel : kPlainIndexesLevel;         // The second drops the counts of indexes.
+    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
     upgraded.sink.rows.cool();
     upgraded.sink.rows.now = ++older.sink.rows.now;
     const std::string line = drawn_group_command(random, ids);
@@ -74,7 +75,7 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
 TEST_CASE("a group answers the same before, while and after its first consumer gets an index of its own") {
   const uint64_t pending = GENERATE(0U, 5U, 6000U), alone = GENERATE(0U, 150U);
   SessionHarness scanning, indexed;
-  scanning.sink.rows.level = kCostsLevel - 1;
+  scanning.sink.rows.level = kPendingIndexesLevel - 1;
   uint64_t ids = pending + 100;
   for (SessionHarness* h : {&scanning, &indexed}) {
     add_entries(*h, 1, ids);
@@ -99,14 +100,14 @@ TEST_CASE("a group answers the same before, while and after its first consumer g
 }
 
 TEST_CASE("a consumer does not pay for the pending entries of others, also in a group of a lower level") {
-  const uint32_t level = GENERATE(kCostsLevel - 1, kCostsLevel, kPlainIndexesLevel);
+  const uint32_t level = GENERATE(kPendingIndexesLevel - 1, kPendingIndexesLevel, kPlainIndexesLevel);
   SessionHarness h;
   h.sink.rows.level = level;
   add_entries(h, 1, 5002);
   for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g me COUNT 1 STREAMS s >",
                            "XREADGROUP GROUP g other COUNT 5000 STREAMS s >", "XREADGROUP GROUP g me STREAMS s >"})
     run_line(h, line);
-  h.sink.rows.level = kCostsLevel;
+  h.sink.rows.level = kPendingIndexesLevel;
   for (int step = 0; step < 20; ++step) run_line(h, "XREADGROUP GROUP g me STREAMS s 0");
   for (const char* line : {"XREADGROUP GROUP g me STREAMS s 0", "XPENDING s g - + 10 me", "XINFO STREAM s FULL COUNT 2",
                            "XGROUP DELCONSUMER s g me"})

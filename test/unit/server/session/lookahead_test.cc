@@ -19,6 +19,7 @@ struct HintedSink final : CommandSink {
   bool hinted_followers = false;
   SessionHub sessions;
 
+  uint32_t level() const override { return kBuildLevel; }
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
     for (size_t i = 0; i < keys.size(); ++i) CHECK(slots[i] == sharding::key_slot(keys[i]));
     hints.emplace_back(keys.begin(), keys.end());

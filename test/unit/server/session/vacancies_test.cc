@@ -189,7 +189,7 @@ TEST_CASE_METHOD(Numbers, "vacant numbers beside the keyspaces of users", "[vaca
 
 TEST_CASE("group 0 fills a vacancy with the settings of default, if the cluster has vacancies", "[vacancies]") {
   Directory directory;
-  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kCrossRangeLevel};
+  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kVacanciesLevel};
   const KeyspaceRecord chosen{
       .strategy = {}, .compression = storage::parse_compression("zstd"), .replication_factor = 1};
   REQUIRE(directory.apply(keyspace_row_key(), chosen.encode()));
@@ -221,9 +221,9 @@ TEST_CASE("group 0 fills a vacancy with the settings of default, if the cluster 
 
   CHECK_FALSE(fill(0));
   CHECK_FALSE(fill(16));
-  cluster.level = kCrossRangeLevel - 1;
+  cluster.level = kVacanciesLevel - 1;
   CHECK_FALSE(fill(1));
-  cluster.level = kCrossRangeLevel;
+  cluster.level = kVacanciesLevel;
   cluster.whole = true;
   CHECK_FALSE(fill(1));
 }

@@ -134,7 +134,7 @@ TEST_CASE("nodes that are two steps apart say so") {
 
 TEST_CASE("a port for TLS and a step travel behind the bytes of before") {
   NodeRecord record{{1}, std::string(16, 'u'), {"a:1", "a:2", "a:3"}};
-  JoinFrame join{record.uuid, "", record.addresses, kUsersLevel};
+  JoinFrame join{record.uuid, "", record.addresses, kTlsPortsLevel};
   const std::string old_row = record.encode(), old_join = join.encode();
   record.addresses.tls = join.addresses.tls = "a:4";
   CHECK((record.encode().starts_with(old_row) && join.encode().starts_with(old_join)));
@@ -146,7 +146,7 @@ TEST_CASE("a port for TLS and a step travel behind the bytes of before") {
     CHECK((frame.addresses == join.addresses && frame.cluster_address == port));
     CHECK((row.addresses == record.addresses && row.cluster_address == record.cluster_address));
   }
-  join.level = kUsersLevel - 1;
+  join.level = kTlsPortsLevel - 1;
   CHECK(JoinFrame::decode(join.encode()).value().addresses.tls.empty());
 
   HealthReport report;

@@ -118,9 +118,9 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
   UserTable table;
   table.next_version();
   table.put({.name = "root", .role = Role::kAdmin});
-  CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator).has_value());
+  CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator, kBuildLevel).has_value());
   CHECK_FALSE(table.delete_user("root", Role::kNone).has_value());
-  REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin).has_value());
+  REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin, kBuildLevel).has_value());
   CHECK(table.follow_keyspaces({{20, KeyspaceId{5}}}));
   table = UserTable::decode(table.encode());
   CHECK(table.find("root")->role == Role::kAdmin);
@@ -136,7 +136,7 @@ TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by
   CHECK(user_with("~* &* +@all -debug -acl|load -@cuckoo").unrestricted());
   for (const std::string_view slip : {"-debugg", "-cluster|rest", "-ft.dropindx", "-@jsn", "+debug|", "-json.a b"})
     CHECK_FALSE(User().apply(Argv(&slip, 1), kBuildLevel).has_value());
-  CHECK_FALSE(User().apply(words_in("-debug"), kSafetyLevel - 1).has_value());
+  CHECK_FALSE(User().apply(words_in("-debug"), kForeignRulesLevel - 1).has_value());
 }
 
 TEST_CASE("a slip in the name of a JSON command is refused, unless a build without these commands has stored it") {
@@ -165,9 +165,10 @@ TEST_CASE("an absent index is unknown to who may run the command") {
 TEST_CASE("a changed row shares the users that have not changed") {
   UserTable before;
   before.next_version();
-  for (const char* name : {"a", "b"}) REQUIRE(before.set_user(name, words_in("on >p ~k +get"), Role::kAdmin));
+  for (const char* name : {"a", "b"})
+    REQUIRE(before.set_user(name, words_in("on >p ~k +get"), Role::kAdmin, kBuildLevel));
   UserTable changed = before;
-  REQUIRE(changed.set_user("b", words_in("+set"), Role::kAdmin));
+  REQUIRE(changed.set_user("b", words_in("+set"), Role::kAdmin, kBuildLevel));
   const UserTable after = UserTable::decode(changed.encode(), &before);
   CHECK(after.encode() == changed.encode());
   CHECK((after.find("a") == before.find("a") && after.default_user() == before.default_user()));

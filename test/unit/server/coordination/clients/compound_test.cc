@@ -170,7 +170,8 @@ TEST_CASE("a compound keyspace needs its level and one leader", "[compound]") {
     REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
     return grant_keyspace({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, facts);
   };
-  const Result<DirectoryChange> change = create_at(kIndexesLevel), early = create_at(kIndexesLevel - 1);
+  const Result<DirectoryChange> change = create_at(kCompoundShardingLevel),
+                                early = create_at(kCompoundShardingLevel - 1);
   REQUIRE(change);
   CHECK(change->keyspaces.contains(kCursorKeyspace));
   CHECK(is_compound(change->keyspaces.rbegin()->first));
@@ -179,7 +180,7 @@ TEST_CASE("a compound keyspace needs its level and one leader", "[compound]") {
   CHECK_THAT(early.error().message, Catch::Contains("needs level"));
 
   record.replication.protocol = consensus::Protocol::kQuorum;
-  const Result<DirectoryChange> convergent = create_at(kIndexesLevel);
+  const Result<DirectoryChange> convergent = create_at(kCompoundShardingLevel);
   REQUIRE_FALSE(convergent);
   CHECK_THAT(convergent.error().message, Catch::Contains("hash or whole"));
 }

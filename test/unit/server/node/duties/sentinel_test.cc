@@ -186,7 +186,7 @@ TEST_CASE("a drained node is the master only if no other serves, and a node that
 
 TEST_CASE("a rule names SENTINEL only when every node can read it", "[sentinel]") {
   for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
-    CHECK_FALSE(acl::CommandRules().apply(rule, kMachinesLevel - 1).has_value());
-    CHECK(acl::CommandRules().apply(rule, kMachinesLevel).has_value());
+    CHECK_FALSE(acl::CommandRules().apply(rule, kSentinelRulesLevel - 1).has_value());
+    CHECK(acl::CommandRules().apply(rule, kSentinelRulesLevel).has_value());
   }
 }

@@ -79,8 +79,8 @@ TEST_CASE("merging rows commutes, associates and repeats, with expiry, purge and
     std::vector<std::string> rows;
     for (int step = 0; step < 50; ++step) {
       key.now_ms += random.below(3);
-      key.level = step < history % 25 ? kProtocolsLevel : kCrossingsLevel;
-      if (step > 2 * (history % 25)) key.level = kSafetyLevel;
+      key.level = step < history % 25 ? kProtocolsLevel : kValueExpiryLevel;
+      if (step > 2 * (history % 25)) key.level = kTypedExpiryLevel;
       const size_t at = random.below(3);
       const uint64_t dice = random.below(10);
       if (dice < 6) key.run(at, draw_key_command(random));
@@ -184,7 +184,7 @@ TEST_CASE("what has expired never returns, and an expiry takes no write that was
 }
 
 TEST_CASE("of two SETs in one millisecond, one wins with its value and its expiry") {
-  KeyReplicas key{.level = GENERATE(kProtocolsLevel, kCrossingsLevel)};
+  KeyReplicas key{.level = GENERATE(kProtocolsLevel, kValueExpiryLevel)};
   const size_t temporary = GENERATE(0U, 2U);
   key.run(temporary, {"SET", "k", "temp", "PX", "1000"});
   key.run(1, {"SET", "k", "kept"});
@@ -226,12 +226,12 @@ TEST_CASE("an expiry is not lifted by one that was set for another type") {
 }
 
 TEST_CASE("below level 14 an expiry has no type, because older builds would read the state otherwise") {
-  KeyReplicas key{.level = kTransferLevel};
+  KeyReplicas key{.level = kCutsLevel};
   key.run(0, {"PSETEX", "k", "100", "v"});
   key.now_ms += 10;
   key.run(1, {"SADD", "k", "m"});
   key.meet();
-  key.level = kSafetyLevel;
+  key.level = kTypedExpiryLevel;
   CHECK(key.run(2, {"PTTL", "k"}) == ":90\r\n");
 }
 
@@ -248,7 +248,7 @@ TEST_CASE("each sibling has the expiry of its own SET") {
 }
 
 TEST_CASE("CAIRN.RESOLVE keeps the increments behind its context, and the expiry") {
-  KeyReplicas key{.siblings = true, .level = GENERATE(kProtocolsLevel, kCrossingsLevel)};
+  KeyReplicas key{.siblings = true, .level = GENERATE(kProtocolsLevel, kValueExpiryLevel)};
   key.run(0, {"SET", "k", "1", "PX", "1000"});
   key.run(0, {"INCR", "k"});
   key.meet();

@@ -1,0 +1,130 @@
+// The features of each cluster level, from which the table of docs/operating/upgrading.md is made.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "server/cli/reference_tables.h"
+#include "server/commands/rows/level.h"
+
+namespace cairn::server {
+namespace {
+struct GatedFeature {
+  uint32_t level = 0;
+  std::string_view text;  // It is Markdown, with links from docs/operating.
+};
+
+constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
+    {kFirstLevel, "strings, hashes, transactions"},
+    {kCollectionsLevel, "lists, sets, sorted sets, streams, positions and HyperLogLogs"},
+    {kFieldExpiryLevel, "the expiry of fields"},
+    {kValueCommandsLevel, "SORT, OBJECT, DUMP and RESTORE"},
+    {kScriptsLevel, "scripts"},
+    {kMessagesLevel, "messages, CLIENT TRACKING and MONITOR"},
+    {kMarkRowsLevel, "SET need not read the old value in a new range"},
+    {kRejoinLevel,
+     "a node with `--bootstrap` and `--join` [comes back](repairing.md#lost-disk-lost-node) after the loss of its "
+     "disk"},
+    {kOrdersLevel, "[ranges](ranges.md) that move, split and merge; the replacement of nodes"},
+    {kKeyspacesLevel, "further [keyspaces](../using/keyspaces.md)"},
+    {kDatabasesLevel, "databases in a cluster that is `whole`"},
+    {kResumedSnapshotsLevel, "the transfer of a snapshot resumes after a lost connection"},
+    {kProtocolsLevel,
+     "other [protocols](../using/protocols.md) than Raft, and [durabilities](../using/consistency.md)"},
+    {kConsistencyLevel, "[consistency levels](../using/consistency.md)"},
+    {kValueExpiryLevel,
+     "each value of a convergent key has [its own deadline](../using/convergent.md#expiry); below, the newest expiry "
+     "decides for the whole key"},
+    {kRangeTimeLevel, "a range's time [goes back](running.md#clocks) after wrong clocks"},
+    {kSeriesLevel, "[time series](../using/time-series.md)"},
+    {kRetentionLevel, "the retention of a keyspace"},
+    {kLaterCommandsLevel,
+     "the [commands and options](../using/data-types.md#from-redis-8-and-valkey-9) of Redis 8 and Valkey 9"},
+    {kPendingIndexesLevel, "the indexes of [pending entries](../using/data-types.md#streams)"},
+    {kJoinedNoticesLevel, "one invalidation between nodes names several keys"},
+    {kClusterPortsLevel, "[cluster ports](#cluster-ports)"},
+    {kWriteReceiptsLevel, "a write [gets its reply](../using/clients.md#when-a-leader-dies) although its leader dies"},
+    {kCrossRangeLevel, "[any keys together](../using/clients.md#several-keys)"},
+    {kTokensLevel, "CAIRN.ONCE"},
+    {kVacanciesLevel, "[SELECT 1 to 15](../using/keyspaces.md#the-numbers-1-to-15) without preparation"},
+    {kIndexesLevel, "[indexes](../using/search.md)"},
+    {kCompoundShardingLevel, "the sharding `compound`"},
+    {kUsersLevel, "stored [users](users.md)"},
+    {kTlsPortsLevel, "cluster clients are told the [ports for TLS](tls.md#cluster-clients)"},
+    {kCutsLevel, "exports and backups"},
+    {kLiveImportsLevel, "[imports](moving-in.md) of append-only files and live servers"},
+    {kFencedRestoresLevel, "a [restore](backups.md#restore-a-cluster) is fenced and counted"},
+    {kSettleLevel, "[CAIRN.SETTLE](../using/consistency.md#settling-a-token)"},
+    {kTypedExpiryLevel, "the expiry of a convergent key [belongs to its type](../using/convergent.md#expiry)"},
+    {kUnreadableKeysLevel, "an export goes on after [unreadable keys](moving-out.md#keys-that-cannot-be-read)"},
+    {kForeignRulesLevel, "[rules of users](users.md#rules) may name commands that Cairn lacks"},
+    {kSoleRangeLevel, "the leader of a [sole range](../internals/decisions/sole-range.md) runs any command"},
+    {kScriptListingsLevel, "scripts [list keys](../using/scripts.md#keys) across ranges"},
+    {kScriptTimeLevel, "TIME rises from one script to the next across ranges"},
+    {kKeyReservationsLevel, "a client that is blocked across ranges keeps its turn at a key"},
+    {kCrossingMergesLevel, "the planner [merges ranges](placement.md#splits-and-merges) whose commands cross slots"},
+    {kRangesMinLevel,
+     "an existing keyspace keeps the number of ranges that it began with as a [floor](placement.md#the-fewest-ranges), "
+     "which `cairnd keyspace set NAME --ranges-min 1` lowers"},
+    {kLentSlotsLevel, "a node without a range is [lent a slot](ranges.md#what-clients-can-rely-on)"},
+    {kOneServerLevel, "a plain client [sees one server](../using/clients.md#one-server)"},
+    {kTokenOwnersLevel, "a token names its user"},
+    {kXnackLevel, "XNACK"},
+    {kAggregateCountLevel, "`AGGREGATE COUNT`"},
+    {kPolygonSearchLevel, "`BYPOLYGON`"},
+    {kEvictionLevel,
+     "the [size limit](../using/cache.md) of a keyspace, eviction, and the uses of keys. A limit also counts the keys "
+     "that older builds wrote"},
+    {kRankedPagesLevel, "[queries](../using/search-queries.md) that fetch only the hits of their page"},
+    {kTraceLevel,
+     "[CAIRN.TRACE](../using/tracing.md): forwarded commands, log entries and convergent requests name their trace, "
+     "and nodes ask each other for its steps"},
+    {kMachinesLevel, "nodes report [`cluster.machine`](placement.md#zones-and-machines), and the planner goes by it"},
+    {kSentinelRulesLevel,
+     "rules of users may name [SENTINEL](../using/sentinel.md), which a new build answers at any level"},
+    {kRestingLinksLevel,
+     "in a cluster of more than ten nodes, [idle nodes](limits-of-size.md#what-rests) send fewer heartbeats and "
+     "reports"},
+    {kPlainIndexesLevel,
+     "the [indexes of pending entries](../internals/formats/collections.md#streams) drop their counts, and the only "
+     "consumer of a new group needs none"},
+    {kDocumentsLevel, "[JSON documents](../using/json.md) and [Bloom filters](../using/bloom.md)"},
+    {kDocumentIndexesLevel,
+     "[indexes](../using/search.md) of documents and vectors, with FILTER, aliases, FT.ALTER, cursors and the case "
+     "folding of Unicode"},
+    {kSeriesOptionsLevel, "options after LABELS and several aggregators in [TS commands](../using/time-series.md)"},
+    {kModuleImportsLevel, "imports of documents, series and indexes"},
+    {kRestoreInPartsLevel, "RESTORE of values in parts; restores of backups that were made at this level"},
+    {kUndoLevel,
+     "[`--before-flush` and `--replace`](backups.md#undo-a-mistake); restores of backups that were made at this level "
+     "need a build that has it"},
+    {kKeptBackupsLevel,
+     "a schedule [keeps](backups.md#what-a-schedule-keeps) the backup before a loss of keys, and takes a census at "
+     "most hourly"},
+    {kNumberedFlushesLevel, "each range tells the flush of an import from that of a client"},
+    {kPreparedMergesLevel, "ranges [prepare a merge](ranges.md#merge) while they serve"},
+    {kSortInExecLevel, "the leader of a sole range runs an EXEC with a SORT"},
+    {kIndexOptionsLevel,
+     "FT.INFO gives back [all options](../using/search-queries.md#ftinfo) of a new index, and its paths may [compare "
+     "several values](../using/json.md#paths)"},
+    {kUndoneAlterLevel, "a [failed FT.ALTER](../using/search.md#changing-a-schema) is undone"},
+    {kKnnScoresLevel, "WITHSCORES beside KNN"},
+    {kNumpowbyLevel, "JSON.NUMPOWBY"},
+});
+static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
+static_assert(kGatedFeatures.back().level == kBuildLevel);
+}  // namespace
+
+std::string level_table() {
+  std::string table = "| level | brings |\n| --- | --- |\n";
+  for (uint32_t level = kFirstLevel; level <= kBuildLevel; ++level) {
+    std::string texts;
+    for (const GatedFeature& feature : kGatedFeatures) {
+      if (feature.level == level) texts.append(texts.empty() ? "" : "; ").append(feature.text);
+    }
+    table += fmt::format("| {} | {} |\n", level, texts);
+  }
+  return table;
+}
+
+}  // namespace cairn::server
