@@ -139,10 +139,11 @@ class File {
       return invalid(line(error.mark.line), "the line is not UTF-8 text: save the file in that encoding");
     }
     std::string hint;
-    if (error.msg == "illegal map value" || error.msg.starts_with("end of map")) {
+    if (error.msg == YAML::ErrorMsg::MAP_VALUE || error.msg == YAML::ErrorMsg::END_OF_MAP ||
+        error.msg == YAML::ErrorMsg::END_OF_MAP_FLOW) {
       hint = "; is a line indented unlike its neighbours, or a value with a colon not in quotes?";
     }
-    if (error.msg == "unknown token" || error.msg.starts_with("the referenced anchor")) {
+    if (error.msg == YAML::ErrorMsg::UNKNOWN_TOKEN || error.msg.starts_with(YAML::ErrorMsg::UNKNOWN_ANCHOR)) {
       hint = "; does a value begin with @, %, ` or *, and is not in quotes?";
     }
     return invalid(line(error.mark.line), "this is not YAML: " + visible(error.msg) + hint);

@@ -10,6 +10,7 @@
 #include "server/commands/rows/level.h"
 #include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/definitions.h"
 
@@ -58,7 +59,7 @@ Result<void> RestoreSink::take(const Piece& piece) {
 Result<void> RestoreSink::send(uint64_t database, const transfer::Key& key, transfer::Request request) {
   request.done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
     for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
-      if (head.type == '-' && !head.text.ends_with("older than retention"))
+      if (head.type == '-' && head.text != kOlderThanRetention)
         return Error{ErrorCode::kUnsupported, fmt::format("{}: the cluster answers: {}", key.text(), head.text)};
     }
     return {};

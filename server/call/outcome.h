@@ -2,6 +2,8 @@
 // those bytes.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -27,6 +29,18 @@ inline constexpr std::string_view kNobodyTells =
 inline constexpr std::string_view kShuttingDown =
     "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 
+// These errors say that too few nodes have answered.
+inline constexpr std::string_view kNoAnswer =
+    "-CLUSTERDOWN the leader of the key's range has not answered in time; the command changes nothing\r\n";
+inline constexpr std::string_view kNoOutcome =
+    "-INDETERMINATE the request may have been applied: the leader of its range has not answered in time\r\n";
+inline constexpr std::string_view kNoQuorum =
+    "-CLUSTERDOWN too few replicas of the key have answered in time; the command was not applied\r\n";
+inline constexpr std::string_view kNoWriteQuorum =
+    "-INDETERMINATE the request may have been applied: too few replicas of the key have confirmed it\r\n";
+inline constexpr std::string_view kNoFlushQuorum =
+    "-INDETERMINATE too few replicas have answered, and only some keys may be deleted; repeat the command\r\n";
+
 inline Outcome outcome_of(std::string_view reply) {
   if (!reply.starts_with('-')) return Outcome::kDone;
   if (reply.starts_with("-CLUSTERDOWN")) return Outcome::kNotApplied;
@@ -35,9 +49,13 @@ inline Outcome outcome_of(std::string_view reply) {
   return reply == kReshaped ? Outcome::kRangeChanged : Outcome::kDone;
 }
 
+// Returns an error without its type byte, and without the advice that follows its semicolon.
+inline std::string_view cause_of(std::string_view error) { return error.substr(1, error.find_first_of(";\r") - 1); }
+
 // Whether an outcome is unknown because too few nodes have answered, rather than because no leader can tell.
 inline bool tells_of_silence(std::string_view reply) {
-  return reply.contains("not answered in time") || reply.contains("too few replicas");
+  constexpr std::array kSilences{kNoAnswer, kNoOutcome, kNoQuorum, kNoWriteQuorum, kNoFlushQuorum};
+  return std::ranges::any_of(kSilences, [&](std::string_view error) { return reply.contains(cause_of(error)); });
 }
 
 inline bool is_indeterminate(Outcome outcome) {
@@ -67,10 +85,8 @@ inline std::string error_of_parts(std::string_view error, bool changed) {
         "-CLUSTERDOWN ranges have split or merged, and this node does not know the new ones yet; the command was not "
         "applied\r\n";
   if (!changed || is_indeterminate(outcome_of(error))) return std::string(error);
-  // What follows the semicolon of an error says that nothing was applied.
-  const std::string_view cause = error.substr(1, error.find_first_of(";\r") - 1);
-  return "-INDETERMINATE the command may have been applied in part, because a part has failed: " + std::string(cause) +
-         "\r\n";
+  return "-INDETERMINATE the command may have been applied in part, because a part has failed: " +
+         std::string(cause_of(error)) + "\r\n";
 }
 
 // ---- how a node reads the replies to its own calls ----

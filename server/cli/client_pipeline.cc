@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "server/client/retry.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server {
@@ -41,11 +42,11 @@ Result<void> ClientPipeline::connect() {
   if (!verdict && server.hung_up() && !access_.tls)
     return server.failure(ErrorCode::kUnavailable, "it has hung up; it may be no port for clients, or need --tls");
   CAIRN_TRY(const std::string_view reply, verdict);
-  if (reply.starts_with("-ERR wrong number of arguments for 'cairn.once'")) return {};
-  if (reply.starts_with("-ERR unknown command"))
+  if (is_error(reply, std::string(kWrongArgumentCount) + " 'cairn.once'")) return {};
+  if (is_error(reply, kUnknownCommand))
     return server.failure(ErrorCode::kInvalidArgument, "this is no Cairn, or an old one");
-  if (reply.starts_with("-ERR DB index")) return server.failure(ErrorCode::kNotFound, first_line_of(reply));
-  const bool passing = is_passing(reply) || reply.starts_with("-ERR max number of clients");
+  if (is_error(reply, kNoSuchDatabase)) return server.failure(ErrorCode::kNotFound, first_line_of(reply));
+  const bool passing = is_passing(reply) || is_error(reply, kTooManyClients);
   return server.failure(passing ? ErrorCode::kUnavailable : ErrorCode::kInvalidArgument, first_line_of(reply));
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/key_place.h"
 #include "server/commands/key_access.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::sharding {
 struct RangeDescriptor;
@@ -22,7 +23,6 @@ inline constexpr std::string_view kDatabasesRow =
     "databases";
 inline constexpr std::string_view kFenced =
     "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
-inline constexpr std::string_view kNoSuchDatabase = "ERR DB index is out of range";
 
 bool has_databases(const sharding::RangeDescriptor& range);
 bool has_databases(const EvalContext& ctx);

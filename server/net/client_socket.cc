@@ -9,6 +9,8 @@
 #include <algorithm>
 
 #include "server/net/send_pieces.h"
+#include "server/resp/error_texts.h"
+#include "server/resp/messages.h"
 #include "server/tls/tls_stream.h"
 
 namespace cairn::server {
@@ -18,7 +20,7 @@ using ErrorCodeT = boost::system::error_code;
 
 namespace {
 
-constexpr std::string_view kFull = "-ERR max number of clients reached\r\n";
+const std::string kFull = error_reply(kTooManyClients);
 
 void set_keepalive(int socket, Duration silence) {
   if (silence == 0) return;

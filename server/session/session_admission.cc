@@ -7,6 +7,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/info/refusals.h"
 #include "server/commands/trace.h"
+#include "server/resp/error_texts.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
@@ -83,7 +84,7 @@ std::string unknown_command_text(Argv argv) {
     arguments += until_zero(argv[i]).substr(0, 128 - (arguments.size() - 1));
     arguments += "' ";
   }
-  return "ERR unknown command '" + std::string(until_zero(argv[0]).substr(0, 128)) +
+  return std::string(kUnknownCommand) + " '" + std::string(until_zero(argv[0]).substr(0, 128)) +
          "', with args beginning with: " + arguments;
 }
 

@@ -24,8 +24,7 @@ std::string verification_fault(int error, X509& certificate) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return fmt::format("{} is from a foreign authority, {}", whose, facts.issuer);
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN: return fmt::format("{} {}, {}", whose, kForeignAuthority, facts.issuer);
     case X509_V_ERR_INVALID_PURPOSE: return whose + " is made for the other side of a connection";
     default: return fmt::format("{} is not valid: {}", whose, X509_verify_cert_error_string(error));
   }
@@ -37,7 +36,7 @@ std::string protocol_fault() {
   switch (reason) {
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return "it has shown no certificate";
     case SSL_R_WRONG_VERSION_NUMBER:
-    case SSL_R_HTTP_REQUEST: return "it does not speak TLS";
+    case SSL_R_HTTP_REQUEST: return std::string(kSpeaksNoTls);
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW: return "its version of TLS is too old";
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA: return "it does not know the authority of the certificate here";

@@ -4,6 +4,7 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/resp/error_texts.h"
 #include "server/transfer/definitions.h"
 
 namespace cairn::server::transfer {
@@ -95,7 +96,8 @@ Result<void> ClusterSink::take_definition(const Command& definition) {
   if (!plan_.objection_to(definition).empty()) return {};  // The survey has named it.
   CAIRN_TRY(const std::string reply,
             target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
-  if (reply.contains("already exists")) plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
+  if (reply.contains(kIndexExists) || reply.contains(kAliasExists))
+    plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
   return plan_.judge_reply(definition, reply);
 }
 
@@ -181,7 +183,7 @@ Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece
   }
   for (Request& command : commands) {
     command.done = [](std::string_view reply, bool repeated) -> Result<void> {
-      const bool had_run = repeated && reply.starts_with("-ERR The ID specified in XADD is equal or smaller");
+      const bool had_run = repeated && is_error(reply, kStreamIdTooSmall);
       return reply.starts_with('-') && !had_run ? leaves_of(reply).error() : Result<void>();
     };
     CAIRN_TRY_VOID(target_.send(database, std::move(command)));

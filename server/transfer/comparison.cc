@@ -15,6 +15,7 @@
 #include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server::transfer {
@@ -134,7 +135,7 @@ void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::strin
     if (subject->reported || is_right(reply)) return {};
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
-        !reply.starts_with("-ERR no such key") && !reply.starts_with("-ERR TSDB: the key does not exist"))
+        !is_error(reply, kNoSuchKey) && !is_error(reply, kNoSuchSeries))
       return with_context(leaves_of(reply).error(), key.text());
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;

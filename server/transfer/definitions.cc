@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "server/commands/series/series_format.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server::transfer {
 
@@ -34,13 +35,12 @@ std::string definition_text(const Command& definition) {
 
 bool is_defined(std::string_view name, std::string_view reply) {
   if (!reply.starts_with('-')) return true;
-  const std::string command = ascii_lower(name), error = ascii_lower(reply);
-  if (command == "ts.createrule") return error.contains("already has a src rule") || error.contains("does not exist");
-  if (command == "ft.create") return error.contains("index already exists");
-  constexpr auto kHarmless =
-      std::to_array<std::string_view>({"unknown index name", "alias already exists", "alias does not exist"});
-  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return error.contains(text); }) ||
-         (command == "ft.alter" && error.contains("duplicate field"));
+  const std::string command = ascii_lower(name);
+  if (command == "ts.createrule") return is_error(reply, kHasSourceRule) || is_error(reply, kNoSuchSeries);
+  if (command == "ft.create") return reply.contains(kIndexExists);
+  constexpr std::array kHarmless{kNoSuchIndex, kNoSuchIndexToDrop, kAliasExists, kNoSuchAlias};
+  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return reply.contains(text); }) ||
+         (command == "ft.alter" && reply.contains(kDuplicateField));
 }
 
 }  // namespace cairn::server::transfer

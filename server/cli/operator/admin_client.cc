@@ -15,6 +15,7 @@
 #include "server/http/admin_message.h"
 #include "server/tls/node_tls.h"
 #include "server/tls/tls_context.h"
+#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 namespace {
@@ -78,9 +79,9 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   if (answer.failure == Failure::kNoConnection)
     return error(ErrorCode::kUnavailable, "no answer. Another node may know more: name its admin address");
   if (answer.failure == Failure::kTls) {
-    const char* advice = answer.body.contains("foreign authority")    ? ". Name its authority with --cacert"
-                         : answer.body.contains("does not speak TLS") ? ". Its admin.tls may be off: write http://"
-                                                                      : "";
+    const char* advice = answer.body.contains(kForeignAuthority) ? ". Name its authority with --cacert"
+                         : answer.body.contains(kSpeaksNoTls)    ? ". Its admin.tls may be off: write http://"
+                                                                 : "";
     return error(ErrorCode::kUnsupported, answer.body + advice);
   }
   const HttpAnswer again = answer.timed_out ? answer : http_call({call.address, "GET", "/livez"});

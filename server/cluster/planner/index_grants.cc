@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "server/resp/error_texts.h"
+
 namespace cairn::server {
 namespace {
 
@@ -24,7 +26,7 @@ class IndexGrant {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
     CAIRN_TRY_VOID(fit_to_level(*wanted, directory_.level()));
-    if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse("Index already exists");
+    if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse(std::string(kIndexExists));
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
     record_.indexes.push_back({*wanted});
@@ -79,7 +81,7 @@ class IndexGrant {
 
  private:
   static Error refuse(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
-  static Result<DirectoryChange> unknown() { return Error{ErrorCode::kNotFound, "Unknown Index name"}; }
+  static Result<DirectoryChange> unknown() { return Error{ErrorCode::kNotFound, std::string(kNoSuchIndexToDrop)}; }
   static Result<DirectoryChange> nothing() {
     DirectoryChange change;
     change.events = {"nothing is to be done"};
@@ -98,7 +100,7 @@ class IndexGrant {
   // The new id makes the ranges build the index again. Until they have, queries read the documents.
   Result<DirectoryChange> alter(search::Words words) {
     IndexRecord::Index* index = find(words[1]);
-    if (index == nullptr) return Error{ErrorCode::kNotFound, "Unknown index name"};
+    if (index == nullptr) return Error{ErrorCode::kNotFound, std::string(kNoSuchIndex)};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
     CAIRN_TRY_VOID(fit_to_level(altered, directory_.level()));
@@ -134,10 +136,10 @@ class IndexGrant {
   Result<DirectoryChange> set_alias(std::string_view alias, std::string_view name, bool may_move) {
     IndexRecord::Index *index = find(name), *holder = find(alias);
     if (index == nullptr || index->definition.name != name)
-      return Error{ErrorCode::kNotFound, "Unknown index name (or name is an alias itself)"};
+      return Error{ErrorCode::kNotFound, std::string(kNoSuchIndex) + " (or name is an alias itself)"};
     if (alias.empty()) return refuse("ERR an alias needs a name");
     if (holder != nullptr && holder->definition.name == alias) return refuse("ERR the alias is the name of an index");
-    if (holder != nullptr && !may_move) return refuse("Alias already exists");
+    if (holder != nullptr && !may_move) return refuse(std::string(kAliasExists));
     if (holder != nullptr) std::erase(holder->aliases, alias);
     index->aliases.emplace_back(alias);
     CAIRN_TRY_VOID(check_size());
@@ -147,7 +149,7 @@ class IndexGrant {
   Result<DirectoryChange> delete_alias(std::string_view alias) {
     IndexRecord::Index* holder = find(alias);
     if (holder == nullptr || std::erase(holder->aliases, alias) == 0)
-      return Error{ErrorCode::kNotFound, "Alias does not exist"};
+      return Error{ErrorCode::kNotFound, std::string(kNoSuchAlias)};
     return written(fmt::format("the alias {} is deleted", sharding::quoted(alias)));
   }
 

@@ -9,6 +9,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/options.h"
 #include "server/commands/trace.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/number.h"
 
 namespace cairn::server::acl {
@@ -171,13 +172,13 @@ std::string_view index_named_by(std::string_view command, Argv argv) {
 
 // Clients look for these words, and some compare the whole text. For a query, RediSearch says "name: no such index".
 std::string unknown_index_error(std::string_view command, std::string_view index) {
-  if (command == "FT.ALIASDEL") return "Alias does not exist";
-  if (command.starts_with("FT.DROP")) return "Unknown Index name";
+  if (command == "FT.ALIASDEL") return std::string(kNoSuchAlias);
+  if (command.starts_with("FT.DROP")) return std::string(kNoSuchIndexToDrop);
   if (command != "FT.SEARCH" && command != "FT.AGGREGATE" && command != "FT.PROFILE" &&
       !command.starts_with("FT.EXPLAIN"))
-    return "Unknown index name";
+    return std::string(kNoSuchIndex);
   const std::string quoted = cited(index);
-  return fmt::format("Unknown index name; {}: no such index", std::string_view(quoted).substr(1, quoted.size() - 2));
+  return fmt::format("{}; {}: no such index", kNoSuchIndex, std::string_view(quoted).substr(1, quoted.size() - 2));
 }
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {

@@ -8,12 +8,12 @@
 #include <string_view>
 
 #include "server/commands/key_access.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server {
 
 inline constexpr int64_t kIntegerMax = std::numeric_limits<int64_t>::max();
 inline constexpr std::string_view kMustBePositive = "ERR value is out of range, must be positive";
-inline constexpr std::string_view kNoSuchKey = "ERR no such key";
 
 // One evaluation of a command on a collection. It remembers its first failure. A read that fails finds nothing, and the
 // command goes on, so that all rows that are not in memory can be fetched together. finish() then discards the reply,

@@ -16,6 +16,7 @@
 #include "server/commands/rows/row_class.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/session_commands.h"
+#include "server/resp/error_texts.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
 
@@ -150,7 +151,7 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   const auto done = [&] { return only_new ? answer(ctx, 1) : answer_ok(ctx); };
   Pair pair;
   if (const Answered answered = load_pair(ctx, ctx, argv, false, pair)) return *answered;
-  if (!pair.from_found) return fail(ctx, "ERR no such key");
+  if (!pair.from_found) return fail(ctx, kNoSuchKey);
   if (only_new && pair.to_found) return answer(ctx, 0);
   if (argv[1] == argv[2]) return done();
   if (const Answered answered = copy_key(ctx, ctx.keyspace, argv, pair.from, true)) return *answered;

@@ -12,6 +12,7 @@
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/rows/glob.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server {
 namespace {
@@ -380,7 +381,7 @@ std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand)
 }
 
 std::string wrong_arity_text(const Invocation& command) {
-  return "ERR wrong number of arguments for '" + full_name(*command.spec, command.subcommand) + "' command";
+  return std::string(kWrongArgumentCount) + " '" + full_name(*command.spec, command.subcommand) + "' command";
 }
 
 std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view subcommand) {

@@ -5,6 +5,7 @@
 #include "server/commands/search/text.h"
 #include "server/commands/search/words.h"
 #include "server/commands/transaction.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server::search {
 namespace {
@@ -254,7 +255,7 @@ class DefinitionParser {
     const Field& field = index_.fields[number];
     const bool is_value = field.type == FieldType::kTag || field.type == FieldType::kNumeric;
     if (field.alias.empty()) failure_.fail("ERR a field needs a name");
-    if (index_.field_called(field.alias) != number) failure_.fail("Duplicate field in schema - ", field.alias);
+    if (index_.field_called(field.alias) != number) failure_.fail(kDuplicateField, field.alias);
     if (field.unique && index_.scope != Scope::kGlobal) failure_.fail("ERR UNIQUE needs SCOPE GLOBAL without ASYNC");
     if (field.unique && (field.no_index || !is_value))
       failure_.fail("ERR UNIQUE needs an indexed TAG or NUMERIC field");

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "server/resp/error_texts.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server::series {
@@ -234,7 +235,7 @@ void Series::scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Piece
 
 std::string_view Series::refusal_of(uint64_t ms) const {
   const RowView& rows = call_.ctx.rows;
-  if (ms < visible_from_ms()) return "ERR TSDB: Timestamp is older than retention";
+  if (ms < visible_from_ms()) return kOlderThanRetention;
   if (rows.retention_ms != 0 && ms > rows.now_ms() + kAheadMsMax)
     return "ERR TSDB: Timestamp is more than an hour ahead, and this keyspace has a retention";
   return {};

@@ -3,10 +3,10 @@
 #pragma once
 
 #include "server/commands/series/block_rows.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server::series {
 
-inline constexpr std::string_view kNoSuchSeries = "ERR TSDB: the key does not exist";
 inline constexpr std::string_view kNotASeries = "ERR TSDB: the key is not a TSDB key";
 
 // Changes gather in the object until save(). So an evaluation has one object for a key at a time.

@@ -6,6 +6,7 @@
 #include "base/key_place.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/series/series_commands.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server::series {
 namespace {
@@ -299,7 +300,7 @@ void run_createrule(Call& call) {
   if (living_source(source)) return call.reply.error("ERR TSDB: the source key already has a source rule");
   if (!living_rules(destination).empty())
     return call.reply.error("ERR TSDB: the destination key already has a dst rule");
-  if (living_source(destination)) return call.reply.error("ERR TSDB: the destination key already has a src rule");
+  if (living_source(destination)) return call.reply.error(kHasSourceRule);
   std::vector<Rule> rules = living_rules(source);
   if (rules.size() == kRulesMax) return call.reply.error("ERR TSDB: a series has at most 64 rules");
   const std::optional<Sample>& newest = source.head().newest;

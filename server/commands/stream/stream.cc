@@ -3,6 +3,7 @@
 
 #include "server/commands/stream/stream_commands.h"
 #include "server/commands/stream/stream_entry_references.h"
+#include "server/resp/error_texts.h"
 
 namespace cairn::server {
 namespace {
@@ -149,7 +150,7 @@ void run_xadd(Call& call) {
   }
   const StreamId id = wanted.after(stream.last_id(), call.ctx.rows.now_ms());
   if (id <= stream.last_id()) {
-    return call.reply.error("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+    return call.reply.error(kStreamIdTooSmall);
   }
   stream.append(id, fields);
   const uint64_t trimmed = trim_stream(stream, options);

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "server/call/outcome.h"
 #include "server/commands/transaction.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 
@@ -72,10 +73,7 @@ void ConvergentFlush::end(bool ok) {
   constexpr Duration kPause = 20 * kMillisecond;
   if (!ok && loop_.now() < deadline_)
     return void(loop_.run_after(kPause, [self = shared_from_this()] { self->start(); }));
-  host_.deliver(command_.target(),
-                ok ? "+OK\r\n"
-                   : "-INDETERMINATE too few replicas have answered, and only some keys may be deleted; repeat "
-                     "the command\r\n");
+  host_.deliver(command_.target(), ok ? "+OK\r\n" : kNoFlushQuorum);
 }
 
 }  // namespace cairn::server

@@ -19,10 +19,6 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kCallPause = 10 * kMillisecond;
-constexpr std::string_view kNoQuorum =
-    "-CLUSTERDOWN too few replicas of the key have answered in time; the command was not applied\r\n";
-constexpr std::string_view kNoWriteQuorum =
-    "-INDETERMINATE the request may have been applied: too few replicas of the key have confirmed it\r\n";
 constexpr std::string_view kTooFewReplicas =
     "-CLUSTERDOWN the key has fewer replicas than the write needs; the command was not applied\r\n";
 constexpr std::string_view kOtherSite =

@@ -36,10 +36,6 @@ constexpr Duration kLargeAnswerMax = 300 * kSecond;
 // Of a read: connections that were lost while it waited for its answer. An answer that is too long for a frame, which
 // leaders of earlier versions send all the same, takes one along every time.
 constexpr uint32_t kLostMax = 16;  // the end of a peer is noticed up to five times
-constexpr std::string_view kNoAnswer =
-    "-CLUSTERDOWN the leader of the key's range has not answered in time; the command changes nothing\r\n";
-constexpr std::string_view kNoOutcome =
-    "-INDETERMINATE the request may have been applied: the leader of its range has not answered in time\r\n";
 constexpr std::string_view kTooLong =
     "-ERR the command takes more than 83886080 bytes, or has more than 1048576 arguments, and its range is led by "
     "another node: send it in parts\r\n";

@@ -5,6 +5,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
 #include "server/commands/scripting/function_libraries.h"
+#include "server/resp/error_texts.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
@@ -106,7 +107,7 @@ void function_load(const ConnectionCall& call) {
 void function_delete(const ConnectionCall& call) {
   change_libraries(
       call, [name = std::string(call.argv[2]), repeats = call.session.of_cluster_client()](FunctionLibraries& all) {
-        return all.remove(name) || repeats ? Result<void>() : Error{ErrorCode::kNotFound, "ERR Library not found"};
+        return all.remove(name) || repeats ? Result<void>() : Error{ErrorCode::kNotFound, std::string(kNoSuchLibrary)};
       });
 }
 

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "server/commands/dump/rdb.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/live/replication_spool.h"
 
@@ -26,7 +27,7 @@ class SourceScan {
 
   Result<void> take_shard(SourceClient& client, const Slots& slots, bool first) {
     CAIRN_TRY(const std::string probe, client.try_call({"PEXPIRETIME"}));
-    exact_ = !probe.starts_with("-ERR unknown command");
+    exact_ = !is_error(probe, kUnknownCommand);
     scanned.exact_expiries = scanned.exact_expiries && exact_;
     if (only_ != nullptr) return take_named(client, slots);
     if (first && exact_) CAIRN_TRY_VOID(take_functions(client));

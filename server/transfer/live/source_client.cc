@@ -7,6 +7,7 @@
 #include <charconv>
 #include <ranges>
 
+#include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server::transfer {
@@ -25,8 +26,8 @@ Error SourceClient::refusal(std::string_view command, std::string_view reply) co
   if (reply.starts_with("-NOAUTH"))
     return failure(ErrorCode::kInvalidArgument,
                    "it wants a password. Give it in CAIRN_SOURCE_PASSWORD or with --from-password-file");
-  constexpr std::array kPassing{"-LOADING", "-NOMASTERLINK", "-BUSY ", "-ERR max number of clients"};
-  const bool passing = std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
+  constexpr auto kPassing = std::to_array<std::string_view>({"LOADING", "NOMASTERLINK", "BUSY ", kTooManyClients});
+  const bool passing = std::ranges::any_of(kPassing, [&](std::string_view one) { return is_error(reply, one); });
   return failure(passing             ? ErrorCode::kUnavailable
                  : command == "AUTH" ? ErrorCode::kInvalidArgument
                                      : ErrorCode::kUnsupported,

@@ -4,6 +4,7 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/keys.h"
+#include "server/resp/error_texts.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/definitions.h"
 
@@ -191,7 +192,7 @@ Result<void> Replay::load_code(const Command& command) {
   if (is(0, "FUNCTION") && is(1, "LOAD")) words = {"FUNCTION", "LOAD", "REPLACE", words.back()};
   if (is(1, "RESTORE") && !is(words.size() - 1, "FLUSH")) words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
   CAIRN_TRY(const std::string reply, target_.call(0, std::move(Request().add({}, words))));
-  if (!reply.starts_with('-') || reply.starts_with("-ERR Library not found")) return {};
+  if (!reply.starts_with('-') || is_error(reply, kNoSuchLibrary)) return {};
   return with_context(leaves_of(reply).error(), command.text());
 }
 
