@@ -19,7 +19,8 @@ class BackupReader {
   BackupReader(const BackupReader&) = delete;
   BackupReader& operator=(const BackupReader&) = delete;
 
-  Result<Directory> directory();  // Returns the cluster's metadata (group 0) as the backup has saved it.
+  // Returns the cluster's metadata (the system range) as the backup has saved it.
+  Result<Directory> directory();
   // Gives the keys of one range that have not expired at `now_ms` to the sink, and returns their count and digest. It
   // makes all the checks of a restore: count and digest must match the manifest, and each part of a value must fit into
   // a command.

@@ -24,7 +24,7 @@ struct SavedRange {
   RangeId range;
   std::string tablet;  // The manifest of the tablet, as TabletImage::manifest() encodes it.
   std::vector<SavedFile> files;
-  // The count and digest of the range's keys. The metadata range has none, nor has a backup of an earlier version.
+  // The count and digest of the range's keys. The system range has none, nor has a backup of an earlier version.
   std::optional<SavedCensus> counted = {};
 
   uint64_t bytes() const {

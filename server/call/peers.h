@@ -102,7 +102,8 @@ class ClusterWideValues {
   enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
   enum class Currency : uint8_t {
     kCurrent,
-    kAsking,  // The node is asking the metadata range. SessionHub::resume_postponed() is called when that is over.
+    // The node is asking the system range. SessionHub::resume_postponed() is called when that is over.
+    kAsking,
     kUnknown,
   };
   // Computes the next value from the present one, or fails with an error for the client. It may be called several

@@ -249,7 +249,7 @@ class Daemon {
     data_net_.set_events(&data_plane_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
     listener_.on_other_cluster = [this](const PeerHello& hello) {
-      loop_.post([this, hello] { node_.founding().claimed(hello.cluster, hello.from.node, hello.to); });
+      loop_.post([this, hello] { node_.bootstrap_check().claimed(hello.cluster, hello.from.node, hello.to); });
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
@@ -659,7 +659,7 @@ class Daemon {
   bool stopping_ = false;
   Node node_;
   DataPlane& data_plane_ = node_.data_plane();
-  backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.shared_rows(), data_plane_.router(),
+  backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.system_rows(), data_plane_.router(),
                                   loop_, clock_, config_.backup, [this] { return node_.data_plane().leads_system(); },
                                   node_.memory_budget()}};
   ClientServer clients_;

@@ -70,7 +70,7 @@ class Node final : private DataPlaneHost {
   // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 
-  BootstrapCheck& founding() { return founding_; }
+  BootstrapCheck& bootstrap_check() { return bootstrap_check_; }
   NodeAdmin& admin() { return admin_; }
   MemoryGovernor& memory() { return memory_; }
   MemoryBudget& memory_budget() const { return *state_.memory; }
@@ -129,8 +129,8 @@ class Node final : private DataPlaneHost {
   NodeState state_;
   Loop loop_{env_, state_.time};
   const NodePart part_{loop_, env_, state_, data_plane_};
-  BootstrapCheck founding_{part_, joining_};
-  ClusterJoin joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
+  BootstrapCheck bootstrap_check_{part_, joining_};
+  ClusterJoin joining_{part_, bootstrap_check_, planner_, links_, [this] { return adopt_identity(); }};
   LinkWaker link_waker_{part_, links_};
   PathProber prober_{part_, links_};
   NetworkMonitor network_{part_, links_};

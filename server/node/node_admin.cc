@@ -17,7 +17,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kSeenHere = 3 * kSecond;  // what the leader of group 0 has acknowledged reaches a healthy follower
+// What the leader of the system range has acknowledged reaches a healthy follower.
+constexpr Duration kSeenHere = 3 * kSecond;
 constexpr Duration kRulesAwaited = 3 * kSecond;
 }  // namespace
 
@@ -182,7 +183,7 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
   if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
-  data_plane_.shared_rows().request(request,
+  data_plane_.system_rows().request(request,
                                     [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
 }
 
@@ -201,7 +202,7 @@ void NodeAdmin::await_rules(std::function<void()> done) {
   };
   if (settled()) return done();
   loop_.poll_until(now() + kRulesAwaited, settled, [this, done = std::move(done)] {
-    data_plane_.shared_rows().spread([done](std::string_view) { done(); });
+    data_plane_.system_rows().spread([done](std::string_view) { done(); });
   });
 }
 

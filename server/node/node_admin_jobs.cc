@@ -100,7 +100,7 @@ std::vector<Job> NodeAdmin::jobs() const {
 void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
   if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
   if (job.kind == Job::Kind::kBackup)
-    return cancel_backup(data_plane_.shared_rows(), job, dry_run, wall_ms(), std::move(done));
+    return cancel_backup(data_plane_.system_rows(), job, dry_run, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation(job);
   if (!asked) return done(reply_of(asked.error()));
   // A leader of an older build takes the request for a move of a busy range.
@@ -123,7 +123,7 @@ Advice NodeAdmin::advice() const {
       facts.nodes.back().version = told != nullptr ? told->version : kVersion;
       facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
       facts.nodes.back().stale_users =
-          told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_row().facts().stale;
+          told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_store().facts().stale;
     }
     if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
   }

@@ -12,7 +12,7 @@ using storage::join_path;
 Result<void> Node::start() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(state_.options.data_dir));
   CAIRN_TRY(lock_, env_.fs->lock(join_path(state_.options.data_dir, "LOCK")));
-  CAIRN_TRY_VOID(founding_.load());
+  CAIRN_TRY_VOID(bootstrap_check_.load());
   CAIRN_TRY(state_.identity, load_identity(*env_.fs, state_.options.data_dir, *env_.random, &state_.first_life));
   if (state_.identity.node.value == 0 && !state_.options.bootstrap && state_.options.join.empty()) {
     return Error{ErrorCode::kInvalidArgument,
@@ -33,7 +33,7 @@ Result<void> Node::start() {
   if (state_.identity.node.value != 0) {
     CAIRN_TRY_VOID(joining_.come_back());
   } else if (state_.options.bootstrap) {
-    CAIRN_TRY_VOID(founding_.begin());
+    CAIRN_TRY_VOID(bootstrap_check_.begin());
   } else {
     loop_.run_later([this] { joining_.ask(0); });
   }

@@ -1,4 +1,4 @@
-// How replicas come and go as group 0 says.
+// How replicas come and go as the system range says.
 #include "server/ranges/ranges.h"
 
 #include <fmt/format.h>
@@ -46,14 +46,14 @@ bool is_answer(const consensus::Message& message) {
 }  // namespace
 
 Ranges::Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
-               ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes)
+               ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& splits_and_merges)
     : DataPlanePart(part),
       storage_(storage),
       host_(host),
       events_(events),
       convergent_(convergent),
       repairs_(repairs),
-      reshapes_(reshapes) {}
+      splits_and_merges_(splits_and_merges) {}
 Ranges::~Ranges() = default;
 
 Replica* Ranges::find(RangeId range) const {
@@ -257,9 +257,10 @@ void Ranges::campaign(RangeId range, Instant until) {
   loop_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
 }
 
-// Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the replica.
+// Only by what the system range has applied, idempotently, and never where the log knows a record or tombstone of the
+// replica.
 Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
-  if (!may_make(row) || reshapes_.makes(row)) return {};
+  if (!may_make(row) || splits_and_merges_.makes(row)) return {};
   // Its parent will make it without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
@@ -304,8 +305,9 @@ Result<void> Ranges::begin_system() {
   system.id = kSystemRange;
   system.keyspace = "system";
   if (node_.identity.node.value == 1)
-    system.members = {{node_.identity.node, ReplicaId{1}}};  // the bootstrapped node is group 0
-  const ReplicaId replica{node_.identity.node.value};  // nodes are never reused, and a node has one life in group 0
+    system.members = {{node_.identity.node, ReplicaId{1}}};  // The first node is its only member.
+  // Nodes are never reused, and a node has one life in the system range.
+  const ReplicaId replica{node_.identity.node.value};
   CAIRN_TRY_VOID(begin(system, replica));
   return {};
 }

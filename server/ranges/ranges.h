@@ -1,5 +1,5 @@
-// The replicas of one node. They are made when the node starts and when group 0 assigns them to it, and destroyed when
-// group 0 no longer does.
+// The replicas of one node. They are made when the node starts and when the system range assigns them to it, and
+// destroyed when the system range no longer does.
 //
 // Invariant: a node has at most one replica of a range.
 // Invariant: the tablet of a destroyed replica is dropped only when its tombstone is durable in the log.
@@ -52,7 +52,7 @@ class Ranges : DataPlanePart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
   Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& host, RangeObserver& events,
-         ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& reshapes);
+         ConvergentRanges& convergent, ReplicaRepairs& repairs, SplitsAndMerges& splits_and_merges);
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
@@ -64,7 +64,7 @@ class Ranges : DataPlanePart {
 
   const Replicas& all() const { return replicas_; }
   Replica* find(RangeId range) const;  // Null: this node has no replica of the range.
-  // The bounds of all ranges: from the rows of group 0, or from local replicas that know newer ones.
+  // The bounds of all ranges: from the rows of the system range, or from local replicas that know newer ones.
   const sharding::RangeMap& map() const { return map_; }
   // The local replica that has the slot. Null: there is none, or the range is not known yet.
   Replica* at(KeyPlace place) const {
@@ -140,7 +140,7 @@ class Ranges : DataPlanePart {
   RangeObserver& events_;
   ConvergentRanges& convergent_;
   ReplicaRepairs& repairs_;
-  SplitsAndMerges& reshapes_;
+  SplitsAndMerges& splits_and_merges_;
   Instant started_at_ = 0;
   // A faster index of `replicas_`, because a forwarded command looks up its replica several times.
   boost::unordered_flat_map<uint64_t, Replica*> by_id_;

@@ -14,7 +14,7 @@
 namespace cairn::server {
 
 // A number from 1 to 15 gets its keyspace with the first write. Until then the number is called vacant. This class
-// holds a command on a vacant number back until the metadata range (group 0) has made the keyspace, or has confirmed
+// holds a command on a vacant number back until the system range has made the keyspace, or has confirmed
 // that there was none after the command arrived. So a read never misses a write that has just made the keyspace through
 // another node.
 // Thread safety: none; part of its session.
@@ -44,7 +44,7 @@ class LazyKeyspaces {
                                         const std::function<void()>& resume);
 
  private:
-  // A request to the metadata range: the database number that is to get a keyspace, or 0 to learn only which keyspaces
+  // A request to the system range: the database number that is to get a keyspace, or 0 to learn only which keyspaces
   // exist.
   using Need = uint32_t;
   struct Question {
@@ -65,7 +65,7 @@ class LazyKeyspaces {
   const KeyspaceChoices& choices_;
   // The database numbers without a keyspace under which the open transaction has queued commands.
   DatabaseSet in_transaction_ = 0;
-  std::shared_ptr<Question> question_;  // The connection's newest request to the metadata range.
+  std::shared_ptr<Question> question_;  // The connection's newest request to the system range.
 };
 
 }  // namespace cairn::server

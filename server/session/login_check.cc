@@ -24,7 +24,7 @@ bool concerns_only_this_node(const Invocation& command) {
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
-// Of AUTH and HELLO. Only group 0 can know another user than `default`.
+// Of AUTH and HELLO. Only the system range can know another user than `default`.
 bool names_stored_user(const Invocation& login) {
   const Argv argv = login.argv;
   if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;

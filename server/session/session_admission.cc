@@ -192,7 +192,7 @@ bool Session::run_held() {
   return true;
 }
 
-// Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
+// Postpones the command while the system range is asked for its keyspace. Returns why it is refused, or nothing.
 std::string_view Session::await_keyspace(const Invocation& command, bool has_token) {
   if (!objection(command).empty() || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return {};
   if (client_.login.restricted && guard_of(client_, sink_).authorize(look_up(parser_.argv()))) return {};

@@ -22,7 +22,7 @@ namespace {
 
 using nlohmann::json;
 
-// The leader of group 0 searches to the end. This search only brings the refusal of a rule early.
+// The leader of the system range searches to the end. This search only brings the refusal of a rule early.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
 json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
@@ -191,7 +191,7 @@ AdminDone telling_loss(json loss, AdminDone done) {
   };
 }
 
-// One request to group 0, from the search for the keys of its new rules to the answer.
+// One request to the system range, from the search for the keys of its new rules to the answer.
 class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
  public:
   KeyspaceCall(const AdminSources& sources, Request::Kind kind, KeyspaceRecord record, bool dry_run, AdminDone done)

@@ -14,13 +14,11 @@ class FlushGuard;
 
 namespace cairn::server::backup {
 
-// Watches the BackupCatalog in group 0, the cluster's metadata range. When the backup or restore job there has a step
+// Watches the BackupCatalog in the system range. When the backup or restore job there has a step
 // for this node, it runs the step as a BackupTask on a worker thread, and writes the outcome back. On the leader of
-// group 0 it also renews the lease of the job's cut (a cluster-wide snapshot), and takes work away from nodes that have
-// gone silent.
-// Invariants: a node runs at most one task at a time. An outcome changes the catalog only if the job still waits for
-// that step.
-// Thread safety: on the range loop.
+// the system range it also renews the lease of the job's cut (a cluster-wide snapshot), and takes work away from nodes
+// that have gone silent. Invariants: a node runs at most one task at a time. An outcome changes the catalog only if the
+// job still waits for that step. Thread safety: on the range loop.
 class BackupService final : public SaveCommands {
  public:
   explicit BackupService(NodeParts node);

@@ -30,7 +30,7 @@ struct NodeParts {
   Executor& loop;
   const Clock& clock;
   const config::BackupSettings& settings;
-  std::function<bool()> leads;  // Tells whether this node leads group 0, the cluster's metadata range.
+  std::function<bool()> leads;  // Tells whether this node leads the system range.
   MemoryBudget& memory;
 
   BackupCatalog catalog() const;  // Returns the backup catalog as this node knows it.

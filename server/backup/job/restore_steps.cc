@@ -34,8 +34,8 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-// Keeps a leader that has stood still from changing group 0 after the end of its job. Requires: the directory is
-// current.
+// Keeps a leader that has stood still from changing the system range after the end of its job. Requires: the directory
+// is current.
 bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
 
@@ -518,7 +518,7 @@ class Restoration {
     return saved_.shared(static_cast<char>(name)).bytes;
   }
 
-  // Repeats a change of a row of group 0 after passing errors.
+  // Repeats a change of a row of the system range after passing errors.
   Result<void> change_row(std::string_view what, const Ask& ask) {
     for (uint64_t tries = 0;; ++tries) {
       CAIRN_TRY(const std::string reply,

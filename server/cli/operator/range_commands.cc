@@ -58,7 +58,7 @@ Result<void> list_ranges(const OperatorCall& call) {
   return {};
 }
 
-// The order before may have ended so lately that group 0 has no report of the range yet.
+// The order before may have ended so lately that the system range has no report of the range yet.
 Result<json> order_patiently(const OperatorCall& call, const std::string& path) {
   const auto may_pass = [](const Error& error) {
     return error.code == ErrorCode::kUnsupported && error.message.contains(kJustNow);

@@ -1,6 +1,6 @@
 // The state machine of one job that creates, verifies, deletes or restores a backup
-// (docs/internals/decisions/backups.md). The leader of group 0 does some stages alone. For the others, each node gets a
-// share of the ranges. The job is stored in the BackupCatalog, so another leader can go on with it. Pure.
+// (docs/internals/decisions/backups.md). The leader of the system range does some stages alone. For the others, each
+// node gets a share of the ranges. The job is stored in the BackupCatalog, so another leader can go on with it. Pure.
 //
 // Invariant: `attempt` and `restored.epoch` never fall, and a new attempt keeps all of `restored`.
 // Invariant: a restored range counts once in `restored.census`, however often it is copied.
@@ -43,7 +43,7 @@ std::string new_backup_id(uint64_t now_ms, uint64_t serial);
 struct BackupJob {
   // Every stage can be repeated after a failure. The numbers are stored.
   enum class Stage : uint8_t {
-    kOpen,     // The leader of group 0 opens the store.
+    kOpen,     // The leader of the system range opens the store.
     kMeasure,  // Each node reports the size of the ranges that are assigned to it.
     kAdmit,    // The leader checks that there is enough space, or creates the keyspaces of a restore.
     kCopy,     // Each node copies the ranges that are assigned to it.

@@ -47,7 +47,7 @@ class FailureDomains {
       }
       for (const auto& [domain, count] : copies) {
         if (count < 2 || count <= spare_copies(range.voters.size())) continue;
-        // The planner has spread the voters of group 0 as far as it can.
+        // The planner has spread the voters of the system range as far as it can.
         const bool is_needless = range.id.value != 0 && can_spread(range.voters.size());
         (is_needless ? found.needless : found.forced)[domain].push_back(range.id);
       }

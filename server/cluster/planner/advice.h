@@ -47,7 +47,7 @@ struct AdviceFacts {
     bool evicts = false;  // Its policy evicts keys, but only those with an expiry.
   };
   std::vector<Node> nodes;
-  std::vector<Range> ranges;  // The ranges that need a majority, including group 0.
+  std::vector<Range> ranges;  // The ranges that need a majority, including the system range.
   std::vector<Job> jobs;
   std::set<NodeId> given_up;            // The nodes that the operator has declared lost on this node.
   std::vector<std::string> unanswered;  // Peer addresses that new nodes have named lately, at which nobody answers.

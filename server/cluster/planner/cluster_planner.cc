@@ -19,7 +19,7 @@ constexpr size_t kSystemVotersKept = 3;  // a voter stays one unless so many oth
 constexpr Duration kTransferPause = 2 * kSecond;
 constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
 
-// It shall not vote in group 0.
+// It shall not vote in the system range.
 bool unfit(const PlannerFacts& facts, NodeId node) {
   const auto record = facts.directory->nodes().find(node);
   if (record == facts.directory->nodes().end()) return true;
@@ -111,7 +111,8 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
   return change.voters == configuration.voters ? spreading_change(facts) : std::optional(change);
 }
 
-// Every member is at least a learner of group 0. One change at a time. None: the membership is as it should be.
+// Every member is at least a learner of the system range. One change at a time. None: the membership is as it should
+// be.
 std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   if (configuration.joint()) return std::nullopt;
@@ -229,8 +230,8 @@ std::map<NodeId, size_t> hearers(const PlannerFacts& facts, size_t& alive) {
 PlannedStep Planner::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (!directory.cluster()) {
-    if (!facts.founding) return {};
-    const auto& [cluster, self] = *facts.founding;
+    if (!facts.bootstrap_check) return {};
+    const auto& [cluster, self] = *facts.bootstrap_check;
     return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
   }
   if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) {
@@ -257,7 +258,7 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   return other_leader(facts).value_or(PlannedStep{});
 }
 
-// A node that is drained or leaves gives up group 0 too.
+// A node that is drained or leaves gives up the system range too.
 std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);

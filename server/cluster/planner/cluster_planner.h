@@ -1,5 +1,6 @@
-// What the leader of group 0 does next for the cluster: members and voters of group 0, the ranges of a new cluster, the
-// format level, moves, splits and merges of ranges, the advertised slot map. Pure: facts in, at most one step out.
+// What the leader of the system range does next for the cluster: members and voters of the system range, the ranges of
+// a new cluster, the format level, moves, splits and merges of ranges, the advertised slot map. Pure: facts in, at most
+// one step out.
 #pragma once
 
 #include <map>
@@ -47,7 +48,7 @@ class Planner {
   // The highest format version (cluster level) that all members can read, and the term in which that was seen.
   std::pair<Term, uint32_t> readable_;
   Instant readable_since_ = 0;
-  Instant transfer_at_ = 0;  // The leadership of group 0 is not transferred again before this time.
+  Instant transfer_at_ = 0;  // The leadership of the system range is not transferred again before this time.
 };
 
 }  // namespace cairn::server

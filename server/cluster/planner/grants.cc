@@ -175,7 +175,8 @@ class Grant {
   }
 
   // By a move to the present members, as the RangeDirector takes orders back. That is safe however far the range has
-  // come: the row names the old replicas until group 0 has recorded the end, and its log alone decides a merge.
+  // come: the row names the old replicas until the system range has recorded the end, and its log alone decides a
+  // merge.
   Result<void> take_back() {
     const sharding::RangeDescriptor* row = directory_.find_range(request_.range);
     if (row == nullptr || row->serial != request_.serial || !directory_.with_orders().contains(row->id))

@@ -53,7 +53,7 @@ std::string taken_back_mark(std::string_view job);
 // that are being built.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
-// The request to the leader of group 0 that cancels a job of cluster_jobs(). An error says why it is too late.
+// The request to the leader of the system range that cancels a job of cluster_jobs(). An error says why it is too late.
 Result<Request> cancellation(const Job& job);
 
 }  // namespace cairn::server

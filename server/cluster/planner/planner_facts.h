@@ -1,4 +1,4 @@
-// What the leader of group 0 decides by, and what it decides.
+// What the leader of the system range decides by, and what it decides.
 #pragma once
 
 #include <functional>
@@ -43,7 +43,7 @@ struct PlannerFacts {
   const consensus::Status* group0 = nullptr;
   const config::NodeSettings* settings = nullptr;
   // Only a node that was told to create a cluster has this: the first records of the cluster and of the node.
-  std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
+  std::optional<std::pair<ClusterRecord, NodeRecord>> bootstrap_check;
   // All nodes of the cluster. The entry of the planning node itself leaves `reachable`, `leaving` and `hears` unset.
   std::map<NodeId, PlannedNode> nodes;
   // The last leader of a range that this node has heard of, or 0.
@@ -53,8 +53,8 @@ struct PlannerFacts {
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // This number rises when `ranges` changes.
   const WorkloadHistory* traffic = nullptr;
-  // Every node applies every write of group 0. So in a large cluster a move that has ended waits this long for others,
-  // and one write records them all.
+  // Every node applies every write of the system range. So in a large cluster a move that has ended waits this long for
+  // others, and one write records them all.
   Duration gather_moves_for = 0;
 
   const PlannedNode& node(NodeId id) const {

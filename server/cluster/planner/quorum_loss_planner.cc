@@ -29,7 +29,7 @@ bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lo
   return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
 }
 
-// It was admitted, but group 0 has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
+// It was admitted, but the system range has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
 bool is_newcomer(NodeId node, const PlannerFacts& facts) {
   return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
          std::ranges::none_of(facts.directory->ranges(),

@@ -1,8 +1,8 @@
 // How a cluster goes on after most copies of some ranges are lost for good (docs/operating/repairing.md). Pure.
 //
 // The operator tells every surviving node which nodes are given up. A group that has no majority without them decides
-// by its surviving voters. Each survivor then tells the leader of group 0 what it holds, for rows and replicas may have
-// lagged behind each other. The leader makes the rows fit.
+// by its surviving voters. Each survivor then tells the leader of the system range what it holds, for rows and replicas
+// may have lagged behind each other. The leader makes the rows fit.
 #pragma once
 
 #include <map>
@@ -36,7 +36,8 @@ struct RangeLoss {
   std::string bounds;
 };
 struct Losses {
-  std::vector<RangeLoss> ranges;    // The ranges that can no longer elect a leader or accept writes, group 0 first.
+  // The ranges that can no longer elect a leader or accept writes, the system range first.
+  std::vector<RangeLoss> ranges;
   std::vector<std::string> others;  // The admin addresses of the other survivors.
 };
 // Works out what declaring these nodes lost for good would cost. An error says why that is not allowed.

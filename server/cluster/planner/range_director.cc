@@ -139,7 +139,8 @@ std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, Keys
   return traffic;
 }
 
-// Group 0 keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all nodes.
+// The system range keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all
+// nodes.
 void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
   std::set<KeyspaceId> crossing;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
@@ -244,7 +245,8 @@ void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& r
   merges ? edits.advance_merge(*other, moved) : edits.put(std::move(moved));
 }
 
-// The log of group 0 alone decides whether two prepared ranges freeze, and whether two frozen ones merge or thaw.
+// The log of the system range alone decides whether two prepared ranges freeze, and whether two frozen ones merge or
+// thaw.
 void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& left, const RangeDescriptor& right,
                                    RangeChangeOrders& edits) {
   Progress &first = progress_of(left.id, left.serial), &second = progress_of(right.id, right.serial);

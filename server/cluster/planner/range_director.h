@@ -1,6 +1,6 @@
 // The part of the planner that looks after ranges. It records the moves, splits and merges that ranges have carried
 // out, orders those that sharding/planner.h plans, and removes leaving nodes once they are empty. Pure. Its members may
-// be lost at any time, as when group 0 changes its leader.
+// be lost at any time, as when the system range changes its leader.
 #pragma once
 
 #include <map>

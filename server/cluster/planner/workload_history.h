@@ -1,5 +1,6 @@
 // Remembers what the commands of each keyspace have been like, and judges that for the planner and for `cairnd status`
-// (docs/operating/placement.md). Every node keeps one, so a new leader of group 0 need not begin to count. Pure.
+// (docs/operating/placement.md). Every node keeps one, so a new leader of the system range need not begin to count.
+// Pure.
 #pragma once
 
 #include <deque>

@@ -18,10 +18,12 @@ class DataPlaneHost {
  public:
   virtual ~DataPlaneHost() = default;
 
-  // Hands a Request to the planner, because this node leads group 0.
+  // Hands a Request to the planner, because this node leads the system range.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
-  virtual void system_applied(std::string_view operations) = 0;  // The replica of group 0 has applied these writes.
-  virtual void system_replaced() = 0;                            // A snapshot has replaced the rows of group 0.
+  // The replica of the system range has applied these writes.
+  virtual void system_applied(std::string_view operations) = 0;
+  // A snapshot has replaced the rows of the system range.
+  virtual void system_replaced() = 0;
 
   virtual uint64_t new_session_id() = 0;
 

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 namespace {
-// Group 0 is never reported, so its id can end the middle keys and announce the mixes, tallies and machine.
+// The system range is never reported, so its id can end the middle keys and announce the mixes, tallies and machine.
 constexpr RangeId kMixesFollow{0};
 
 void put_mixes(std::string& out, const RangeFactsFrame& frame) {

@@ -1,4 +1,4 @@
-// What operators and ranges ask of the leader of group 0 (docs/internals/formats/system-range.md).
+// What operators and ranges ask of the leader of the system range (docs/internals/formats/system-range.md).
 #pragma once
 
 #include <cstdint>
@@ -31,7 +31,7 @@ struct Request {
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
-    kSurvivors,    // In a recovery, `node` reports the replicas that it holds, in `text` (planner/recovery.h).
+    kSurvivors,    // In a recovery, `node` reports the replicas that it holds, in `text` (quorum_loss_planner.h).
     kFillVacancy,  // The database number `serial` gets a keyspace like `default`, unless it has one.
     // In the requests about indexes, `slot` is the id of the keyspace.
     kCreateIndex,    // `text` is the definition of the index.

@@ -133,7 +133,8 @@ class Hearing {
     // An index can refuse writes, and take its hashes along when it goes.
     const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
     if (selector_.allows_prefix({}, need)) return true;
-    // The command must not run: it would ask group 0, and could find an index that was made after this judgement.
+    // The command must not run: it would ask the system range, and could find an index that was made after this
+    // judgement.
     const std::string_view name = command_.spec->name;
     if (name != "FT.CREATE" && !context_.knows_index(index_named_by(name, argv_)))
       return deny(Reason::kUnknownIndex, unknown_index_error(name, index_named_by(name, argv_)));

@@ -32,7 +32,7 @@ struct Notice {
     kAllChanged = 4,    // Any key may have been written.
     kCommand = 5,       // A script has run the words in `data`, in the database `number`.
     kLogLine = 6,       // A script logs `data` at the level `number`.
-    kScriptCalls = 7,   // `data` counts the commands of a script (scripting/script_calls.h)
+    kScriptCalls = 7,   // `data` counts the commands of a script  (scripting/script_run.cc)
 
     kListeners = 16,      // The sending node has `number` listeners for the topic `slot` and the name `name`.
     kListenersAnew = 17,  // The sending node has no listeners but those that follow.

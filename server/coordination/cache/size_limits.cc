@@ -17,8 +17,8 @@
 
 namespace cairn::server {
 
-SizeLimits::SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows)
-    : DataPlanePart(part), ranges_(ranges), router_(router), shared_rows_(shared_rows) {}
+SizeLimits::SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& system_rows)
+    : DataPlanePart(part), ranges_(ranges), router_(router), system_rows_(system_rows) {}
 
 SizeLimits::~SizeLimits() = default;
 
@@ -138,12 +138,12 @@ std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
   const KeyspaceId id = resolved(keyspace);
   if (is_vacant(id)) {
-    return shared_rows_.fill_vacancy(id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
+    return system_rows_.fill_vacancy(id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
       reply.starts_with('-') ? done(reply) : change_limit(id, change, done);
     });
   }
   const Request request{.kind = Request::Kind::kLimitKeyspace, .slot = id.value, .text = change.encode()};
-  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+  system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
     follow_directory();  // The next command of the connection may run before the node hears of the change.
     if (!reply.starts_with(kCannotBe) && !reply.starts_with(kNoSuchThing))
       return done(reply.starts_with('-') ? reply : "+OK\r\n");

@@ -20,7 +20,7 @@ class SystemRowStore;
 // Thread safety: on the range loop.
 class SizeLimits final : DataPlanePart, public KeyspaceLimits {
  public:
-  SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& shared_rows);
+  SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& system_rows);
   ~SizeLimits() override;
 
   void follow_directory();
@@ -48,7 +48,7 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
 
   Ranges& ranges_;
   RangeRouter& router_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   KeyUseTable uses_;
   bool follows_ = false;                    // The directory has been whole at least once.
   std::map<KeyspaceId, SizeLimit> limits_;  // The keyspaces with a limit or a policy, as the replicas know them.

@@ -42,12 +42,12 @@ uint64_t large_command_bytes_max(const NodeState& node) {
 }  // namespace
 
 CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ranges& ranges, RangeRouter& range_router,
-                             SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub)
+                             SystemRowStore& system_rows, TransactionCoordinator& transactions, SessionHub& hub)
     : DataPlanePart(part),
       host_(host),
       ranges_(ranges),
       range_router_(range_router),
-      shared_rows_(shared_rows),
+      system_rows_(system_rows),
       transactions_(transactions),
       hub_(hub),
       hints_(ranges, node_.options.replica.hinted_members_min),

@@ -24,7 +24,7 @@ struct Request;
 class CommandRouter final : DataPlanePart, public CommandSink {
  public:
   CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ranges& ranges, RangeRouter& range_router,
-                SystemRowStore& shared_rows, TransactionCoordinator& transactions, SessionHub& hub);
+                SystemRowStore& system_rows, TransactionCoordinator& transactions, SessionHub& hub);
 
   // Registers a connection of this node. The session must live until remove_session().
   void add_session(Session& session) { hub_.add(session); }
@@ -116,12 +116,12 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   DataPlaneHost& host_;
   Ranges& ranges_;
   RangeRouter& range_router_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   TransactionCoordinator& transactions_;
   SessionHub& hub_;
   BlockedConnections blocked_{*this, range_router_};
   BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
-  SearchCommandRunner indexes_{*this, ranges_, range_router_, shared_rows_};
+  SearchCommandRunner indexes_{*this, ranges_, range_router_, system_rows_};
   TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
   FlushGuard flush_guard_{*this, hub_};
   RowPrefetcher hints_;

@@ -1,4 +1,4 @@
-// Commands on all keys, which many ranges answer together, and requests to group 0.
+// Commands on all keys, which many ranges answer together, and requests to the system range.
 #include <algorithm>
 #include <memory>
 
@@ -208,7 +208,7 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
   ask_all(loop_, ranges_, range_router_, std::move(all));
 }
 
-// ---- requests to group 0 ----
+// ---- requests to the system range ----
 
 void CommandRouter::request(const Request& request, Done done) {
   if (level() < kOrdersLevel) {
@@ -216,7 +216,7 @@ void CommandRouter::request(const Request& request, Done done) {
       done("-ERR the cluster is being upgraded; try again when its level has risen\r\n");
     });
   }
-  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+  system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
     const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
     if (refused) text.replace(1, text.find(' ') - 1, "ERR");

@@ -162,7 +162,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                }));
   }
 
-  // The ranges were chosen by older knowledge. What counts is what their leaders and group 0 were at the marks.
+  // The ranges were chosen by older knowledge. What counts is what their leaders and the system range were at the
+  // marks.
   bool covers_keyspaces() {
     const auto& keyspaces = directory_->keyspaces();
     std::erase_if(cut_.parts, [&](const CutPart& part) { return !keyspaces.contains(part.range.keyspace_id); });

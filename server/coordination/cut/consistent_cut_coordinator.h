@@ -5,10 +5,12 @@
 // Invariant: a cut is reported only if all ranges with a leader were locked at one moment, and none had an intent then.
 // So no transaction is in a cut in part. Convergent ranges have no common log, and are copied just after that moment.
 //
-// Example: node 1 takes a cut of group 0 and of the ranges 4 and 9, while a client runs MSET a 1 b 2 across both.
+// Example: node 1 takes a cut of the system range and of the ranges 4 and 9, while a client runs MSET a 1 b 2 across
+// both.
 // 1. Drain: the leaders refuse new transactions. Range 4 still has the intent of the MSET, so it is asked again every 2
 //    ms until that is resolved.
-// 2. Mark: each leader locks its range and proposes a mark, as entry 17 in group 0, 120 in range 4 and 87 in range 9.
+// 2. Mark: each leader locks its range and proposes a mark, as entry 17 in the system range, 120 in range 4 and 87 in
+// range 9.
 //    SET a 5 now waits. The moment of the cut comes when all three have answered.
 // 3. Unmark: the SET goes on, as entry 121. Each leader confirms that it held its lock and that its mark is committed.
 // 4. The cut is (17, 120, 87). It has a = 1 and b = 2, and not a = 5.

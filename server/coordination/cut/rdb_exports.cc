@@ -221,7 +221,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   ExportPrecheck survey_{dialect_};
   Cut cut_;
   std::shared_ptr<const Directory> directory_;  // null: it has no cut yet
-  size_t part_ = 1;                             // behind group 0
+  size_t part_ = 1;                             // behind the system range
   ExportPageRequest page_request_;
   bool reading_ = false, complete_ = false;
   uint64_t keys_ = 0, unreadable_keys_ = 0;

@@ -35,7 +35,7 @@ void IndexBuildMonitor::look_at(KeyspaceId keyspace, const search::Definition& d
     const uint64_t percent =
         all.slots_built == sharding::kSlots ? IndexRecord::kBuilt : passed / kPercentStep * kPercentStep;
     if (!error.empty() || percent <= known_percent) return rest(error);
-    shared_rows_.request(
+    system_rows_.request(
         {.kind = Request::Kind::kTellOfIndex, .node = {percent}, .slot = keyspace.value, .serial = index}, rest);
   };
   const CommandCall call{nullptr, {}, {keyspace, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}};

@@ -1,4 +1,4 @@
-// On the leader of group 0, this class polls the indexes that are being built, and records their progress.
+// On the leader of the system range, this class polls the indexes that are being built, and records their progress.
 #pragma once
 
 #include "server/coordination/indexes/index_status.h"
@@ -10,8 +10,8 @@ class SystemRowStore;
 // Thread safety: on the range loop.
 class IndexBuildMonitor : DataPlanePart {
  public:
-  IndexBuildMonitor(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows)
-      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), shared_rows_(shared_rows) {}
+  IndexBuildMonitor(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& system_rows)
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), system_rows_(system_rows) {}
   void tick();
 
  private:
@@ -19,7 +19,7 @@ class IndexBuildMonitor : DataPlanePart {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   // When each index is polled next. kNever: a poll is under way.
   std::map<std::pair<KeyspaceId, uint32_t>, Instant> next_look_;
 };

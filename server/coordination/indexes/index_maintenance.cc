@@ -113,7 +113,7 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
     }
     if (take_head(reply).type == '*') {
       const auto index = static_cast<uint64_t>(take_head(reply).number);
-      shared_rows_.request({.kind = Request::Kind::kTellOfIndex,
+      system_rows_.request({.kind = Request::Kind::kTellOfIndex,
                             .slot = keyspace.value,
                             .serial = index,
                             .text = std::string(take_head(reply).text)},

@@ -16,12 +16,12 @@ class TransactionCoordinator;
 // Thread safety: on the range loop.
 class IndexMaintenance : DataPlanePart {
  public:
-  IndexMaintenance(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& shared_rows,
+  IndexMaintenance(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& system_rows,
                    TransactionCoordinator& transactions)
       : DataPlanePart(part),
         ranges_(ranges),
         range_router_(range_router),
-        shared_rows_(shared_rows),
+        system_rows_(system_rows),
         transactions_(transactions) {}
 
   // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
@@ -52,7 +52,7 @@ class IndexMaintenance : DataPlanePart {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   TransactionCoordinator& transactions_;
   std::map<Name, Chore> chores_;
   // The tasks that wait to run: [0] those that publish index updates, [1] those that build indexes.

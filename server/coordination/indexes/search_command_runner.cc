@@ -52,7 +52,7 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
   return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
 }
 
-// Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
+// The system range keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
 void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
                     ReplyDone done) {
   shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
@@ -68,10 +68,10 @@ void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& req
 }  // namespace
 
 SearchCommandRunner::SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
-                                         SystemRowStore& shared_rows)
+                                         SystemRowStore& system_rows)
     : DataPlanePart(part),
       asker_{loop_, ranges, range_router},
-      shared_rows_(shared_rows),
+      system_rows_(system_rows),
       cursors_(loop_, *node_.memory) {}
 
 const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
@@ -91,14 +91,14 @@ void SearchCommandRunner::close_unused_cursors() {
   if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_abandoned();
 }
 
-// A name is unknown only if group 0 says so.
+// A name is unknown only if the system range says so.
 void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   const std::string_view name = call.spec->name;
   if (name == "FT.CREATE") return create(call);
   const std::string_view named = acl::index_named_by(name, call.argv);
   const Index* index = named.empty() ? nullptr : record_of(call.place).find_by_name_or_alias(named);
   if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
-    return shared_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
+    return system_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
       reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
     });
@@ -286,7 +286,7 @@ void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
 void SearchCommandRunner::request(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
-  ask_group_zero(shared_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
+  ask_group_zero(system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
                  [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
                    std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
                    if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));

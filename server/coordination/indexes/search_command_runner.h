@@ -16,7 +16,7 @@ class SystemRowStore;
 class SearchCommandRunner : DataPlanePart {
  public:
   SearchCommandRunner(const DataPlanePart& part, const Ranges& ranges, RangeRouter& range_router,
-                      SystemRowStore& shared_rows);
+                      SystemRowStore& system_rows);
 
   void execute(const CommandCall& call) { execute(call, false); }
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
@@ -47,7 +47,7 @@ class SearchCommandRunner : DataPlanePart {
   void refuse(const CommandCall& call, std::string_view error);
 
   const IndexAsker asker_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   SearchCursors cursors_;
   std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
 };

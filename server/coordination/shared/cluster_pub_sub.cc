@@ -155,7 +155,7 @@ void ClusterPubSub::take(NodeId from, Notice notice) {
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
         return tell(from, {.kind = Notice::Kind::kConfirmed, .data = answer_to(notice), .number = notice.number});
-      return shared_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
+      return system_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
         if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
       });
     case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));

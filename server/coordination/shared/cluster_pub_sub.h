@@ -20,12 +20,12 @@ class SystemRowStore;
 class ClusterPubSub final : DataPlanePart, public Peers {
  public:
   ClusterPubSub(const DataPlanePart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router,
-                SystemRowStore& shared_rows, SessionHub& hub)
+                SystemRowStore& system_rows, SessionHub& hub)
       : DataPlanePart(part),
         ranges_(ranges),
         relay_(relay),
         range_router_(range_router),
-        shared_rows_(shared_rows),
+        system_rows_(system_rows),
         hub_(hub) {}
 
   // Peers
@@ -112,7 +112,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   Ranges& ranges_;
   Relay& relay_;
   RangeRouter& range_router_;
-  SystemRowStore& shared_rows_;
+  SystemRowStore& system_rows_;
   SessionHub& hub_;
   KeyCounter key_counter_{loop_, node_, ranges_};
   const std::shared_ptr<SubscriberCounts> audience_ = std::make_shared<SubscriberCounts>();

@@ -34,7 +34,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   std::map<uint32_t, KeyspaceId> by_number_;  // The keyspaces for which the user table was made.
   bool behind_ = false;  // The node has started with a newer user table than its copy of the cluster's metadata has.
   bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
-  // For how long group 0 has not answered. It grows by ticks, so a pause of the process does not count.
+  // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
   Instant used_at_ = 0, current_at_ = 0;
 };

@@ -11,10 +11,9 @@ class Ranges;
 class Replica;
 class SystemRowStore;
 
-// Invariant: a leader takes the writes of an import only after its node has caught up with group 0 in the same term.
-// So it knows at least what every earlier leader of its range knew, and a range never again accepts writes of an import
-// that it has seen end.
-// Thread safety: on the range loop.
+// Invariant: a leader takes the writes of an import only after its node has caught up with the system range in the same
+// term. So it knows at least what every earlier leader of its range knew, and a range never again accepts writes of an
+// import that it has seen end. Thread safety: on the range loop.
 class ImportFenceUpdater : DataPlanePart {
  public:
   ImportFenceUpdater(const DataPlanePart& part, Ranges& ranges, SystemRowStore& shared)

@@ -99,7 +99,7 @@ KeyCounts KeyCounter::sum(std::span<const std::string> reports) const {
     add(range);
     if (generation == row.generation + 1 && row.order.kind == sharding::RangeOrder::Kind::kSplit &&
         newest.contains(row.order.other)) {
-      add(row.order.other);  // The replicas split before group 0 records it.
+      add(row.order.other);  // The replicas split before the system range records it.
     } else if (generation == 0 && !row.made_from.empty() && std::ranges::all_of(row.made_from, is_reported)) {
       for (const auto& [parent, serial] : row.made_from) add(parent);  // They merge after it has recorded that.
     } else if (generation != row.generation && std::max(generation, row.generation) > 1) {

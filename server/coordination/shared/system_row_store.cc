@@ -37,7 +37,7 @@ const FunctionLibraries& SystemRowStore::libraries() {
 }
 
 void SystemRowStore::follow_directory() {
-  messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
+  pub_sub_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
   KeyspaceChoices choices;
   choices.imports = node_.directory.imports();
   std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
@@ -94,7 +94,7 @@ void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
 ClusterWideValues::Currency SystemRowStore::currency() {
   const Instant now = loop_.now();
   if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
-  // A leader of group 0 may answer itself at once, which would replace the values under the caller.
+  // A leader of the system range may answer itself at once, which would replace the values under the caller.
   if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
   return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
 }
@@ -186,7 +186,7 @@ void SystemRowStore::spread(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };
     if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
-    messaging_.when_applied(index, kSharedLeaseOver, answer);
+    pub_sub_.when_applied(index, kSharedLeaseOver, answer);
   });
 }
 

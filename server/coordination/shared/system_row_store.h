@@ -15,9 +15,9 @@ namespace cairn::server {
 // writer waits until every node has its change, or until all earlier leases are over. Thread safety: on the range loop.
 class SystemRowStore final : DataPlanePart, public ClusterWideValues {
  public:
-  SystemRowStore(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, ClusterPubSub& messaging,
+  SystemRowStore(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, ClusterPubSub& pub_sub,
                  SessionHub& hub)
-      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), messaging_(messaging), hub_(hub) {}
+      : DataPlanePart(part), ranges_(ranges), range_router_(range_router), pub_sub_(pub_sub), hub_(hub) {}
 
   Currency currency() override;
   std::string_view value(Name name) const override;
@@ -40,7 +40,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   // Sends a request to the leader of the system range. `done` gets the reply, and if the request is granted, only once
   // this node has applied the change.
   void request(const Request& request, ReplyDone done);
-  // `done` runs when all nodes have what group 0 has committed so far, or have been silent for a second.
+  // `done` runs when all nodes have what the system range has committed so far, or have been silent for a second.
   void spread(ReplyDone done);
 
  private:
@@ -53,7 +53,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
-  ClusterPubSub& messaging_;
+  ClusterPubSub& pub_sub_;
   SessionHub& hub_;
   ImportFenceUpdater import_watch_{*this, ranges_, *this};
   Instant lease_end_ = 0;

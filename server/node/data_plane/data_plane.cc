@@ -18,8 +18,8 @@ DataPlane::DataPlane(DataPlaneEnvironment env, DataPlaneHost& host, const NodeSt
                     [this](const CommandCall& call, Instant deadline) { return router_.resume(call, deadline); }) {
   hub_.output_ready = env_.session_output;
   hub_.keyspaces.known = false;
-  hub_.peers = &messaging_;
-  hub_.shared = &shared_rows_;
+  hub_.peers = &pub_sub_;
+  hub_.shared = &system_rows_;
   hub_.size_limits = &size_limits();
   hub_.run_after = [this](Duration delay, Task task) { loop_.run_after(delay, std::move(task)); };
 }
@@ -32,7 +32,7 @@ void DataPlane::end_turn() {
   range_router_.withdraw_closed();
   transactions_.end_turn();
   FollowerReads& follower_reads = range_router_.follower_reads();
-  for (messaging_.send_homewards(); driver_.any_touched() || follower_reads.gathering(); messaging_.send_homewards()) {
+  for (pub_sub_.send_homewards(); driver_.any_touched() || follower_reads.gathering(); pub_sub_.send_homewards()) {
     follower_reads.ask();
     driver_.end_turns();
     convergent_.end_turn();
@@ -40,7 +40,7 @@ void DataPlane::end_turn() {
     sender_.flush();
     log().flush();
   }
-  messaging_.end_turn();
+  pub_sub_.end_turn();
   convergent_.end_turn();
   if (sender_.unflushed()) sender_.flush();
   ending_turn_ = false;
@@ -48,7 +48,7 @@ void DataPlane::end_turn() {
 }
 
 void DataPlane::tick(Instant now) {
-  disk_watch_.look(now);
+  timed_writer_.look(now);
   if (!storage_.log_moves()) log().flush();  // records that nobody has asked to write are no fault of the disk
   ranges_.tick();
   driver_.touch_those_with_orders();
@@ -56,20 +56,21 @@ void DataPlane::tick(Instant now) {
   range_router_.tick();
   router_.tick(now);
   transactions_.tick();
-  index_watch_.tick();
+  index_builds_.tick();
   if (!hub_.keyspaces.imports.empty()) {
-    shared_rows_.import_watch().confirm_leaders();
-    (void)shared_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
+    system_rows_.import_watch().confirm_leaders();
+    (void)system_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
   }
   cut_images_.tick(log().has_room());
   cuts_.calls().tick();
   exports_.tick();
   reports_.tick();
   convergent_.tick(now);
-  messaging_.tick(now);
+  pub_sub_.tick(now);
   // Once the room for deletions is used up, the log keeps nothing for followers that lag.
-  purge_.tick(log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
-  purge_.shorten_followed(log().pinning_groups(host_.room_without(0)));
+  log_truncation_.tick(
+      log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
+  log_truncation_.shorten_followed(log().pinning_groups(host_.room_without(0)));
   if (!log().has_room()) log().flush();  // looks for space again
   admission_.resume();
   driver_.expire_keys();
@@ -113,7 +114,7 @@ void DataPlane::replica_removed(Replica& replica) {
   const RangeId range = replica.range();
   driver_.forget(replica);
   repairs_.forget(range);
-  shared_rows_.import_watch().forget(range);
+  system_rows_.import_watch().forget(range);
   convergent_.forget(range);
   range_router_.replica_removed(range);
 }

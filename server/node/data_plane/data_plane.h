@@ -49,8 +49,8 @@ class DataPlane final : public TransportEvents, private RangeObserver, private C
   ConsistentCutCoordinator& cuts() { return cuts_; }
   ReplicaRepairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
-  const ClusterUserStore& user_row() const { return user_row_; }
-  SystemRowStore& shared_rows() { return shared_rows_; }
+  const ClusterUserStore& user_store() const { return user_store_; }
+  SystemRowStore& system_rows() { return system_rows_; }
   ReplicaReports& reports() { return reports_; }
   SizeLimits& size_limits() { return driver_.size_limits(); }
   AdminCommandRunner& admin_commands() { return admin_commands_; }
@@ -69,7 +69,7 @@ class DataPlane final : public TransportEvents, private RangeObserver, private C
   void send_to_all(const std::string& frame);  // Sends the frame to every reachable peer.
 
   uint64_t status_changes() const { return driver_.status_changes(); }
-  DiskPace disk_pace() const { return disk_watch_.pace(); }
+  DiskPace disk_pace() const { return timed_writer_.pace(); }
   bool owes_peers();                            // Whether other nodes still wait for answers or frames from this one.
   void hand_over(Replica& replica, NodeId to);  // Transfers the replica's leadership to that node.
 
@@ -114,29 +114,30 @@ class DataPlane final : public TransportEvents, private RangeObserver, private C
   // The order of the members matters: those above `ranges_` outlive the replicas, which use them.
   ReplicaRepairs repairs_{part_, storage_, ranges_, snapshots_};
   Relay relay_{part_};
-  ClusterPubSub messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
-  SystemRowStore shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
-  TimedLogWriter disk_watch_{*env_.writer, *env_.clock};
+  ClusterPubSub pub_sub_{part_, ranges_, relay_, range_router_, system_rows_, hub_};
+  SystemRowStore system_rows_{part_, ranges_, range_router_, pub_sub_, hub_};
+  TimedLogWriter timed_writer_{*env_.writer, *env_.clock};
   NodeStorage storage_;
   CutImages cut_images_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_};
-  ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,         range_router_, messaging_,
-                        convergent_, snapshots_, reshapes_, repairs_, index_maintenance_, cut_images_,   shared_rows_};
+  ReplicaDriver driver_{
+      part_,       host_,      storage_,           ranges_,  admission_,         range_router_, pub_sub_,
+      convergent_, snapshots_, splits_and_merges_, repairs_, index_maintenance_, cut_images_,   system_rows_};
   Snapshots snapshots_{part_, storage_, ranges_, *this, host_};
   ConvergentRanges convergent_{part_, *this};
-  Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
-  SplitsAndMerges reshapes_{part_, storage_, ranges_, driver_};
-  LogTruncation purge_{ranges_};
+  Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, splits_and_merges_};
+  SplitsAndMerges splits_and_merges_{part_, storage_, ranges_, driver_};
+  LogTruncation log_truncation_{ranges_};
   SessionHub hub_{node_.options.parameters};
-  ClusterUserStore user_row_{part_, shared_rows_,
-                             hub_};  // The constructor registers it with `shared_rows_` and `hub_`.
+  ClusterUserStore user_store_{part_, system_rows_,
+                               hub_};  // The constructor registers it with `system_rows_` and `hub_`.
   RangeRouter range_router_;
-  TransactionCoordinator transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
-  IndexMaintenance index_maintenance_{part_, ranges_, range_router_, shared_rows_, transactions_};
-  IndexBuildMonitor index_watch_{part_, ranges_, range_router_, shared_rows_};
+  TransactionCoordinator transactions_{part_, ranges_, range_router_, hub_, pub_sub_.shared_audience()};
+  IndexMaintenance index_maintenance_{part_, ranges_, range_router_, system_rows_, transactions_};
+  IndexBuildMonitor index_builds_{part_, ranges_, range_router_, system_rows_};
   ConsistentCutCoordinator cuts_{part_, ranges_, range_router_, cut_images_};
   RdbExports exports_{part_, cuts_, hub_};  // The constructor registers it with `hub_`.
-  CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
+  CommandRouter router_{part_, host_, ranges_, range_router_, system_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_, hub_};
   AdminCommandRunner admin_commands_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as directory_changed() has last seen them.

@@ -48,7 +48,7 @@ void DataPlane::on_command_frame(const PeerIdentity& from, const SharedBytes& fr
     case FrameKind::kForwardWrite:
     case FrameKind::kForward: return range_router_.peer_commands().on_forward(from, frame);
     case FrameKind::kWithdraw: return range_router_.peer_commands().on_withdraw(from, frame);
-    case FrameKind::kNotices: return messaging_.on_frame(from, frame.view());
+    case FrameKind::kNotices: return pub_sub_.on_frame(from, frame.view());
     case FrameKind::kForwardPiece:
       if (const auto piece = ForwardPieceFrame::decode(frame.view())) forwarding.on_piece(from.node, *piece);
       return;
@@ -129,7 +129,7 @@ void DataPlane::liveness_changed(NodeId peer, bool met) {
   convergent_.liveness_changed(peer, met);
   if (met) {
     sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
-    messaging_.met(peer);
+    pub_sub_.met(peer);
     range_router_.outdate_logs();
     if (node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   }

@@ -21,7 +21,7 @@ Result<void> DataPlane::open() {
   storage::LogRecovery recovery;
   storage::SharedLog::Environment log_env;
   log_env.fs = env_.fs;
-  log_env.writer = &disk_watch_;
+  log_env.writer = &timed_writer_;
   log_env.background = env_.background;
   log_env.loop = env_.loop;
   log_env.clock = env_.clock;
@@ -31,7 +31,7 @@ Result<void> DataPlane::open() {
   log_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
   log_env.make_room = [this] { return host_.make_room(); };
   log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return host_.claim_disk(bytes, use); };
-  log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { purge_.flush_in_turn(ranges); };
+  log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { log_truncation_.flush_in_turn(ranges); };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.adopt(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
@@ -101,10 +101,10 @@ void DataPlane::directory_changed() {
   ranges_.stir();
   range_router_.outdate_logs();
   const auto imports = hub_.keyspaces.imports;
-  shared_rows_.follow_directory();
+  system_rows_.follow_directory();
   follow_keyspaces();
   size_limits().follow_directory();
-  if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
+  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_leaders();
   if (node_.directory_loaded) {
     for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
   }
@@ -159,7 +159,7 @@ void DataPlane::follow_durability(Replica& replica) {
 
 void DataPlane::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
-  const uint64_t import = shared_rows_.import_watch().import_for(replica);
+  const uint64_t import = system_rows_.import_watch().import_for(replica);
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});

@@ -20,10 +20,11 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kTellAgainAfter = 100 * kMillisecond;  // the leader of group 0 keeps it in memory only
-constexpr size_t kKeysAtOnce = 200;                       // expire in one range: about half a millisecond
-constexpr size_t kKeysPerTurn = 1000;                     // in all
-constexpr Duration kNextTurn = 5 * kMillisecond;          // if there are more
+// The leader of the system range keeps it in memory only.
+constexpr Duration kTellAgainAfter = 100 * kMillisecond;
+constexpr size_t kKeysAtOnce = 200;               // expire in one range: about half a millisecond
+constexpr size_t kKeysPerTurn = 1000;             // in all
+constexpr Duration kNextTurn = 5 * kMillisecond;  // if there are more
 
 std::string configuration_line(const consensus::Configuration& configuration) {
   const auto list = [](std::string_view title, const std::vector<consensus::Member>& members) {
@@ -114,7 +115,7 @@ void ReplicaDriver::touch_those_with_orders() {
   }
 }
 
-// The order of group 0 goes to the replica, and group 0 hears when it is carried out.
+// The order of the system range goes to the replica, and the system range hears when it is carried out.
 void ReplicaDriver::pursue_order(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
@@ -178,7 +179,7 @@ void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(
 
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
                           const storage::AppliedPosition& at) {
-  reshapes_.split(replica, order, at);
+  splits_and_merges_.split(replica, order, at);
 }
 
 void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,

@@ -21,23 +21,24 @@ class Snapshots;
 class ReplicaDriver final : DataPlanePart, public ReplicaHost {
  public:
   ReplicaDriver(const DataPlanePart& part, DataPlaneHost& host, NodeStorage& storage, Ranges& ranges,
-                WriteAdmission& admission, RangeRouter& range_router, ClusterPubSub& messaging,
-                ConvergentRanges& convergent, Snapshots& snapshots, SplitsAndMerges& reshapes, ReplicaRepairs& repairs,
-                IndexMaintenance& index_maintenance, CutImages& cut_images, SystemRowStore& shared_rows)
+                WriteAdmission& admission, RangeRouter& range_router, ClusterPubSub& pub_sub,
+                ConvergentRanges& convergent, Snapshots& snapshots, SplitsAndMerges& splits_and_merges,
+                ReplicaRepairs& repairs, IndexMaintenance& index_maintenance, CutImages& cut_images,
+                SystemRowStore& system_rows)
       : DataPlanePart(part),
         host_(host),
         storage_(storage),
         ranges_(ranges),
         admission_(admission),
         range_router_(range_router),
-        messaging_(messaging),
+        pub_sub_(pub_sub),
         convergent_(convergent),
         snapshots_(snapshots),
-        reshapes_(reshapes),
+        splits_and_merges_(splits_and_merges),
         repairs_(repairs),
         index_maintenance_(index_maintenance),
         cut_images_(cut_images),
-        size_limits_(part, ranges, range_router, shared_rows) {}
+        size_limits_(part, ranges, range_router, system_rows) {}
 
   bool any_touched() const { return !touched_.empty(); }
   // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
@@ -59,11 +60,11 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   const consensus::LivenessView& liveness() const override { return node_; }
   void touch(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
-  std::shared_ptr<const SubscriberCounts> audience() const override { return messaging_.shared_audience(); }
+  std::shared_ptr<const SubscriberCounts> audience() const override { return pub_sub_.shared_audience(); }
   void send_notices(RangeId range, NodeId client_node, Notices notices) override {
-    messaging_.send(range, client_node, std::move(notices));
+    pub_sub_.send(range, client_node, std::move(notices));
   }
-  bool takes_messages() const override { return !messaging_.congested(); }
+  bool takes_messages() const override { return !pub_sub_.congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router_.deliver(target, reply); }
   void still_queued(const ReplyTarget& target) override { range_router_.peer_commands().still_queued(target); }
@@ -98,10 +99,10 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   Ranges& ranges_;
   WriteAdmission& admission_;
   RangeRouter& range_router_;
-  ClusterPubSub& messaging_;
+  ClusterPubSub& pub_sub_;
   ConvergentRanges& convergent_;
   Snapshots& snapshots_;
-  SplitsAndMerges& reshapes_;
+  SplitsAndMerges& splits_and_merges_;
   ReplicaRepairs& repairs_;
   IndexMaintenance& index_maintenance_;
   CutImages& cut_images_;

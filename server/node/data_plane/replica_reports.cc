@@ -104,7 +104,7 @@ void ReplicaReports::tick() {
   loop_.traces().tick();
 }
 
-// By group 0, and by the log here, which may know better.
+// By the system range, and by the log here, which may know better.
 std::set<NodeId> ReplicaReports::holders(RangeId range) const {
   std::set<NodeId> nodes;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(range)) {

@@ -185,7 +185,7 @@ void NodeHealthMonitor::send(Instant now) {
 void NodeHealthMonitor::tell(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
-  if (own_.facts) own_.facts->users = data_plane_.user_row().facts();
+  if (own_.facts) own_.facts->users = data_plane_.user_store().facts();
   own_.tls = own_tls_;
   own_at_ = now;
   next_survey_ = now + kReportEvery;

@@ -27,7 +27,7 @@ void PlannerDriver::tick() {
   go_on();
 }
 
-// On every node, so that a new leader of group 0 need not begin to count.
+// On every node, so that a new leader of the system range need not begin to count.
 void PlannerDriver::watch_silence() {
   const Instant now = loop_.now();
   const bool cut_off = !data_plane_.hears_system_leader();  // then all the others seem silent
@@ -139,7 +139,7 @@ PlannerFacts PlannerDriver::facts() const {
     cluster.cluster_ports = !options.whole;
     NodeRecord founder{facts.self, state_.identity.uuid, options.addresses};
     if (cluster.cluster_ports) founder.cluster_address = options.cluster_address;
-    facts.founding = {std::move(cluster), std::move(founder)};
+    facts.bootstrap_check = {std::move(cluster), std::move(founder)};
   }
   std::set<NodeId> heard_by_peers;
   for (const auto& [id, report] : state_.liveness) {

@@ -1,4 +1,4 @@
-// Asks the planner what to do while this node leads group 0, and does it. Answers the requests of operators.
+// Asks the planner what to do while this node leads the system range, and does it. Answers the requests of operators.
 // Invariant: at most one write to the system range is under way, and nothing is planned meanwhile.
 #pragma once
 
@@ -23,8 +23,8 @@ class PlannerDriver : NodePart {
   void tick();
   void request(std::string_view encoded, const ReplyTarget& target);
 
-  // Writes the rows to the system range. Nothing is planned until that has ended. Requires: this node leads group 0,
-  // and is not writing().
+  // Writes the rows to the system range. Nothing is planned until that has ended. Requires: this node leads the system
+  // range, and is not writing().
   void write(SystemRows step, std::function<void(bool written)> done = {});
   bool writing() const { return writing_; }
 

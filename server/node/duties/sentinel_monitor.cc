@@ -60,8 +60,9 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
   return record.membership == Membership::kUp ? State::kUp : State::kDrained;
 }
 
-// The voters of group 0 stand for the cluster, because dead ones are replaced. Keys need no group 0, so a majority of
-// every range is enough too. A single range without a leader is no reason to send clients away: no node could serve it.
+// The voters of the system range stand for the cluster, because dead ones are replaced. Keys need no system range, so a
+// majority of every range is enough too. A single range without a leader is no reason to send clients away: no node
+// could serve it.
 bool SentinelMonitor::is_with_majority(const std::function<bool(NodeId)>& hears) const {
   const Directory& directory = state_.directory;
   const Replica* system = data_plane_.system_replica();

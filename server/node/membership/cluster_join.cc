@@ -206,9 +206,9 @@ NodeAddresses ClusterJoin::own_addresses() const {
   return addresses;
 }
 
-// A node that was restarted with other addresses than group 0 has of it says so to one member after the other, until
-// its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for its
-// peers may be unable to tell it.
+// A node that was restarted with other addresses than the system range has of it says so to one member after the other,
+// until its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for
+// its peers may be unable to tell it.
 void ClusterJoin::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
@@ -263,7 +263,7 @@ void ClusterJoin::announce_addresses() {
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
 
-// The node that it takes for the leader of group 0 may have been deposed by one that it does not hear.
+// The node that it takes for the leader of the system range may have been deposed by one that it does not hear.
 bool ClusterJoin::hears_the_cluster() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return data_plane_.leads_system() ||

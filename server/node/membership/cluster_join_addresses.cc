@@ -1,6 +1,7 @@
-// Where this node calls its peers. Rows of group 0 do not suffice: a node gets newer rows only if its answers reach
-// their leader, which may be the one that has moved. Nor do rows, answers and announcements show which of two addresses
-// is newer. So each of them is a reason to look, and an address gives way only to one at which the peer answers.
+// Where this node calls its peers. Rows of the system range do not suffice: a node gets newer rows only if its answers
+// reach their leader, which may be the one that has moved. Nor do rows, answers and announcements show which of two
+// addresses is newer. So each of them is a reason to look, and an address gives way only to one at which the peer
+// answers.
 #include <fmt/format.h>
 
 #include <algorithm>

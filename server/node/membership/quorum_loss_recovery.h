@@ -1,4 +1,4 @@
-// What a surviving node does when its operator declares other nodes lost for good (planner/recovery.h).
+// What a surviving node does when its operator declares other nodes lost for good (quorum_loss_planner.h).
 #pragma once
 
 #include <set>

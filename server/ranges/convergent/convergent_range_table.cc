@@ -56,7 +56,7 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
 
 // ---- ranges ----
 
-// After a restart the rows of group 0 may be older than the order that the replica has in its own log.
+// After a restart the rows of the system range may be older than the order that the replica has in its own log.
 void ConvergentRangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
   const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
   const sharding::RangeDescriptor* newest =

@@ -93,13 +93,13 @@ class ReplicaHost {
   virtual void maintain_indexes(RangeId range, bool all) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
-  // Reports operations of the metadata range (group 0) that the tablet has applied, in the order of the log.
+  // Reports operations of the system range that the tablet has applied, in the order of the log.
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
   virtual void marked(Replica& replica, uint64_t cut) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
-  // Passes the request of an operator to the leader of the metadata range (group 0) on this node.
+  // Passes the request of an operator to the leader of the system range on this node.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;

@@ -25,22 +25,24 @@ struct AuditEvent {
   std::string_view result;  // "ok", or the reason for a refusal.
 };
 
-// A node's access to the table of users that the metadata range (group 0) stores. Thread safety: on the range loop.
+// A node's access to the table of users that the system range stores. Thread safety: on the range loop.
 class UserStore {
  public:
   // How current this node's table of users is.
   enum class Standing : uint8_t {
-    kCurrent,   // The table has every change that was acknowledged.
-    kAsking,    // The node is asking the metadata range. SessionHub::resume_postponed() is called when that is over.
-    kStale,     // The metadata range does not answer, and the node goes on with its table.
-    kOutdated,  // The metadata range does not answer, and another node has a newer table or acl.max_staleness is over.
+    kCurrent,  // The table has every change that was acknowledged.
+    // The node is asking the system range. SessionHub::resume_postponed() is called when that is over.
+    kAsking,
+    kStale,  // The system range does not answer, and the node goes on with its table.
+    // The system range does not answer, and another node has a newer table or acl.max_staleness is over.
+    kOutdated,
   };
   // An Edit changes the present table, and may be called several times. The message of its error is the client's reply.
   using Edit = std::function<Result<void>(acl::UserTable&)>;
 
   virtual ~UserStore() = default;
   virtual Standing standing() = 0;
-  // Whether the table is known to be current. Unlike standing(), this never asks the metadata range.
+  // Whether the table is known to be current. Unlike standing(), this never asks the system range.
   virtual bool has_lease() const = 0;
   // Applies all of the edit or nothing. `done` gets an error, or +OK once no node begins a command under the earlier
   // table. The edited table must pass acl::check_access_change().
@@ -61,7 +63,8 @@ class Users {
   // Whether commands must ask the UserStore first. It is false if the cluster is known to have no stored users.
   bool in_doubt() const { return stored_ || starts; }
   bool stored() const { return stored_; }
-  bool starts = false;  // The node has started, and the metadata range has not told it yet whether there are users.
+  // The node has started, and the system range has not told it yet whether there are users.
+  bool starts = false;
 
   acl::NodeLocks locks;                          // These follow from this node's present configuration.
   UserStore* store = nullptr;                    // Null while the node loads its data.

@@ -93,7 +93,7 @@ class BackupLife {
         return Result<std::string>(edited->encode());
       };
       const auto reply = answer_of<std::string>(awake_machine(), [change](server::DataPlane& data_plane, auto done) {
-        data_plane.shared_rows().change(server::ClusterWideValues::Name::kBackups, change, done);
+        data_plane.system_rows().change(server::ClusterWideValues::Name::kBackups, change, done);
       });
       catalog_ = *edited;
       return reply && reply->starts_with('+');

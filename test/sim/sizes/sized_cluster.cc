@@ -23,7 +23,7 @@ constexpr uint32_t kZones = 3, kCopies = 3;
 constexpr uint32_t kRangesWithInvariants = 200;  // The invariants look at all replicas after every turn of a node.
 constexpr Duration kLookEvery = 10 * kMillisecond;
 constexpr Duration kWaitMax = 120 * kSecond;
-constexpr Duration kPlannerDoneAfter = 4 * kSecond;  // Group 0 has committed nothing for so long.
+constexpr Duration kPlannerDoneAfter = 4 * kSecond;  // The system range has committed nothing for so long.
 constexpr Duration kComesToRest = 10 * kSecond;
 
 server::NodeOptions options_of(const Shape& shape) {

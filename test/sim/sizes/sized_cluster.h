@@ -26,8 +26,8 @@ struct Totals {
   uint64_t heartbeats = 0;  // The replies count too.
   uint64_t reports = 0;     // These are the reports about health and about ranges.
   uint64_t frames = 0, bytes = 0;
-  uint64_t system_writes = 0;  // The entries that group 0 has committed.
-  uint64_t system_bytes = 0;   // The bytes of the consensus messages of group 0.
+  uint64_t system_writes = 0;  // The entries that the system range has committed.
+  uint64_t system_bytes = 0;   // The bytes of the consensus messages of the system range.
   uint64_t moves = 0;          // The moves that the planner has ordered.
   Totals operator-(const Totals& earlier) const;
 };
@@ -49,7 +49,7 @@ class SizedCluster {
   uint64_t system_range_bytes();
   // The nodes fall silent, as after a loss of power. No connection is refused, so only timeouts can tell.
   Recovery lose_node();
-  Recovery lose_zone();  // This is the zone of the leader of group 0.
+  Recovery lose_zone();  // This is the zone of the leader of the system range.
   void check_keys();
 
  private:

@@ -65,8 +65,8 @@ class SizeTable {
     idle_row("of these, heartbeats and their replies", &Totals::heartbeats);
     idle_row("of these, reports", &Totals::reports);
     idle_row("bytes a second", &Totals::bytes);
-    row("group 0: kB of rows", [](const Column& c) { return kilobytes_text(c.system_range_bytes); });
-    row("group 0: writes while idle", [](const Column& c) { return std::to_string(c.idle.system_writes); });
+    row("the system range: kB of rows", [](const Column& c) { return kilobytes_text(c.system_range_bytes); });
+    row("the system range: writes while idle", [](const Column& c) { return std::to_string(c.idle.system_writes); });
     work_rows("founding", "s until the planner rests", [](const Column& c) { return c.forming; });
     loss_rows("lost node", &Column::node_loss);
     loss_rows("lost zone", &Column::zone_loss);
@@ -90,8 +90,8 @@ class SizeTable {
     };
     add(end, [](const Totals& t) { return seconds_text(t.at); });
     add("moves", [](const Totals& t) { return std::to_string(t.moves); });
-    add("writes of group 0", [](const Totals& t) { return std::to_string(t.system_writes); });
-    add("kB that group 0 sends", [](const Totals& t) { return std::to_string(t.system_bytes / 1000); });
+    add("writes of the system range", [](const Totals& t) { return std::to_string(t.system_writes); });
+    add("kB that the system range sends", [](const Totals& t) { return std::to_string(t.system_bytes / 1000); });
   }
   void loss_rows(std::string_view event, std::optional<Recovery> Column::*loss) const {
     row(fmt::format("{}: s until all ranges serve", event),
@@ -105,7 +105,7 @@ class SizeTable {
 
 std::vector<std::string> broken_bounds(const Column& column, const Column* reference) {
   std::vector<std::string> broken;
-  if (column.idle.system_writes != 0) broken.emplace_back("group 0 writes while the cluster is idle");
+  if (column.idle.system_writes != 0) broken.emplace_back("the system range writes while the cluster is idle");
   if (reference != nullptr && !column.shape.all_to_all &&
       column.per_idle_node(column.idle.frames) > kIdleGrowthMax * reference->per_idle_node(reference->idle.frames))
     broken.emplace_back("an idle node sends too many messages");

@@ -246,7 +246,7 @@ TEST_CASE("a cluster client's shard subscriptions end when their slot moves, and
   c.ask(follows, words);
 
   const RangeId range = old.node->directory().range_map().find({{}, sharding::key_slot("news")});
-  old.node->data_plane().shared_rows().request(
+  old.node->data_plane().system_rows().request(
       {.kind = Request::Kind::kTransfer, .range = range, .node = next.node->identity().node},
       [](std::string_view reply) { CHECK(reply.starts_with('+')); });
   std::string heard;

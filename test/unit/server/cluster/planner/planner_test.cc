@@ -32,7 +32,7 @@ struct PlannedCluster {
     cluster.uuid = std::string(16, 'c');
     cluster.initial_nodes = nodes;
     cluster.ranges = ranges;
-    facts.founding = {cluster, record(1)};
+    facts.bootstrap_check = {cluster, record(1)};
   }
   static NodeRecord record(uint64_t id) { return {NodeId{id}, std::string(16, static_cast<char>('0' + id)), {}}; }
   void join(uint64_t id, const std::string& zone = {}, const std::string& machine = {}) {
@@ -228,7 +228,7 @@ TEST_CASE("the level rises when all members have been able to read it for the de
 TEST_CASE("in a large cluster a move that has ended waits a moment for the others", "[resting]") {
   PlannedCluster c;
   c.found(3, 6);
-  c.facts.founding->first.level = kBuildLevel;
+  c.facts.bootstrap_check->first.level = kBuildLevel;
   (void)c.next();
   c.join(2);
   c.join(3);

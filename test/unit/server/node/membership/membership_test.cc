@@ -80,17 +80,17 @@ TEST_CASE("a new cluster stops when another one looks for a member at its addres
   NodeHarness h;
   const NodeOptions options = of_a_founder("one", {});
   REQUIRE(gets_ready(h, h.start(options)));
-  CHECK_THROWS_WITH(h.nodes.at("one:7379").node->founding().claimed(other, {2}, {1}), Catch::Contains("--join"));
+  CHECK_THROWS_WITH(h.nodes.at("one:7379").node->bootstrap_check().claimed(other, {2}, {1}), Catch::Contains("--join"));
   h.stop("one:7379");
   CHECK_THROWS_WITH(h.start(options), Catch::Contains("one-new/CLAIMED"));
   h.stop("one:7379");
   REQUIRE(h.fs.remove("one-new/CLAIMED"));
   const HarnessNode& own = h.start(options);
   REQUIRE(gets_ready(h, own));
-  CHECK_NOTHROW(own.node->founding().claimed(other, {2}, {1}));
+  CHECK_NOTHROW(own.node->bootstrap_check().claimed(other, {2}, {1}));
 
   const NodeCluster established;
-  CHECK_NOTHROW(established.nodes[0]->node->founding().claimed(other, {2}, {1}));
+  CHECK_NOTHROW(established.nodes[0]->node->bootstrap_check().claimed(other, {2}, {1}));
 }
 
 TEST_CASE("a node that does not answer at the address that it names neither counts nor replaces a member") {
