@@ -59,7 +59,7 @@ struct BackupCatalog {
   uint64_t last_serial = 0;
   std::map<std::string, Store> stores;
   std::optional<BackupJob> job;
-  std::vector<Ended> ended;  // The last kEndedKept jobs, oldest first.
+  std::vector<Ended> ended;  // The last kEndedKept jobs and up to five older restores, oldest first.
   std::map<std::string, StoreNotes> notes;
   std::optional<Queued> queued;  // Invariant: only beside a job. It begins when that ends, with the next serial.
 

@@ -35,7 +35,7 @@ bool is_for_one_replica(const CommandSpec& spec) {
 
 class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlanePart {
  public:
-  Parts(const DataPlanePart& part, ConvergentHost& shard) : DataPlanePart(part), host(shard) {}
+  Parts(const DataPlanePart& part, ConvergentHost& owner) : DataPlanePart(part), host(owner) {}
 
   bool run(uint64_t step, RowView& rows) override {
     RowStep* found = steps.find(step);

@@ -100,7 +100,7 @@ bool Cluster::has_ended_since(const SimMachine& machine, Instant since) const {
 server::Replica* Cluster::replica(SimMachine& machine, RangeId range) {
   if (!machine.running()) return nullptr;
   const auto found = machine.node()->replicas().find(range);
-  return found == machine.node()->replicas().end() ? nullptr : found->second;
+  return found == machine.node()->replicas().end() ? nullptr : found->second.get();
 }
 
 SimMachine* Cluster::leader_of(RangeId range) {

@@ -62,7 +62,7 @@ TEST_CASE("a node is ready once its cluster has ranges and every local one knows
   const auto check = [](const HarnessNode& n) {
     if (!n.node->ready(nullptr)) return false;
     for (const auto& [id, range] : n.node->directory().ranges()) {
-      const Replica* replica = n.node->replicas().at(id);
+      const Replica* replica = n.node->replicas().at(id).get();
       REQUIRE(replica->core().leader().value != 0);
     }
     REQUIRE(n.node->directory().ranges().size() == 2);
