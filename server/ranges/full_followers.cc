@@ -36,12 +36,13 @@ void FullFollowers::tick(Instant now) {
 }
 
 // Invariant: the leader has applied an entry that the follower lacks before it offers a snapshot. So a majority without
-// the follower has all that the follower has applied, and the follower may give up its copy.
+// the follower has in its logs all that the follower has applied.
 void FullFollowers::help(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now) {
   const Key key{replica.range(), peer.member.node};
   if (compacting_ == key.first || snapshots_.is_under_way(key.first, key.second)) return;
   storage::Tablet& tablet = replica.tablet();
-  if (peer.match >= tablet.applied().index) snapshots_.forget_refused_bytes(key.first, key.second);
+  if (peer.match >= tablet.applied().index && !node_.is_damaged(key.second, key.first))
+    snapshots_.forget_refused_bytes(key.first, key.second);
   const storage::TabletStats stats = tablet.stats();
   const StaleCopy::Facts facts{.now = now,
                                .match = peer.match,

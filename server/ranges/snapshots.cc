@@ -20,7 +20,7 @@ constexpr Duration kRetryPauseMax = 30 * kSecond;  // between two tries for one 
 constexpr Duration kCatchUp = 30 * kSecond;        // after a snapshot its receiver gets what was written meanwhile
 constexpr Duration kBurst = 10 * kMillisecond;     // that sending may be ahead of its rate
 constexpr Duration kResumePause = 200 * kMillisecond;
-constexpr uint32_t kDoublingsMax = 5;
+constexpr uint32_t kDoublingsMax = 5, kRefusalsInARowMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
 const std::string kNoRoomThere = "the receiver has no room for it";
 
@@ -303,7 +303,11 @@ void Snapshots::asked(NodeId from, const SnapshotRequestFrame& request) {
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return;
   const auto* member = replica->core().configuration().find(from);
   if (member == nullptr || member->replica != request.from) return;
-  forget_refused_bytes(request.range, from);  // It may have made room, although its disk still counts as full.
+  // It may have made room, although its disk still counts as full. But each try reads the whole range, so after some
+  // refusals it waits for room, for a smaller range, or until the failure is forgotten.
+  const auto failure = failures_.find({request.range, from});
+  if (failure != failures_.end() && (!failure->second.for_room || failure->second.times <= kRefusalsInARowMax))
+    forget_refused_bytes(request.range, from);
   want(*replica, {from, request.from});
 }
 

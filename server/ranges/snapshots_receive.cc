@@ -204,14 +204,17 @@ std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
   return claim;
 }
 
-// A copy that gets a snapshot lacks entries that were committed without it. So a majority has all that it has, and it
-// may make way for the snapshot. Its log stays, with its votes. Like a damaged replica it then asks for the next
-// snapshot.
+// A copy that gets a snapshot lacks entries that were committed without it. It may make way for the snapshot if
+// the other voters with sound copies are a majority. Its log stays, with its votes. Like a damaged replica it then asks
+// for the next snapshot.
 void Snapshots::refuse_for_room(Incoming& incoming) {
   const RangeId range = incoming.begin.range;
   Replica& replica = *ranges_.find(range);
   const auto& voters = replica.core().configuration().voters;
-  const auto is_there = [&](const consensus::Member& voter) { return node_.peer(voter.node).reachable; };
+  const auto is_sound = [&](const consensus::Member& voter) {
+    return node_.peer(voter.node).reachable && node_.damaged_copies.contains(voter.node) &&
+           !node_.is_damaged(voter.node, range);
+  };
   const uint64_t own_bytes = replica.tablet().stats().sstable_bytes, room = host_.room_without(own_bytes);
   // A full node may owe more than any one range can free. Then several copies go before their snapshots fit.
   const bool gains = !node_.full.account         ? incoming.expected <= room
@@ -219,7 +222,7 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
                                                  : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
-  if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_there) > std::ssize(voters) &&
+  if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_sound) > std::ssize(voters) &&
       gains &&
       storage_.store().space()->give_up(range,
                                         "this stale copy was given up, so that a snapshot has room on the full disk")) {

@@ -61,7 +61,9 @@ struct NodeState final : consensus::LivenessView {
   LeavingPeers leaving;
   ClusterWallClock time;
   FullDisks full;
-  std::set<NodeId> slow_disks;                // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
+  std::set<NodeId> slow_disks;  // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
+  // For each peer that has reported its health, the ranges whose copies there have lost their rows.
+  std::map<NodeId, std::set<RangeId>> damaged_copies;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
 
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
@@ -76,6 +78,11 @@ struct NodeState final : consensus::LivenessView {
   }
   bool has_room(NodeId node, Instant now) const {
     return node == identity.node ? !full.own : !FullDisks::holds(full.disks, node, now);
+  }
+  // Such a copy acknowledges entries for a while, but it can stand in for no other copy.
+  bool is_damaged(NodeId node, RangeId range) const {
+    const auto found = damaged_copies.find(node);
+    return found != damaged_copies.end() && found->second.contains(range);
   }
   const consensus::PeerLiveness& peer(NodeId node) const override {
     static const consensus::PeerLiveness kUnknown;

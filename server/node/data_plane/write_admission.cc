@@ -92,7 +92,8 @@ void WriteAdmission::wrote(Replica& replica, size_t bytes) {
 bool WriteAdmission::others_suffice(const Replica& replica) const {
   const auto& voters = replica.core().configuration().voters;
   const auto serves = [&](const consensus::Member& voter) {
-    return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now());
+    return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now()) &&
+           !node_.is_damaged(voter.node, replica.range());
   };
   return static_cast<size_t>(std::ranges::count_if(voters, serves)) > voters.size() / 2;
 }
@@ -111,7 +112,7 @@ bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Messa
   const auto stands_in = [&](const consensus::PeerStatus& peer) {
     const NodeId node = peer.member.node;
     return peer.voter && node != to && node_.peer(node).reachable && follows_log(*replica, peer) &&
-           (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
+           !node_.is_damaged(node, range) && (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
   };
   const auto copies = static_cast<size_t>(std::ranges::count_if(status.peers, stands_in)) + 1;
   return copies > replica->core().configuration().voters.size() / 2;

@@ -260,6 +260,10 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
+  std::set<RangeId>& damaged = state_.damaged_copies[from.node] = {};
+  for (const HealthReport::Unwell& copies : report->unwell) {
+    if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
+  }
   if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
   peer.well = tells_of_no_trouble(*report);
   peer.report = std::move(*report);
@@ -398,8 +402,9 @@ void NodeHealthMonitor::refuse_writes() {
     if (with_room < reachable && replica->leads()) {
       for (const consensus::PeerStatus& peer : replica->core().status().peers) {
         const NodeId node = peer.member.node;
-        if (peer.voter && (peer.snapshotting || (peer.match.value != 0 && !follows_log(*replica, peer))) &&
-            state_.peer(node).reachable && std::ranges::find(full, node) == full.end())
+        const bool waits =
+            peer.snapshotting || state_.is_damaged(node, id) || (peer.match.value != 0 && !follows_log(*replica, peer));
+        if (peer.voter && waits && state_.peer(node).reachable && std::ranges::find(full, node) == full.end())
           --with_room;
       }
     }

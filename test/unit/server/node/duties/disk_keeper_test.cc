@@ -296,6 +296,27 @@ TEST_CASE("a full follower keeps its copies while snapshots would free nothing")
   CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
 }
 
+TEST_CASE("a second full follower keeps its copy, and takes deletions, while the first one has none") {
+  constexpr size_t kKeys = 600;
+  SmallDisks c(3, [](server::NodeOptions& o) {
+    o.ranges = 1;
+    o.log_budget_bytes = 100 * SmallDisks::kVolume;
+    o.snapshot_chunk_bytes = 1000;
+    o.snapshot_bytes_per_second = 2000;  // The first follower waits for minutes.
+  });
+  for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
+  c.write_keys(kKeys);
+  c.make_full(2);
+  for (size_t key = 0; key < kKeys; key += 4) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  REQUIRE(c.harness().run_until([&] { return c.has_given_up(2); }, 60 * kSecond));
+  c.disk(2).set_capacity(100 * SmallDisks::kVolume);
+  c.make_full(1);
+  for (size_t key = 1; key < kKeys; key += 4) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
+  CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(1); }, 30 * kSecond));
+  REQUIRE(c.has_given_up(2));
+  CHECK(c.ask({"STRLEN", SmallDisks::key(2)}) == ":2000\r\n");
+}
+
 TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
   SmallDisks c(3);
   c.write_keys(300);
