@@ -12,20 +12,23 @@ constexpr SizeEstimate kWeightEstimate{.rows_looked_at = 64};
 constexpr uint64_t kRowBytesMin = 16;         // A row weighs at least so much beside its key and its value.
 constexpr uint64_t kInlineElementsMax = 128;  // A collection with more elements has rows for each of them.
 
-// A command of such a group names an element with `words` words, and a large collection stores it in `rows` rows.
+// A command of such a group names an element with `words` words, and a large collection stores it in `rows` rows. Each
+// has at least `more_bytes` for its version, and for a position or a hash.
 struct ElementShape {
   std::string_view group;
-  uint64_t words, rows;
+  uint64_t words, rows, more_bytes;
 };
 constexpr ElementShape kElementShapes[] = {
-    {"list", 1, 1}, {"set", 1, 1}, {"hash", 2, 1}, {"sorted-set", 2, 2}, {"geo", 3, 2}};
+    {"list", 1, 1, 12}, {"set", 1, 2, 8}, {"hash", 2, 1, 6}, {"sorted-set", 2, 2, 0}, {"geo", 3, 2, 0}};
 
-// Returns how many rows a key has at least if it holds all that so many words of the command name.
-uint64_t rows_for_words(const CommandSpec& spec, uint64_t words) {
-  if (words <= kInlineElementsMax) return 1;
+// Returns the least weight, beside the words themselves, of a key that holds all that so many words of the command
+// name.
+uint64_t overhead_of_words(const CommandSpec& spec, uint64_t words, uint64_t key_bytes) {
+  const uint64_t of_row = key_bytes + kRowBytesMin;
+  if (words <= kInlineElementsMax) return of_row;
   const auto* const shape = std::ranges::find(kElementShapes, spec.group, &ElementShape::group);
-  if (shape == std::end(kElementShapes) || words / shape->words <= kInlineElementsMax) return 1;
-  return words / shape->words * shape->rows;
+  if (shape == std::end(kElementShapes) || words / shape->words <= kInlineElementsMax) return of_row;
+  return words / shape->words * shape->rows * (of_row + shape->more_bytes);
 }
 
 EvalStatus evict_keys(EvalContext& ctx, Argv argv) {
@@ -86,7 +89,7 @@ bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv
   }
   const bool one_key = spec.last_key == spec.first_key && spec.movable_keys.kind == MovableKeys::Kind::kNone;
   if (!one_key) return is_above_limit(rows, largest + kRowBytesMin);
-  return is_above_limit(rows, all + rows_for_words(spec, words.size()) * (key_bytes + kRowBytesMin));
+  return is_above_limit(rows, all + overhead_of_words(spec, words.size(), key_bytes));
 }
 
 std::string EvictionRequest::encode() const {

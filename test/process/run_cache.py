@@ -289,7 +289,7 @@ def value_above_the_limit(workspace):
     ok(client, "SET", "half", "x" * 60_000)
     large = "x" * 200_000
     for words in (("SET", "a", large), ("SET", "a", large * 10), ("MSET", "a", 1, "b", large), ("RPUSH", "a", *[VALUE] * 2000),
-                  ("SET", "a", "x" * (102_400 - 16)), ("SET", large, 1), ("RPUSH", "a", *["x"] * 10_000), ("SADD", "a", *range(10_000)),
+                  ("SET", "a", "x" * (102_400 - 16)), ("SET", large, 1), ("RPUSH", "a", *["x"] * 3600), ("SADD", "a", *range(2000)),
                   ("HSET", "a", *range(12_000)), ("ZADD", "a", *range(6000)), ("GEOADD", "a", *(w for i in range(3000) for w in (1, 1, i))),
                   ("APPEND", "half", "x" * 60_000), ("SETRANGE", "a", 200_000, "x"), ("SETBIT", "a", 8 << 20, 1),
                   ("BITFIELD", "a", "SET", "u8", 8 << 20, 1), ("EVAL", "return redis.call('set', KEYS[1], ('x'):rep(2e5))", 1, "a")):
