@@ -300,10 +300,12 @@ def value_above_the_limit(workspace):
                   ("ZADD", "a", *range(2000)), ("GEOADD", "a", *(w for i in range(1000) for w in (1, 1, i)))):
         ok(client, "FLUSHALL")
         limit(client, "1gb", "allkeys-lru")
+        await_size(client, 0, 0, "the size after FLUSHALL")
         ok(client, *words)
         wait_for(lambda: size_of(client) > 10_000, "the weight of %s" % words[0])
         limit(client, size_of(client), "allkeys-lru")
         ok(client, "DEL", "a")
+        await_size(client, 0, 0, "the size after DEL")
         expect(not isinstance(client(*words), Error), "%s is refused, although its value just fits" % words[0])
 
 
