@@ -41,6 +41,7 @@ cairn_lives(backups 1 12 3 QUICK)
 cairn_lives(backups 13 100 20 REST)
 cairn_lives(stays 1 6 3 QUICK)
 cairn_lives(stays 7 66 30 REST)
+cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses)

@@ -1,6 +1,7 @@
 #include "server/cluster/state/network_diagnosis.h"
 
 #include <algorithm>
+#include <iterator>
 #include <ranges>
 
 namespace cairn::server {
@@ -128,7 +129,20 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
+  // A narrow link looks well as soon as other ways have its load. So it counts as slow while both its ends are on the
+  // probation that it has caused, and commands keep away from it.
+  const auto is_spared = [&](const auto& link) {
+    return links_.of(link.first) == Ailment::kSlow && !found.links.contains(link.first) &&
+           link.second.last >= link.second.first + kLinkMovesLeadersAfter && on_probation(link.first.first) &&
+           on_probation(link.first.second);
+  };
+  std::map<Link, Lasting<Link>::Seen> spared;
+  std::ranges::copy_if(links_.seen, std::inserter(spared, spared.end()), is_spared);
   links_.update(now, found.links);
+  for (const auto& [link, seen] : spared) {
+    links_.seen[link] = seen;
+    links_.confirmed[link] = Ailment::kSlow;
+  }
   update_probations(now, unfit_to_lead(now, found.living), views);
   add_crash_loops(now, views);
 }

@@ -98,7 +98,12 @@ class Life {
     began_ = world_.now();
     pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
     if (plan_.faults.any(FaultKind::kNeedsBytes)) pass(kQueuesFill);
-    const Window judged = pass(kJudged);
+    Window judged = pass(kJudged);
+    // Nobody can know that a link is narrow before it has had a load, so the time to settle counts from then.
+    if (const Instant settled = cluster_.wires().first_backlog() + kSettling; settled > judged.from) {
+      if (settled > world_.now()) pass(settled - world_.now());
+      judged = pass(kJudged);
+    }
     if (plan_.idle) load_.start();
     const Window served = plan_.idle ? pass(kMeasured) : judged;
     await_replies(served);

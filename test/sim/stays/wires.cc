@@ -208,6 +208,7 @@ void Wires::send_packet(const std::string& from, const std::string& to) {
   for (size_t i = 0; i < std::size(kChannels) && !bottleneck.busy; ++i) {
     Connection& c = connection(from, to, kChannels[++bottleneck.turn % std::size(kChannels)]);
     if (!can_move(c)) continue;
+    if (first_backlog_ == 0 && c.queued * kNarrowByteTime > kSecond) first_backlog_ = world_.now();
     const uint64_t bytes = std::min(kPacketBytes, c.queued - c.head_sent);
     bottleneck.busy = true;
     world_.after((bytes + kPacketHeaderBytes) * kNarrowByteTime,

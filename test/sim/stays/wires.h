@@ -43,6 +43,9 @@ class Wires final : public Carrier {
   Path& path(const std::string& from, const std::string& to, Channel channel);
   void reset(const std::string& from, const std::string& to, Channel channel);  // Both ends see the connection end.
 
+  // When a narrow path has first had more to send than it carries in a second. 0: none has.
+  Instant first_backlog() const { return first_backlog_; }
+
   void send(SimTransport& from, NodeId to, const std::string& address, Channel channel, std::string frame) override;
   uint64_t queued_bytes(const std::string& from, const std::string& to, Channel channel) const override;
   void process_ended(const std::string& address) override;
@@ -97,6 +100,7 @@ class Wires final : public Carrier {
   Network& network_;
   std::map<std::tuple<std::string, std::string, Channel>, Connection, std::less<>> connections_;
   std::map<std::pair<std::string, std::string>, Bottleneck> bottlenecks_;
+  Instant first_backlog_ = 0;
 };
 
 }  // namespace cairn::sim::stays
