@@ -97,12 +97,13 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   // The next leader waits for the copy of the dead one, which may lead again before it has it.
   const bool lacks_copies = failure.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && failure.text.contains("before it was confirmed"));
-  // The system range keeps no receipts.
-  const auto changes_system_range = [](const Command& one) {
-    return one.writes() && (one.spec().group == "search" || one.spec().name == "FUNCTION");
+  // The system range keeps no receipts, and a message leaves none.
+  const auto leaves_no_receipt = [](const Command& one) {
+    if (!one.writes()) return (one.spec().flags & server::kSendsMessages) != 0;
+    return one.spec().group == "search" || one.spec().name == "FUNCTION";
   };
   if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies &&
-      std::ranges::none_of(unit, changes_system_range))
+      std::ranges::none_of(unit, leaves_no_receipt))
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(failure)));
   const bool overtaken = failure.text.contains("later commands of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
