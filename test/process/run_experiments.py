@@ -137,6 +137,8 @@ def replay_shows_the_logs(page):
     for kind, state in (("appended", "pending"), ("committed", "committed")):
         page.go_to(kind)
         expect(page.texts("%s.%s text" % (entry, state)) == [str(held["term"])], "the leader's entry is not " + state)
+        browser.click(entry)
+        shows(browser, "#entry-meaning", "SET k hello")
     page.go_to("ack-sent")
     caption = browser.text("#caption")
     page.look("write", "#steps time", "#place")
