@@ -41,9 +41,11 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   if (!waiters_.admit(ticket) || (receipt != nullptr && receipt->command > ticket.command))
     return answer(verdict_text(Verdict::kAgain));
 
+  bool were_empty = false;
   if (Waiter* earlier = waiters_.find(ticket.client)) {
     if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
-      ticket.waited = ticket.waited || waiters_.has_waited(*earlier);
+      were_empty = waiters_.has_found_nothing(*earlier);
+      ticket.waited = ticket.waited || were_empty;
       ticket.arrival_us = earlier->ticket.arrival_us;
       ticket.unserved_to = BlockingTicket::kNeverServed;
     }
@@ -55,14 +57,14 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
 
   const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
   if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
-    return add_waiter(call, *attempt, true, reply);
+    return add_waiter(call, *attempt, were_empty ? Keys::kWereEmpty : Keys::kUnchecked, reply);
   if (ticket.waited || ticket.mode == BlockingTicket::Mode::kWithdraw)
     return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
   if (waits && found_nothing(result, text)) {
     reply.rollback(start);
-    return add_waiter(call, *attempt, false, reply);
+    return add_waiter(call, *attempt, Keys::kEmpty, reply);
   }
   if (has_taken(result, text)) replica_.receipts.add(ticket, text, runner.evaluator().batch_number());
   return runner.conclude(call, reply, start, result, waiting);
@@ -73,11 +75,11 @@ void BlockingCommands::withdraw_early(const CommandCall& call) {
   if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw) (void)waiters_.admit(attempt->ticket);
 }
 
-bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
+bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply) {
   replica_.arrival_us = std::max(replica_.arrival_us, attempt.ticket.arrival_us);
   const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
-       : waiters_.add(call, attempt, look, replica_.loop.now());
+       : waiters_.add(call, attempt, keys, replica_.loop.now());
   return full;
 }
 

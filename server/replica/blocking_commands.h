@@ -36,7 +36,9 @@ class BlockingCommands {
 
  private:
   bool evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake, WaitingCommand* waiting);
-  bool add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply);
+  using Keys = BlockedClientQueues::Keys;
+
+  bool add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply);
   void serve_woken(CommandRunner& runner);
 
   ReplicaState& replica_;

@@ -5,10 +5,12 @@
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/key_access.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/blocking/blocked_across.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -69,6 +71,9 @@ void BlockedInRange::send() {
   ticket.term = known_term = std::max(known_term, last_applied().term.value);
   const bool first = ticket.attempt == ticket.command;
   if (first) ticket.arrival_us = 0;
+  // An earlier leader may have found nothing only because it was deposed, or because of a pop that never committed. So
+  // a timeout holds only by what the leader that confirms it has seen itself.
+  if (end_ == Unblock::kTimeout && !CAIRN_PLANTED("timeout-trusts-earlier-leader")) ticket.waited = false;
   // No leader has the term 0. With its own it tells its commit.
   const auto log = range_router_.known_log(range_);
   if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
@@ -152,6 +157,9 @@ void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
 }
 
 void BlockedInRange::conclude() {
+  // A key that has become another type is no error for a client that waits.
+  if (ticket_.waited && verdict_ == verdict_text(Verdict::kReply) + error_reply(kWrongType) && end_)
+    return finish_without_element();
   if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
   if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
   if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();

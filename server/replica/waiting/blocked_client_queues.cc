@@ -46,20 +46,22 @@ bool BlockedClientQueues::has_rival(KeyPlace place, const Wait& wait) const {
   });
 }
 
-bool BlockedClientQueues::has_waited(const Waiter& waiter) const {
-  if (!waiter.stood_back || CAIRN_PLANTED("timeout-without-a-look")) return true;
+// Only the first client of a line is woken for those that take, and each reader by itself.
+bool BlockedClientQueues::has_found_nothing(const Waiter& waiter) const {
+  if (!waiter.unchecked || CAIRN_PLANTED("timeout-without-a-look")) return true;
   return std::ranges::none_of(waiter.keys, [&](const auto& key) {
+    if (waiter.line.empty()) return key.second.woken;
     const Line& line = lines_.at(key.second.meta_key).by_name.at(waiter.line);
     return waiters_.at(line.begin()->second).keys.at(key.first).woken;
   });
 }
 
-void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
+void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, Keys keys, Instant now) {
   const BlockingTicket& ticket = attempt.ticket;
   CAIRN_ASSERT(!waiters_.contains(ticket.client));
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
-  waiter.stood_back = look && !ticket.waited;
+  waiter.unchecked = keys == Keys::kUnchecked;
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
     const std::string name(attempt.wait.keys[index]);
     const Waiter::Key& key = waiter.keys[name] = {meta_key_of(call.place.keyspace, name), index};
@@ -67,7 +69,7 @@ void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, b
     lines.key = name;
     Line& line = lines.by_name[waiter.line];
     line.emplace(ticket.arrival_us, ticket.client);
-    if (look) wake(waiter.line.empty() ? ticket.client : line.begin()->second, name, true);
+    if (keys != Keys::kEmpty) wake(waiter.line.empty() ? ticket.client : line.begin()->second, name, true);
   }
   bytes_ += memory_of(waiter);
 }
@@ -129,7 +131,7 @@ std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
 
 void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
   std::string reply = verdict_text(Verdict::kAgain);
-  if (has_waited(waiter)) {  // Its node takes a place in the queue as the proof of that.
+  if (waiter.ticket.waited || has_found_nothing(waiter)) {  // Its node takes a place in the queue as the proof of that.
     put_varint(reply, applied.value);
     put_varint(reply, waiter.ticket.arrival_us);
   }

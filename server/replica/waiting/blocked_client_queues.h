@@ -27,7 +27,7 @@ struct Waiter {
   std::string line;
   std::map<std::string, Key, std::less<>> keys;
   Instant lease_end = 0;
-  bool stood_back = false;  // The command has joined the queues behind a rival, without a look at its keys.
+  bool unchecked = false;  // The command has joined the queues before this leader has found its keys empty.
 };
 
 // Clients that compete for the same elements of a key wait in one queue (a line). A change of a key wakes the first
@@ -46,10 +46,12 @@ class BlockedClientQueues {
   bool admit(const BlockingTicket& ticket);
   // True: an earlier client is woken, and is about to take what this one asks for.
   bool has_rival(KeyPlace place, const Wait& wait) const;
-  // False: the waiter's keys may have had elements since its command came, so it must not time out without a look.
-  bool has_waited(const Waiter& waiter) const;
-  // Adds a waiter. `look` says that its keys may have elements already. Requires: the client has no waiter.
-  void add(const CommandCall& call, const Attempt& attempt, bool look, Instant now);
+  // True: this leader has found the waiter's keys empty. Otherwise they may have had elements since the command came.
+  bool has_found_nothing(const Waiter& waiter) const;
+  // What this leader knows of the keys of a new waiter.
+  enum class Keys : uint8_t { kEmpty, kWereEmpty, kUnchecked };
+  // Adds a waiter, and has its keys looked at unless they are empty. Requires: the client has no waiter.
+  void add(const CommandCall& call, const Attempt& attempt, Keys keys, Instant now);
   OwnedCommand remove(Waiter& waiter);
 
   void changed(std::string_view operations);  // Wakes the clients whose keys the operations change.
