@@ -92,6 +92,7 @@ void CommandRunner::reassure_peers() {
 }
 
 void CommandRunner::go_on() {
+  if (has_ready()) run_ready();
   long_commands_.propose_ready();
   if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
   if (queues_.held(WaitsFor::kMemory) > 0 && replica_.host.admits_writes(replica_.self) &&
@@ -259,11 +260,13 @@ void CommandRunner::start_again(WaitingCommand& waiting) {
 
 // One command that is done lets the next one run, and thousands may wait for one key: they run one after another, never
 // one inside another, and other clients have their turn in between.
+// While the replica takes no commands, the ready ones stay in line. If the leadership ends, all are handed back in
+// their order. One that left alone would come back behind the later commands of its connection when a transfer fails.
 void CommandRunner::run_ready() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
   const Instant began = replica_.loop.now();
-  for (size_t run = 0; queues_.any_ready(); ++run) {
+  for (size_t run = 0; queues_.any_ready() && (leads() || CAIRN_PLANTED("one-command-handed-back")); ++run) {
     if (run == kCommandsAtOnce || replica_.loop.now() - began > kSliceMax) {
       go_on_later();
       break;
@@ -284,7 +287,7 @@ void CommandRunner::go_on_later() {
 }
 
 void CommandRunner::run_one(WaitingCommand& waiting) {
-  if (!leads()) {  // stepping down or handing over: whoever leads next runs it
+  if (CAIRN_PLANTED("one-command-handed-back") && !leads()) {
     std::vector<std::string_view> argv;
     const OwnedCommand command = std::move(waiting.command);
     finish(waiting);

@@ -37,6 +37,7 @@ class CommandRunner {
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
+  bool has_ready() const { return queues_.any_ready(); }  // True: some waiting command may be able to run.
   void reassure_peers();  // Tells other nodes, once a second, that their commands still wait here.
   void go_on();           // Continues the work that has waited for the end of the event loop's iteration.
   void go_on_later();     // Lets the ready commands run in a later iteration of the event loop.
@@ -96,6 +97,8 @@ class CommandRunner {
  private:
   std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool report(const CommandCall& call, RespWriter& reply, std::string_view text);  // Answers with `text`, as a read.
+  bool tell_read_index(const CommandCall& call, RespWriter& reply);
   bool tell_outcome(const CommandCall& call, RespWriter& reply);
   void count_keys(const CommandCall& call);
   void turn_time_back();

@@ -92,17 +92,8 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     return false;
   }
   if (call.spec == &kOutcomeCommand) return tell_outcome(call, reply);
-  const auto report = [&](const std::string& text) {
-    const size_t start = reply.size();
-    reply.bulk(text);
-    return batches_.settle_read(call, reply, start, batches_.next_order());
-  };
-  if (call.spec == &kRangeStatusCommand) return report(replica_.self.status().encode());
-  if (call.spec == &kReadIndexCommand) {
-    replica_.metrics.read_indexes.add_owned();
-    const LogIndex index = std::max(replica_.core().commit_index(), leadership_.gate().answered_index());
-    return report(ReadIndex{index, batches_.turn_ms()}.encode());
-  }
+  if (call.spec == &kRangeStatusCommand) return report(call, reply, replica_.self.status().encode());
+  if (call.spec == &kReadIndexCommand) return tell_read_index(call, reply);
   if (call.spec == &kKillScriptsCommand) {
     reply.integer(static_cast<int64_t>(long_commands_.end_scripts(0, kScriptKilled) + participant_.kill_scripts()));
     return true;
@@ -112,6 +103,29 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     return true;
   }
   return std::nullopt;
+}
+
+bool CommandRunner::report(const CommandCall& call, RespWriter& reply, std::string_view text) {
+  const size_t start = reply.size();
+  reply.bulk(text);
+  return batches_.settle_read(call, reply, start, batches_.next_order());
+}
+
+// A follower must show all that anybody has seen. That includes the uncommitted rows which a transaction across ranges
+// has read, because it may have let its other ranges go, and a later write there may be acknowledged already.
+bool CommandRunner::tell_read_index(const CommandCall& call, RespWriter& reply) {
+  replica_.metrics.read_indexes.add_owned();
+  LogIndex index = std::max(replica_.core().commit_index(), leadership_.gate().answered_index());
+  if (participant_.shown_batch() > batches_.done()) {
+    const auto is_open = [this] { return participant_.shown_batch() == evaluator_.batch_number(); };
+    if (is_open()) batches_.propose_open();
+    if (!leads()) {
+      replica_.host.redispatch(call, replica_.range);
+      return false;
+    }
+    index = is_open() ? ReadIndex::kUnreachable : replica_.core().last_index();
+  }
+  return report(call, reply, ReadIndex{index, batches_.turn_ms()}.encode());
 }
 
 // The answer needs no read round: this leader has committed an entry of its own, so no earlier one can still commit.

@@ -386,6 +386,7 @@ bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, Wa
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
+    if (!CAIRN_PLANTED("follower-misses-shown-rows")) shown_batch_ = std::max(shown_batch_, result.seen_batch);
     return true;
   }
   reply.rollback(start);

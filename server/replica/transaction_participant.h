@@ -51,6 +51,8 @@ class TransactionParticipant {
     return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken() && killed_.empty();
   }
   bool has_intents() { return oldest_intent(UINT64_MAX) != kNever; }
+  // The newest batch whose effects a transaction has read. It may not be committed yet.
+  uint64_t shown_batch() const { return shown_batch_; }
 
   // True: the command has to wait for a transaction. `waiting` is null for a command that has not had to wait yet.
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
@@ -160,6 +162,7 @@ class TransactionParticipant {
   // For each transaction that SCRIPT KILL has counted, until when its steps are refused. That outlasts its locks.
   std::map<std::string, Instant, std::less<>> killed_;
   uint64_t write_holder_ = 0;
+  uint64_t shown_batch_ = 0;
   uint64_t tokens_ = 0;  // The number of tokens that were given out.
   // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.
   uint64_t whole_waiter_ = 0;

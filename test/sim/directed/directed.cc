@@ -11,6 +11,7 @@
 #include "sharding/slot.h"
 #include "test/sim/directed/long_scripts.h"
 #include "test/sim/directed/spread_cluster.h"
+#include "test/sim/directed/troubled_leaders.h"
 
 namespace cairn::sim::directed {
 namespace {
@@ -354,6 +355,9 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a script overtakes staged bulk rows", &script_overtakes_staged_bulk_rows},
     {"eviction during a write hold", &eviction_during_a_write_hold},
     {"a pop times out behind a script", &pop_times_out_behind_a_script},
+    {"a pipeline waits through a failed transfer", &pipeline_waits_through_a_failed_transfer},
+    {"a pop times out at a deposed leader", &pop_times_out_at_a_deposed_leader},
+    {"a follower reads what a transaction has seen", &follower_reads_what_a_transaction_has_seen},
 });
 }  // namespace
 

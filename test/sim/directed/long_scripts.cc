@@ -10,15 +10,6 @@
 
 namespace cairn::sim::directed {
 namespace {
-Words long_script(const std::string& body, const Words& keys) {
-  Words words{"EVAL", "for i = 1, 340000 do end " + body, std::to_string(keys.size())};
-  words.insert(words.end(), keys.begin(), keys.end());
-  return words;
-}
-
-void set_script_time(Cluster& cluster, Duration time) {
-  for (const auto& machine : cluster.machines()) machine->script_time = time;
-}
 
 // Returns a key in the slot of `nodes.low.key`, which scripts use without naming it.
 std::string unnamed_key(const SpreadCluster& nodes) { return fmt::format("{{{}}}unnamed", nodes.low.key); }

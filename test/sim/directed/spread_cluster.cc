@@ -59,6 +59,16 @@ bool pause_until(Cluster& cluster, SimMachine& machine, const Cluster::Condition
       Cluster::kPatience);
 }
 
+Words long_script(const std::string& body, const Words& keys) {
+  Words words{"EVAL", "for i = 1, 340000 do end " + body, std::to_string(keys.size())};
+  words.insert(words.end(), keys.begin(), keys.end());
+  return words;
+}
+
+void set_script_time(Cluster& cluster, Duration time) {
+  for (const auto& machine : cluster.machines()) machine->script_time = time;
+}
+
 size_t count_ranges(Cluster& cluster) { return cluster.directory().range_map().spans({}).size(); }
 
 server::Request next_reshape(Cluster& cluster) {

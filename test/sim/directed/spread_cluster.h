@@ -47,6 +47,10 @@ void require_message(Cluster& cluster, std::string_view name);  // The status of
 // The machine stands still until `done` holds. What is sent to it meanwhile waits in order.
 bool pause_until(Cluster& cluster, SimMachine& machine, const Cluster::Condition& done);
 
+// Returns an EVAL that is too long for the loop. It takes the time that set_script_time() has set last.
+Words long_script(const std::string& body, const Words& keys);
+void set_script_time(Cluster& cluster, Duration time);
+
 size_t count_ranges(Cluster& cluster);  // Counts the ranges of `default`.
 // Returns the request that merges the two ranges of `default`, or splits its only one between the keys `b` and `a`.
 server::Request next_reshape(Cluster& cluster);

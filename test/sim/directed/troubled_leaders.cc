@@ -1,0 +1,110 @@
+#include "test/sim/directed/troubled_leaders.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/replica/replica.h"
+
+namespace cairn::sim::directed {
+namespace {
+// Returns the two followers of `nodes.low`. The first one does not lead `nodes.high`.
+std::pair<SimMachine*, SimMachine*> followers_of_low(SpreadCluster& nodes) {
+  std::vector<SimMachine*> followers;
+  for (SimMachine* machine : {nodes.bystander, nodes.system_leader, nodes.high.leader}) {
+    if (nodes.cluster.replica(*machine, nodes.low.id) != nullptr) followers.push_back(machine);
+  }
+  require_situation(followers.size() == 2, "the range has two followers");
+  return {followers.front(), followers.back()};
+}
+}  // namespace
+
+// Two writes of one connection share a key, and each waits behind a script on another key. The first script ends during
+// a transfer of the leadership, and the second one after that transfer has failed.
+void pipeline_waits_through_a_failed_transfer(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  SimMachine &leader = *nodes.low.leader, &target = *followers_of_low(nodes).first;
+  const std::string &shared = nodes.low.key, first = fmt::format("{{{}}}1", shared),
+                    second = fmt::format("{{{}}}2", shared);
+  Connection brief(cluster, leader), lasting(cluster, leader), client(cluster, leader);
+  set_script_time(cluster, 400 * kMillisecond);
+  brief.send({long_script("return redis.call('DEL', KEYS[1])", {first})});
+  cluster.run_for(20 * kMillisecond);
+  set_script_time(cluster, 1500 * kMillisecond);
+  lasting.send({long_script("return redis.call('DEL', KEYS[1])", {second})});
+  cluster.run_for(20 * kMillisecond);
+  client.send({{"MSET", first, "", shared, "earlier"}, {"MSET", second, "", shared, "later"}});
+  cluster.run_for(20 * kMillisecond);
+
+  const server::Replica& replica = *cluster.replica(leader, nodes.low.id);
+  cluster.ask(
+      {.kind = server::Request::Kind::kTransfer, .range = nodes.low.id, .node = target.node()->identity().node});
+  require_situation(cluster.run_until([&] { return !replica.leads(); }, 300 * kMillisecond), "a transfer begins");
+  require_situation(pause_until(cluster, target, [&] { return client.has_all_replies(); }) && replica.is_elected(),
+                    "the transfer fails");
+  for (Connection* connection : {&brief, &lasting, &client, &client}) {
+    if (const Reply got = connection->receive(); got.error())
+      throw Violation("beside a transfer that fails, a command gets " + to_text(got));
+  }
+  if (const Reply got = client.require({"GET", shared}); got.text != "later")
+    throw Violation("of two pipelined writes, this one remains: " + to_text(got));
+}
+
+// A leader that is cut off takes the only job with a pop that never commits. So a second pop finds nothing there, and
+// its time ends. The next leader has had the job all the time.
+void pop_times_out_at_a_deposed_leader(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  SimMachine& leader = *nodes.low.leader;
+  Connection client(cluster, leader);
+  client.require({"RPUSH", nodes.low.key, "job"});
+  cluster.settle();
+  for (const auto& other : cluster.machines()) {
+    cluster.network().cut(leader.address(), other->address());
+    cluster.network().cut(other->address(), leader.address());
+  }
+  {
+    Connection leaving(cluster, leader);
+    leaving.send({{"LPOP", nodes.low.key}});
+    cluster.run_for(5 * kMillisecond);
+    client.send({{"BLPOP", nodes.low.key, "0.01"}});
+    cluster.run_for(5 * kMillisecond);
+  }
+  const auto has_successor = [&] {
+    const SimMachine* next = cluster.leader_of(nodes.low.id);
+    return next != nullptr && next != &leader;
+  };
+  require_situation(cluster.poll_until(has_successor, 3 * kSecond) && !client.has_reply(), "another node leads");
+  cluster.network().heal_all();
+  if (const Reply got = client.receive(); got.items.empty() || got.items.back().text != "job")
+    throw Violation("a pop whose key has had a job all the time gets " + to_text(got));
+}
+
+// MGET reads a write that cannot commit yet, and lets its other range go. A later write there is acknowledged. A read
+// that comes after all this must not show an older state than MGET has seen, even on a follower.
+void follower_reads_what_a_transaction_has_seen(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  SimMachine& leader = *nodes.low.leader;
+  const auto [follower, distant] = followers_of_low(nodes);
+  Connection writer(cluster, leader), snapshot(cluster, leader), rival(cluster, *nodes.high.leader);
+  Connection reader(cluster, *follower);
+  writer.require({"MSET", nodes.low.key, "old", nodes.high.key, "old"});
+  reader.require({"READONLY"});
+  cluster.settle();
+
+  follower->hang_disk(150 * kMillisecond);
+  cluster.network().slow(leader.address(), distant->address(), 1'000'000 * kSecond, true);
+  writer.send({{"SET", nodes.low.key, "new"}});
+  cluster.run_for(2 * kMillisecond);
+  snapshot.send({{"MGET", nodes.low.key, nodes.high.key}});
+  cluster.run_for(10 * kMillisecond);
+  rival.require({"SET", nodes.high.key, "new"});
+  require_situation(!writer.has_reply() && !snapshot.has_reply(), "the first write is not committed");
+  cluster.network().heal_all();
+  const Reply later = reader.require({"GET", nodes.low.key}), seen = snapshot.receive();
+  require_situation(seen.items.size() == 2 && seen.items[0].text == "new" && seen.items[1].text == "old",
+                    "MGET lies between the two writes");
+  if (later.text != "new") throw Violation("after both writes a follower answers " + to_text(later));
+  (void)writer.receive();
+}
+
+}  // namespace cairn::sim::directed

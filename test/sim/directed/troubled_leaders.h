@@ -1,0 +1,12 @@
+// The directed lives of leaders that cannot commit, or cannot hand their range over.
+#pragma once
+
+#include "test/sim/directed/spread_cluster.h"
+
+namespace cairn::sim::directed {
+
+void pipeline_waits_through_a_failed_transfer(SpreadCluster& nodes);
+void pop_times_out_at_a_deposed_leader(SpreadCluster& nodes);
+void follower_reads_what_a_transaction_has_seen(SpreadCluster& nodes);
+
+}  // namespace cairn::sim::directed
