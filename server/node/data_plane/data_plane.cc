@@ -51,9 +51,18 @@ void DataPlane::tick(Instant now) {
   timed_writer_.look(now);
   if (!storage_.log_moves()) log().flush();  // records that nobody has asked to write are no fault of the disk
   ranges_.tick();
-  driver_.touch_those_with_orders();
   snapshots_.tick(now);
+  convergent_.tick(now);
+  // Once the room for deletions is used up, the log keeps nothing for followers that lag.
+  log_truncation_.tick(
+      log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
+  log_truncation_.shorten_followed(log().pinning_groups(host_.room_without(0)));
+  if (!log().has_room()) log().flush();  // looks for space again
+  driver_.touch_those_with_orders();
   range_router_.tick();
+  reports_.tick();
+  admission_.resume();
+  driver_.expire_keys();
   router_.tick(now);
   transactions_.tick();
   index_builds_.tick();
@@ -64,23 +73,14 @@ void DataPlane::tick(Instant now) {
   cut_images_.tick(log().has_room());
   cuts_.calls().tick();
   exports_.tick();
-  reports_.tick();
-  convergent_.tick(now);
   pub_sub_.tick(now);
-  // Once the room for deletions is used up, the log keeps nothing for followers that lag.
-  log_truncation_.tick(
-      log().pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
-  log_truncation_.shorten_followed(log().pinning_groups(host_.room_without(0)));
-  if (!log().has_room()) log().flush();  // looks for space again
-  admission_.resume();
-  driver_.expire_keys();
   size_limits().tick();
 }
 
 void DataPlane::stop() {
-  convergent_.stop();
   transactions_.stop();
   exports_.stop();
+  convergent_.stop();
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
   router_.stop();
   range_router_.fail_all();

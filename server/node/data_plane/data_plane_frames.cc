@@ -106,16 +106,17 @@ void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) 
   const auto is_lost = [&](Channel carried) {
     return carried == channel || (channel == Channel::kData && sender_.is_bypassed(peer, carried));
   };
-  if (is_lost(Channel::kBulk)) snapshots_.peer_lost(peer);
-  if (!carries_forwards(channel)) return;
-  cuts_.calls().peer_lost(peer);
-  relay_.peer_lost(peer);
-  for (const Channel carried : {Channel::kData, Channel::kLarge}) {
-    if (!is_lost(carried)) continue;
-    relay_.connection_lost(peer, carried);
-    range_router_.peer_commands().connection_lost(peer, carried);
+  if (carries_forwards(channel)) {
+    relay_.peer_lost(peer);
+    for (const Channel carried : {Channel::kData, Channel::kLarge}) {
+      if (!is_lost(carried)) continue;
+      relay_.connection_lost(peer, carried);
+      range_router_.peer_commands().connection_lost(peer, carried);
+    }
+    range_router_.peer_lost(peer);
   }
-  range_router_.peer_lost(peer);
+  if (is_lost(Channel::kBulk)) snapshots_.peer_lost(peer);
+  if (carries_forwards(channel)) cuts_.calls().peer_lost(peer);
 }
 
 void DataPlane::on_call(std::string request, Transport::CallDone done) {
@@ -125,22 +126,22 @@ void DataPlane::on_call(std::string request, Transport::CallDone done) {
 
 void DataPlane::liveness_changed(NodeId peer, bool met) {
   relay_.reachable(peer, node_.peer(peer).reachable);
-  ranges_.stir();
-  convergent_.liveness_changed(peer, met);
   if (met) {
     sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
-    pub_sub_.met(peer);
     range_router_.outdate_logs();
+    pub_sub_.met(peer);
     if (node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   }
+  ranges_.stir();
+  convergent_.liveness_changed(peer, met);
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
 void DataPlane::peer_lost(NodeId peer) {
   range_router_.peer_lost(peer);
-  cuts_.calls().peer_lost(peer);
   relay_.peer_lost(peer);
   snapshots_.peer_lost(peer);
+  cuts_.calls().peer_lost(peer);
 }
 
 // It does not go by the directory: a node that joins reaches its peers before it has their rows.
