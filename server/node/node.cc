@@ -97,16 +97,8 @@ void Node::on_liveness(const PeerReport& report) {
   joining_.update_peers();
 }
 
-bool Node::on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) {
-  switch (kind) {
-    case FrameKind::kHealth: health_.on_frame(from, frame, prober_.is_delayed(from.node)); return true;
-    case FrameKind::kProbe:
-    case FrameKind::kProbeAnswer: prober_.on_frame(from, frame); return true;
-    case FrameKind::kLeaving: on_leaving(from, frame); return true;
-    case FrameKind::kRangeFacts: reports_.on_frame(from.node, frame); return true;
-    case FrameKind::kClusterClient: on_cluster_client(frame); return true;
-    default: return false;
-  }
+void Node::on_health(const PeerIdentity& from, std::string_view frame) {
+  health_.on_frame(from, frame, prober_.is_delayed(from.node));
 }
 
 void Node::on_cluster_client(std::string_view frame) {

@@ -108,14 +108,18 @@ class Node final : private DataPlaneHost {
   void connection_lost(NodeId peer, Channel channel) override { prober_.connection_lost(peer, channel); }
   Topology topology() const override;
   InfoSections info_sections() const override;
-  bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) override;
+  void on_health(const PeerIdentity& from, std::string_view frame) override;
+  void on_probe(const PeerIdentity& from, std::string_view frame) override { prober_.on_frame(from, frame); }
+  void on_leaving(const PeerIdentity& from, std::string_view frame) override;
+  void on_range_facts(const PeerIdentity& from, std::string_view frame) override {
+    reports_.on_frame(from.node, frame);
+  }
+  void on_cluster_client(std::string_view frame) override;
   void on_call(std::string request, Transport::CallDone done) override { joining_.serve(request, std::move(done)); }
 
   // node.cc
   void tick();
   void on_liveness(const PeerReport& report);
-  void on_cluster_client(std::string_view frame);
-  void on_leaving(const PeerIdentity& from, std::string_view frame);
 
   // node_start.cc
   Result<void> open_storage();

@@ -45,7 +45,7 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
 void reassure_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
   host.loop().run_after(kSecond, [&host, target, waiting] {
     if (waiting.expired()) return;
-    host.still_queued(target);
+    host.replies().still_queued(target);
     reassure_while(host, target, waiting);
   });
 }
@@ -190,7 +190,7 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
     }
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
-    host.deliver(target, command->reply());
+    host.replies().deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
   evaluate_in_turn(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
@@ -308,7 +308,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
     runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
   }
-  replica_.host.wrote(replica_.self, size);
+  replica_.admission.wrote(replica_.self, size);
   const uint64_t batch = runner_.evaluator().batch_number();
   if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
     replica_.receipts.add(attempt->ticket, command.reply(), batch);

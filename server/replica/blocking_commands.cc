@@ -96,7 +96,7 @@ bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& c
     std::vector<std::string_view> words{kAttemptCommand.name, ticket};
     words.insert(words.end(), wake.argv.begin(), wake.argv.end());
     const CommandCall attempt{&kAttemptCommand, words, call.place, call.proto, waiters_.remove(*waiter).target()};
-    if (runner.conclude(attempt, reply, 0, result, waiting)) replica_.host.deliver(attempt.target, text);
+    if (runner.conclude(attempt, reply, 0, result, waiting)) replica_.replies.deliver(attempt.target, text);
     if (waiting != nullptr) waiting->command = OwnedCommand(attempt);
     return false;
   }
@@ -108,7 +108,7 @@ bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& c
   if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
-  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.host.deliver(attempt.target(), text);
+  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.replies.deliver(attempt.target(), text);
   return false;
 }
 
@@ -141,7 +141,7 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
 }
 
 void BlockingCommands::answer_dismissed() {
-  for (const auto& [target, reply] : waiters_.take_dismissed()) replica_.host.deliver(target, reply);
+  for (const auto& [target, reply] : waiters_.take_dismissed()) replica_.replies.deliver(target, reply);
 }
 
 void BlockingCommands::dismiss(NodeId node) {

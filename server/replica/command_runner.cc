@@ -61,7 +61,7 @@ bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
   return long_commands_.has_ready() ||
-         (replica_.host.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
+         (replica_.admission.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
@@ -88,15 +88,16 @@ void CommandRunner::reassure_peers() {
   if (queues_.all().empty() || now < reassured_at_ + kReassureEvery || CAIRN_PLANTED("deadline-counts-queueing"))
     return;
   reassured_at_ = now;
-  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery)) replica_.host.still_queued(target);
+  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery))
+    replica_.replies.still_queued(target);
 }
 
 void CommandRunner::go_on() {
   if (has_ready()) run_ready();
   long_commands_.propose_ready();
   if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
-  if (queues_.held(WaitsFor::kMemory) > 0 && replica_.host.admits_writes(replica_.self) &&
-      replica_.host.has_memory_for_large())
+  if (queues_.held(WaitsFor::kMemory) > 0 && replica_.admission.admits_writes(replica_.self) &&
+      replica_.admission.has_memory_for_large())
     resume_held();
   staged_rows_.serve();
   participant_.serve();
@@ -291,7 +292,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
     std::vector<std::string_view> argv;
     const OwnedCommand command = std::move(waiting.command);
     finish(waiting);
-    replica_.host.redispatch(command.call(argv), replica_.range);
+    replica_.replies.redispatch(command.call(argv), replica_.range);
     return;
   }
   begin_turn();
@@ -308,7 +309,8 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // One whose long strings are written already only has to name them.
-  const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !replica_.host.admits_writes(replica_.self);
+  const bool hold_back =
+      waiting.state.chunked.empty() ? must_hold(call) : !replica_.admission.admits_writes(replica_.self);
   if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
   if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
@@ -322,7 +324,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
 }
 
 NoRoom no_room(const ReplicaState& replica) {
-  if (!replica.host.has_room()) return NoRoom::kOwnDisk;
+  if (!replica.admission.has_room()) return NoRoom::kOwnDisk;
   if (!replica.tablet.writable()) return NoRoom::kUnwritable;
   return replica.copies_full ? NoRoom::kOtherDisks : NoRoom::kNone;
 }
@@ -331,7 +333,7 @@ NoRoom no_room(const ReplicaState& replica) {
 void CommandRunner::tell_of_room() {
   CacheState& state = replica_.retention.cache;
   state.no_room = no_room(replica_);
-  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica_.host.deletion_room() == DeletionRoom::kLeft;
+  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica_.admission.deletion_room() == DeletionRoom::kLeft;
   evaluator_.set_retention(replica_.retention);
 }
 
@@ -341,16 +343,16 @@ void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
 
 bool CommandRunner::must_hold(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return false;
-  if (!replica_.host.admits_writes(replica_.self)) return true;
+  if (!replica_.admission.admits_writes(replica_.self)) return true;
   size_t bytes = 0;
   for (const std::string_view argument : call.argv) bytes += argument.size();
-  return bytes > replica_.options.batch_bytes_max && !replica_.host.has_memory_for_large();
+  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large();
 }
 
 void CommandRunner::resume_held() {
   // A large write may be held again at once. It keeps its place before the writes that were not tried.
   for (size_t left = queues_.held(WaitsFor::kMemory); left > 0 && queues_.held(WaitsFor::kMemory) > 0; --left) {
-    if (can_store() && !replica_.host.admits_writes(replica_.self)) {
+    if (can_store() && !replica_.admission.admits_writes(replica_.self)) {
       queues_.rotate_held(left);
       break;
     }
@@ -372,7 +374,7 @@ void CommandRunner::resume_behind() {
 void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "the reply gate answers this command too");
   const uint64_t id = waiting.id;
-  replica_.host.deliver(ReplyTarget(waiting.command.target()), reply);
+  replica_.replies.deliver(ReplyTarget(waiting.command.target()), reply);
   // The receiver may have run a command that ended the leadership.
   if (WaitingCommand* answered = queues_.find(id)) finish(*answered);
 }
@@ -394,7 +396,7 @@ void CommandRunner::withdraw(const ClosedClients& clients) {
     if (waiting == nullptr) continue;  // leadership was lost meanwhile
     const ReplyTarget target = waiting->command.target();
     finish(*waiting);
-    replica_.host.deliver(target, error);
+    replica_.replies.deliver(target, error);
   }
   queues_.forget_removed();
 }

@@ -24,14 +24,14 @@ void LargeWriteStager::serve() {
   for (const uint64_t id : std::exchange(chunks_done_, {})) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
   }
-  while (!chunking_.empty() && replica_.host.has_memory() &&
+  while (!chunking_.empty() && replica_.admission.has_memory() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
     if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
   }
   if (!bulk_.empty() && runner_.leads()) sweep();
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
-    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.host.admits_writes(replica_.self))) return;
+    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admits_writes(replica_.self))) return;
     if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
   }
 }
@@ -83,7 +83,7 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
     }
   }
   batch.append(command.piece());
-  replica_.host.wrote(replica_.self, command.piece().bytes().size());
+  replica_.admission.wrote(replica_.self, command.piece().bytes().size());
   runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));
 }
 

@@ -120,7 +120,7 @@ bool CommandRunner::tell_read_index(const CommandCall& call, RespWriter& reply) 
     const auto is_open = [this] { return participant_.shown_batch() == evaluator_.batch_number(); };
     if (is_open()) batches_.propose_open();
     if (!leads()) {
-      replica_.host.redispatch(call, replica_.range);
+      replica_.replies.redispatch(call, replica_.range);
       return false;
     }
     index = is_open() ? ReadIndex::kUnreachable : replica_.core().last_index();
@@ -281,7 +281,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     const uint64_t order = waiting != nullptr ? waiting->order : batches_.next_order();
     if (result.effect_bytes == 0)
       return batches_.settle_read(call, reply, reply_start, order, result.seen_batch, evaluator_.take_notices());
-    replica_.host.wrote(replica_.self, result.effect_bytes);
+    replica_.admission.wrote(replica_.self, result.effect_bytes);
     batches_.park_write(call, reply, reply_start, order);
     return false;
   }
@@ -327,7 +327,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
 void CommandRunner::send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting) {
   append_leaving_call(reply, call);
   if (waiting == nullptr && call.target.kind == ReplyTarget::Kind::kSession) return;
-  replica_.host.hold_behind(call.target, replica_.range);
+  replica_.replies.hold_behind(call.target, replica_.range);
   if (waiting == nullptr) return;
   std::vector<uint64_t> later;
   for (auto at = queues_.all().upper_bound(waiting->id); at != queues_.all().end(); ++at) {
@@ -345,12 +345,12 @@ void CommandRunner::send_back(const CommandCall& call, std::string& reply, const
   }
   std::vector<std::string_view> argv;
   for (const OwnedCommand& command : std::views::reverse(commands))
-    replica_.host.redispatch(command.call(argv), replica_.range);
+    replica_.replies.redispatch(command.call(argv), replica_.range);
 }
 
 void CommandRunner::write(const std::function<void(RowView&)>& effects, const ReplyTarget& target) {
   begin_turn();
-  if (!evaluator_.write(effects)) return replica_.host.deliver(target, "+OK\r\n");
+  if (!evaluator_.write(effects)) return replica_.replies.deliver(target, "+OK\r\n");
   participant_.note_write();
   leadership_.gate().add({target, "+OK\r\n", batches_.next_order()}, evaluator_.batch_number());
 }
@@ -366,12 +366,12 @@ void CommandRunner::count_keys(const CommandCall& call) {
     const OwnedCommand command = std::move(counting_.extract(order).mapped());
     std::vector<std::string_view> argv;
     const CommandCall call = command.call(argv);
-    if (!leads()) return replica_.host.redispatch(call, replica_.range);
+    if (!leads()) return replica_.replies.redispatch(call, replica_.range);
     std::string bytes;
     RespWriter reply(bytes, call.proto);
     result ? reply.integer(result->rows) : reply.error("ERR counting keys failed: " + result.error().message);
     begin_turn();
-    if (batches_.settle_read(call, reply, 0, order)) replica_.host.deliver(call.target, bytes);
+    if (batches_.settle_read(call, reply, 0, order)) replica_.replies.deliver(call.target, bytes);
   });
   batches_.after(batches_.newest(), [this, counted] { replica_.tablet.count(counted); });
 }

@@ -198,7 +198,7 @@ void TransactionParticipant::serve() {
   }
   if (!change_waiters_.any_woken()) return;
   for (const auto& [change_waiter, reserved] : change_waiters_.take_woken())
-    replica_.host.deliver(change_waiter.target(), reserved ? kKeyReserved : kStepDone);
+    replica_.replies.deliver(change_waiter.target(), reserved ? kKeyReserved : kStepDone);
 }
 
 void TransactionParticipant::tick() {

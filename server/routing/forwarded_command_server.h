@@ -26,7 +26,7 @@ class ForwardedCommandServer : DataPlanePart {
   void tick() { (void)standstill_.look(loop_.now()); }
   void connection_lost(NodeId peer, Channel channel);
   void answer(const ReplyTarget& target, std::string_view reply);
-  void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
+  void still_queued(const ReplyTarget& target);  // See ReplicaReplies::still_queued().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
   // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
   void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }

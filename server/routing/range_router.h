@@ -6,6 +6,7 @@
 #include <map>
 
 #include "server/call/peers.h"
+#include "server/replica/commit/replica_host.h"
 #include "server/routing/follower_reads.h"
 #include "server/routing/forward/forwarding.h"
 #include "server/routing/forwarded_command_server.h"
@@ -16,7 +17,7 @@ class ConvergentRanges;
 
 inline constexpr RangeId kAnyRange{~uint64_t{0}};  // The range of a call that has to find its range by its slot.
 
-class RangeRouter final : DataPlanePart, private ForwardingHost {
+class RangeRouter final : DataPlanePart, public ReplicaReplies, private ForwardingHost {
  public:
   // This callback takes up a command of a client that has waited for its range. See ForwardingHost::resume().
   using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
@@ -38,11 +39,12 @@ class RangeRouter final : DataPlanePart, private ForwardingHost {
   // Asks the leader of the range that has the call's slot or key. `done` gets its reply once.
   void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
-  // Routes a call again that a local replica has handed back without any effect.
-  void redispatch(const CommandCall& call, RangeId range);
-  // Has Forwarding find out whether a write was applied. See ReplicaHost::doubt().
-  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply);
-  void hold_behind(const ReplyTarget& script, RangeId range);  // See ReplicaHost::hold_behind().
+  // ReplicaReplies, with deliver() below
+  void redispatch(const CommandCall& call, RangeId range) override;
+  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) override;
+  void hold_behind(const ReplyTarget& script, RangeId range) override;
+  void still_queued(const ReplyTarget& target) override { peer_commands_.still_queued(target); }
+
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 

@@ -39,8 +39,12 @@ class DataPlaneHost {
   virtual Topology topology() const = 0;
   virtual InfoSections info_sections() const = 0;
 
-  // Frames and calls that are about the whole node. False: the frame is not one of them.
-  virtual bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) = 0;
+  // These frames and calls are about the whole node.
+  virtual void on_health(const PeerIdentity& from, std::string_view frame) = 0;
+  virtual void on_probe(const PeerIdentity& from, std::string_view frame) = 0;
+  virtual void on_leaving(const PeerIdentity& from, std::string_view frame) = 0;
+  virtual void on_range_facts(const PeerIdentity& from, std::string_view frame) = 0;
+  virtual void on_cluster_client(std::string_view frame) = 0;
   virtual void on_call(std::string request, Transport::CallDone done) = 0;
 };
 

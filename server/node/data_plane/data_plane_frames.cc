@@ -8,57 +8,84 @@
 
 namespace cairn::server {
 
+namespace {
+// The frames of commands, of their answers and of Pub/Sub. Only these may come through a relay.
+bool is_about_commands(std::string_view frame) {
+  constexpr FrameKind kKinds[] = {FrameKind::kForward,      FrameKind::kForwardWrite, FrameKind::kForwardReply,
+                                  FrameKind::kForwardPiece, FrameKind::kWithdraw,     FrameKind::kKnownLog,
+                                  FrameKind::kUnderstands,  FrameKind::kNotices};
+  return std::ranges::find(kKinds, static_cast<FrameKind>(frame_kind(frame))) != std::end(kKinds);
+}
+}  // namespace
+
 void DataPlane::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
-  if (loop_.stopped() || !storage_.has_log() || node_.given_up(from.node)) return;
-  switch (const auto kind = static_cast<FrameKind>(frame_kind(frame.view()))) {
+  if (loop_.stopped() || !storage().has_log() || node_.given_up(from.node)) return;
+  if (is_about_commands(frame.view())) routing_.relay().came_directly(from.node);
+  take_frame(from, std::move(frame));
+}
+
+// The switch has no default, so the compiler names a kind that nobody takes. A kind of a newer build is ignored.
+void DataPlane::take_frame(const PeerIdentity& from, SharedBytes frame) {
+  const std::string_view bytes = frame.view();
+  RangeRouter& router = range_router();
+  switch (static_cast<FrameKind>(frame_kind(bytes))) {
     case FrameKind::kConsensus: return on_consensus(from, frame);
     case FrameKind::kSnapshotBegin:
     case FrameKind::kSnapshotChunk:
     case FrameKind::kSnapshotReply:
     case FrameKind::kSnapshotRequest:
-    case FrameKind::kSnapshotResume: return snapshots_.on_frame(from.node, std::move(frame));
-    case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
-    case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
-    case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
-    case FrameKind::kRangeSizes:
-    case FrameKind::kEvictionRanks: return size_limits().on_frame(from.node, frame.view());
-    case FrameKind::kTracedEntry: return reports_.on_traced_entry(frame.view());
-    case FrameKind::kCutRequest:
-    case FrameKind::kCutAnswer: return cuts_.calls().on_frame(from.node, frame.view());
-    case FrameKind::kRelay:
-      if (const auto arrived = relay_.on_relay(from, frame)) on_command_frame(arrived->origin, arrived->inner);
-      return;
-    case FrameKind::kRelayLost:
-      if (const auto lost = RelayLostFrame::decode(frame.view()))
-        range_router_.forwarding().relay_lost(lost->to, from.node);
-      return;
-    default:
-      if (host_.on_frame(from, kind, frame.view())) return;
-      relay_.came_directly(from.node);
-      on_command_frame(from, frame);
-  }
-}
+    case FrameKind::kSnapshotResume: return snapshots().on_frame(from.node, std::move(frame));
+    case FrameKind::kConvergent: return convergent().on_frame(from, bytes);
 
-void DataPlane::on_command_frame(const PeerIdentity& from, const SharedBytes& frame) {
-  Forwarding& forwarding = range_router_.forwarding();
-  switch (static_cast<FrameKind>(frame_kind(frame.view()))) {
-    case FrameKind::kKnownLog:
-      if (const auto log = KnownLogFrame::decode(frame.view())) range_router_.learn_log(*log);
-      return;
     case FrameKind::kForwardWrite:
-    case FrameKind::kForward: return range_router_.peer_commands().on_forward(from, frame);
-    case FrameKind::kWithdraw: return range_router_.peer_commands().on_withdraw(from, frame);
-    case FrameKind::kNotices: return pub_sub_.on_frame(from, frame.view());
+    case FrameKind::kForward: return router.peer_commands().on_forward(from, frame);
+    case FrameKind::kWithdraw: return router.peer_commands().on_withdraw(from, frame);
+    case FrameKind::kForwardReply:
+      if (const auto reply = ForwardReplyFrame::decode(bytes)) router.forwarding().on_reply(from.node, *reply);
+      return;
     case FrameKind::kForwardPiece:
-      if (const auto piece = ForwardPieceFrame::decode(frame.view())) forwarding.on_piece(from.node, *piece);
+      if (const auto piece = ForwardPieceFrame::decode(bytes)) router.forwarding().on_piece(from.node, *piece);
+      return;
+    case FrameKind::kKnownLog:
+      if (const auto log = KnownLogFrame::decode(bytes)) router.learn_log(*log);
       return;
     case FrameKind::kUnderstands:
-      if (const auto sent = UnderstandsFrame::decode(frame.view())) relay_.heard_features(from, sent->features);
+      if (const auto sent = UnderstandsFrame::decode(bytes)) routing_.relay().heard_features(from, sent->features);
       return;
-    case FrameKind::kForwardReply:
-      if (const auto reply = ForwardReplyFrame::decode(frame.view())) forwarding.on_reply(from.node, *reply);
+    case FrameKind::kRelay:
+      if (auto arrived = routing_.relay().on_relay(from, frame); arrived && is_about_commands(arrived->inner.view()))
+        take_frame(arrived->origin, std::move(arrived->inner));
       return;
-    default: return;
+    case FrameKind::kRelayLost:
+      if (const auto lost = RelayLostFrame::decode(bytes)) router.forwarding().relay_lost(lost->to, from.node);
+      return;
+
+    case FrameKind::kNotices: return coordination_.pub_sub().on_frame(from, bytes);
+    case FrameKind::kRangeSizes:
+    case FrameKind::kEvictionRanks: return size_limits().on_frame(from.node, bytes);
+    case FrameKind::kCutRequest:
+    case FrameKind::kCutAnswer: return cuts().calls().on_frame(from.node, bytes);
+
+    case FrameKind::kReportRequest: return reports_.on_request(from.node, bytes);
+    case FrameKind::kReport: return reports_.on_report(from.node, bytes);
+    case FrameKind::kTracedEntry: return reports_.on_traced_entry(bytes);
+    case FrameKind::kHealth: return host_.on_health(from, bytes);
+    case FrameKind::kProbe:
+    case FrameKind::kProbeAnswer: return host_.on_probe(from, bytes);
+    case FrameKind::kLeaving: return host_.on_leaving(from, bytes);
+    case FrameKind::kRangeFacts: return host_.on_range_facts(from, bytes);
+    case FrameKind::kClusterClient: return host_.on_cluster_client(bytes);
+
+    // These kinds travel on the link channel or in calls, and never on the data transport.
+    case FrameKind::kHeartbeat:
+    case FrameKind::kHeartbeatReply:
+    case FrameKind::kTimedHeartbeat:
+    case FrameKind::kTimedHeartbeatReply:
+    case FrameKind::kFindings:
+    case FrameKind::kJoin:
+    case FrameKind::kJoinReply:
+    case FrameKind::kLife:
+    case FrameKind::kLifeReply: return;
   }
 }
 
@@ -66,7 +93,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   const auto consensus = ConsensusFrame::decode(frame);
   if (!consensus) return;
   auto message = consensus::decode_message(consensus->message);
-  Replica* replica = message ? ranges_.addressed(from.node, *consensus, *message) : nullptr;
+  Replica* replica = message ? ranges().addressed(from.node, *consensus, *message) : nullptr;
   if (replica == nullptr || replica->convergent()) return;
   // The appends of a slow leader may trickle in for minutes, and each would put the election off.
   if (node_.network.of(from.node) == Ailment::kSlow && !node_.reaches(from.node) && !replica->is_elected()) return;
@@ -75,7 +102,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
   // The beginning of the log is of another time, and maybe of other slots.
   if (append != nullptr && append->prev_index.value == 0 && replica->blank())
-    return snapshots_.ask(*replica, from.node);
+    return snapshots().ask(*replica, from.node);
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
       !admission_.takes(*replica, *append)) {
     if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
@@ -87,17 +114,11 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
 }
 
 void DataPlane::on_unsent(NodeId peer, Channel channel) {
-  const bool bypassed = sender_.is_bypassed(peer, Channel::kLarge);
+  // While large frames take the data connection, only probes are queued for their own.
+  const Channel carries_large = sender_.is_bypassed(peer, Channel::kLarge) ? Channel::kData : Channel::kLarge;
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
-  if (!carries_forwards(channel)) return;
-  if (bypassed && channel == Channel::kLarge) return;  // Only probes were queued there.
-  relay_.connection_lost(peer, channel);
-  if (bypassed) relay_.connection_lost(peer, Channel::kLarge);
-  if (loop_.stopped()) return;
-  range_router_.forwarding().peer_unsent(peer, channel == Channel::kLarge);
-  if (bypassed) range_router_.forwarding().peer_unsent(peer, true);
-  convergent_.peer_lost(peer);
-  cuts_.calls().peer_lost(peer);
+  tell_of(
+      {peer, PeerLoss::Cause::kUnsent, channel == Channel::kData, channel == carries_large, channel == Channel::kBulk});
 }
 
 void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
@@ -106,17 +127,16 @@ void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) 
   const auto is_lost = [&](Channel carried) {
     return carried == channel || (channel == Channel::kData && sender_.is_bypassed(peer, carried));
   };
-  if (carries_forwards(channel)) {
-    relay_.peer_lost(peer);
-    for (const Channel carried : {Channel::kData, Channel::kLarge}) {
-      if (!is_lost(carried)) continue;
-      relay_.connection_lost(peer, carried);
-      range_router_.peer_commands().connection_lost(peer, carried);
-    }
-    range_router_.peer_lost(peer);
-  }
-  if (is_lost(Channel::kBulk)) snapshots_.peer_lost(peer);
-  if (carries_forwards(channel)) cuts_.calls().peer_lost(peer);
+  tell_of({peer, PeerLoss::Cause::kDisconnected, is_lost(Channel::kData), is_lost(Channel::kLarge),
+           is_lost(Channel::kBulk)});
+}
+
+// Routing comes first. What the others send in answer to the loss would else count as unsent too.
+void DataPlane::tell_of(const PeerLoss& loss) {
+  routing_.peer_lost(loss);
+  if (loop_.stopped()) return;
+  range_store_.peer_lost(loss);
+  coordination_.peer_lost(loss);
 }
 
 void DataPlane::on_call(std::string request, Transport::CallDone done) {
@@ -125,23 +145,10 @@ void DataPlane::on_call(std::string request, Transport::CallDone done) {
 }
 
 void DataPlane::liveness_changed(NodeId peer, bool met) {
-  relay_.reachable(peer, node_.peer(peer).reachable);
-  if (met) {
-    sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
-    range_router_.outdate_logs();
-    pub_sub_.met(peer);
-    if (node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
-  }
-  ranges_.stir();
-  convergent_.liveness_changed(peer, met);
-  for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
-}
-
-void DataPlane::peer_lost(NodeId peer) {
-  range_router_.peer_lost(peer);
-  relay_.peer_lost(peer);
-  snapshots_.peer_lost(peer);
-  cuts_.calls().peer_lost(peer);
+  routing_.liveness_changed(peer, met);
+  coordination_.liveness_changed(peer, met);
+  if (met && node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
+  range_store_.liveness_changed(peer, met);
 }
 
 // It does not go by the directory: a node that joins reaches its peers before it has their rows.
@@ -152,13 +159,10 @@ void DataPlane::send_to_all(const std::string& frame) {
 }
 
 bool DataPlane::owes_peers() {
-  if (range_router_.peer_commands().owes_answers() || convergent_.owes_peers()) return true;
-  return std::any_of(node_.liveness.begin(), node_.liveness.end(), [this](const auto& entry) {
-    const auto& [node, report] = entry;
-    if (!report.liveness.reachable) return false;
-    if (relay_.understands(node, UnderstandsFrame::kLeaving) && !node_.leaving.noted(node)) return true;
-    return sender_.queued(node) > 0;
-  });
+  return routing_.owes_peers() || range_store_.owes_peers() ||
+         std::ranges::any_of(node_.liveness, [this](const auto& entry) {
+           return entry.second.liveness.reachable && sender_.queued(entry.first) > 0;
+         });
 }
 
 }  // namespace cairn::server

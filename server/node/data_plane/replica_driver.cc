@@ -8,12 +8,7 @@
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
-#include "server/coordination/cut/cut_images.h"
-#include "server/coordination/indexes/index_maintenance.h"
-#include "server/ranges/convergent/convergent_ranges.h"
-#include "server/ranges/replica_repairs.h"
-#include "server/ranges/snapshots.h"
-#include "server/ranges/splits_and_merges.h"
+#include "server/node/data_plane/write_admission.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
@@ -48,16 +43,16 @@ void ReplicaDriver::end_turns() {
   std::vector<RangeId> ranges = std::exchange(touched_, {});
   std::ranges::sort(ranges);
   for (const RangeId range : ranges) {
-    Replica* replica = ranges_.find(range);
+    Replica* replica = store_.ranges().find(range);
     if (replica == nullptr) continue;
     replica->set_touched(false);
     if (!node_.directory.with_orders().empty()) pursue_order(*replica);
     // While a log write is under way its successor gathers what is evaluated: one entry, message and sync for all.
-    const bool gather = storage_.log().writing();
+    const bool gather = store_.storage().log().writing();
     replica->end_turn(gather);
     if (gather && replica->has_unproposed()) gathering_.insert(range);
-    range_router_.follower_reads().applied(range);
-    ranges_.attend(*replica);
+    routing_.router().follower_reads().applied(range);
+    store_.ranges().attend(*replica);
     const Instant deadline = replica->next_deadline();
     Instant& known = deadline_of_.try_emplace(range, kNever).first->second;
     if (known != deadline) {
@@ -85,7 +80,7 @@ void ReplicaDriver::arm_deadline_timer() {
       due.push_back(range);
     }
     for (RangeId range : due) {
-      if (Replica* replica = ranges_.find(range)) replica->step(consensus::TimeReached{});
+      if (Replica* replica = store_.ranges().find(range)) replica->step(consensus::TimeReached{});
     }
     // The turn's end goes on and sets the timer again: a log write here would split what the turn brings in two.
   });
@@ -99,19 +94,19 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
     if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
   }
   // What one of them does may write on, and inside of that more may get durable.
-  for (Replica* replica : waiting) replica->log_durable(storage_.log().durable());
-  storage_.on_log_durable(position);
+  for (Replica* replica : waiting) replica->log_durable(store_.storage().log().durable());
+  store_.storage().on_log_durable(position);
   for (const RangeId range : gathering_) {
-    if (Replica* replica = ranges_.find(range)) touch(*replica);
+    if (Replica* replica = store_.ranges().find(range)) touch(*replica);
   }
   gathering_.clear();
 }
 
-void ReplicaDriver::maintain_indexes(RangeId range, bool all) { index_maintenance_.wake(range, all); }
+void ReplicaDriver::maintain_indexes(RangeId range, bool all) { coordination_.index_maintenance().wake(range, all); }
 
 void ReplicaDriver::touch_those_with_orders() {
   for (const RangeId range : node_.directory.with_orders()) {
-    if (Replica* replica = ranges_.find(range)) touch(*replica);
+    if (Replica* replica = store_.ranges().find(range)) touch(*replica);
   }
 }
 
@@ -119,17 +114,18 @@ void ReplicaDriver::touch_those_with_orders() {
 void ReplicaDriver::pursue_order(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
-  if (replica.convergent() && !ranges_.is_named(replica, row)) return;
+  if (replica.convergent() && !store_.ranges().is_named(replica, row)) return;
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
-  const bool carried_out = replica.convergent() ? convergent_.has_carried_out(row) : replica.has_carried_out(row);
+  const bool carried_out =
+      replica.convergent() ? store_.convergent().has_carried_out(row) : replica.has_carried_out(row);
   if (!carried_out || !told_.insert(order).second) return;
   const Request done{.kind = Request::Kind::kCarriedOut,
                      .range = row.id,
                      .node = node_.identity.node,
                      .serial = row.serial,
                      .position = replica.tablet().applied()};
-  range_router_.ask_leader(
+  routing_.router().ask_leader(
       kRequestCommand, kSystemRange,
       [this, order](std::string_view) { loop_.run_after(kTellAgainAfter, [this, order] { told_.erase(order); }); },
       done.encode());
@@ -139,7 +135,7 @@ void ReplicaDriver::pursue_order(Replica& replica) {
 void ReplicaDriver::expire_keys() {
   size_t left = kKeysPerTurn;
   bool more = false;
-  for (Replica* replica : ranges_.attended(expired_last_)) {
+  for (Replica* replica : store_.ranges().attended(expired_last_)) {
     if (left < kKeysAtOnce) break;
     if (!replica->expire_due(kKeysAtOnce)) continue;
     more = true;
@@ -161,31 +157,21 @@ void ReplicaDriver::forget(Replica& replica) {
 
 // ---- what replicas ask for ----
 
-bool ReplicaDriver::admits_writes(Replica& replica) {
-  if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
-    return false;
-  return admission_.admits(replica);
-}
+ReplicaAdmission& ReplicaDriver::admission() { return admission_; }
 
-void ReplicaDriver::wrote(Replica& replica, size_t bytes) {
-  if (replica.retention().cache.limited) [[unlikely]]
-    size_limits_.wrote(replica, bytes);
-  admission_.wrote(replica, bytes);
-}
+ConvergentRowSteps& ReplicaDriver::row_steps() { return store_.convergent().row_steps(); }
 
-ConvergentRowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
-
-void ReplicaDriver::marked(Replica& replica, uint64_t cut) { cut_images_.marked(replica, cut); }
+void ReplicaDriver::marked(Replica& replica, uint64_t cut) { coordination_.cut_images().marked(replica, cut); }
 
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
                           const storage::AppliedPosition& at) {
-  splits_and_merges_.split(replica, order, at);
+  store_.splits_and_merges().split(replica, order, at);
 }
 
 void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                          const consensus::Message& message) {
   if (admission_.keeps_back(range, to, message)) return;
-  if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to, message);
+  if (to_replica.value == 0) to_replica = store_.ranges().replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
     for (const TracedEntry& entry : traced.sending(range, to, message))
@@ -201,14 +187,14 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
 void ReplicaDriver::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) {
   // Posted: the core is in the middle of a step.
   loop_.run_later([this, range = replica.range(), need] {
-    if (Replica* replica = ranges_.find(range)) snapshots_.want(*replica, need);
+    if (Replica* replica = store_.ranges().find(range)) store_.snapshots().want(*replica, need);
   });
 }
 
 void ReplicaDriver::status_changed(Replica& replica) {
   ++status_changes_;
-  ranges_.stir();
-  range_router_.leader_changed(replica);
+  store_.ranges().stir();
+  routing_.router().leader_changed(replica);
 }
 
 void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
@@ -245,7 +231,7 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
 
 void ReplicaDriver::replica_failed(Replica& replica, const Error& error) {
   // Its log is whole: what it could not apply comes with a snapshot.
-  loop_.run_later([this, range = replica.range(), error] { repairs_.tablet_damaged(range, error); });
+  loop_.run_later([this, range = replica.range(), error] { store_.repairs().tablet_damaged(range, error); });
 }
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@
 
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
+#include "server/coordination/cache/size_limits.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
@@ -61,7 +62,9 @@ double WriteAdmission::follower_write_delay(const Replica& replica) const {
 }
 
 // The own flushes pace all ranges together, those of followers every range by itself.
-bool WriteAdmission::admits(Replica& replica) {
+bool WriteAdmission::admits_writes(Replica& replica) {
+  if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
+    return false;
   if (!has_memory()) {
     if (!std::exchange(memory_stalled_, true)) counters_.memory_stalls.add_owned();
     return false;
@@ -84,6 +87,8 @@ bool WriteAdmission::admits(Replica& replica) {
 }
 
 void WriteAdmission::wrote(Replica& replica, size_t bytes) {
+  if (replica.retention().cache.limited) [[unlikely]]
+    size_limits_.wrote(replica, bytes);
   if (const double delay = write_delay(); delay > 0) pacer_.wrote(bytes, delay, loop_.now());
   if (const double delay = follower_write_delay(replica); delay > 0) replica.pacer().wrote(bytes, delay, loop_.now());
 }

@@ -1,8 +1,8 @@
-// Decides when a node lets writes through, by the room on the disk, the memory, and the pace of flushes.
+// Decides when a node lets writes through, by the room on the disk, the memory, the pace of flushes, and size limits.
 #pragma once
 
-#include "server/commands/rows/no_room.h"
 #include "server/ranges/ranges.h"
+#include "server/replica/commit/replica_host.h"
 #include "storage/tablet/write_pacer.h"
 
 namespace cairn::server {
@@ -10,18 +10,20 @@ namespace cairn::server {
 // Whether the follower can go on from the leader's log, without a snapshot.
 bool follows_log(const Replica& leader, const consensus::PeerStatus& peer);
 
-class WriteAdmission : DataPlanePart {
- public:
-  WriteAdmission(const DataPlanePart& part, const NodeStorage& storage, const Ranges& ranges)
-      : DataPlanePart(part), storage_(storage), ranges_(ranges) {}
+class SizeLimits;
 
-  // ReplicaHost says what these six mean.
-  bool has_room() const;
-  DeletionRoom deletion_room() const;
-  bool has_memory() const;
-  bool has_memory_for_large() const;
-  bool admits(Replica& replica);
-  void wrote(Replica& replica, size_t bytes);
+class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
+ public:
+  WriteAdmission(const DataPlanePart& part, const NodeStorage& storage, const Ranges& ranges, SizeLimits& size_limits)
+      : DataPlanePart(part), storage_(storage), ranges_(ranges), size_limits_(size_limits) {}
+
+  // ReplicaAdmission
+  bool has_room() const override;
+  DeletionRoom deletion_room() const override;
+  bool has_memory() const override;
+  bool has_memory_for_large() const override;
+  bool admits_writes(Replica& replica) override;
+  void wrote(Replica& replica, size_t bytes) override;
 
   void resume();               // Lets the replicas go on with the writes that they have held.
   double write_delay() const;  // The delay of writes that lets the flushes keep up, in nanoseconds for each byte.
@@ -39,6 +41,7 @@ class WriteAdmission : DataPlanePart {
 
   const NodeStorage& storage_;
   const Ranges& ranges_;
+  SizeLimits& size_limits_;
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.
   bool pacing_ = false;          // A timer will call resume().

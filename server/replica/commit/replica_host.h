@@ -55,7 +55,41 @@ struct ReplicaMetrics {
   uint64_t pending_bytes = 0;  // The effects that leaders have proposed and not committed. Likewise.
 };
 
-// The services of a node for its replicas. ReplicaDriver implements them. Thread safety: on the range loop.
+// Takes the replies of a replica, and the commands that it cannot run. RangeRouter implements it.
+class ReplicaReplies {
+ public:
+  virtual ~ReplicaReplies() = default;
+  virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  // Tells the node of a forwarded command that it stands in a queue that moves, so that the node goes on waiting. The
+  // host calls no replica inside this call.
+  virtual void still_queued(const ReplyTarget& target) = 0;
+  // Hands a command that certainly had no effect here to whoever leads now. Calls come in the order of arrival.
+  virtual void redispatch(const CommandCall& call, RangeId range) = 0;
+  // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
+  // runs again otherwise. Calls come in the order of arrival, together with those of redispatch().
+  virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
+  // Reports that a script returns to the client's node, to run as a transaction across ranges (leaving.h). Later
+  // commands of its connection must not run before it.
+  virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
+};
+
+// Tells a replica whether the node can take more writes. WriteAdmission implements it.
+class ReplicaAdmission {
+ public:
+  virtual ~ReplicaAdmission() = default;
+  virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
+  virtual DeletionRoom deletion_room() const = 0;
+  // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memory().
+  virtual bool has_memory_for_large() const = 0;
+  virtual bool has_memory() const = 0;  // False: flushes lag, and new writes wait for Replica::resume_held().
+  // False: new writes have to wait, because memory is short or to keep the pace of flushes here and on the followers.
+  virtual bool admits_writes(Replica& replica) = 0;
+  // Reports a write that was admitted, with the size of its operations.
+  virtual void wrote(Replica& replica, size_t bytes) = 0;
+};
+
+// Gives a replica its turns and its log, and takes its events. ReplicaDriver implements it.
+// Thread safety of all three interfaces: on the range loop.
 class ReplicaHost {
  public:
   virtual ~ReplicaHost() = default;
@@ -76,18 +110,6 @@ class ReplicaHost {
   virtual bool takes_messages() const = 0;  // False: listeners lag, so PUBLISH is refused.
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                     const consensus::Message& message) = 0;
-  virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // Tells the node of a forwarded command that it stands in a queue that moves, so that the node goes on waiting. The
-  // host calls no replica inside this call.
-  virtual void still_queued(const ReplyTarget& target) = 0;
-  // Hands a command that certainly had no effect here to whoever leads now. Calls come in the order of arrival.
-  virtual void redispatch(const CommandCall& call, RangeId range) = 0;
-  // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
-  // runs again otherwise. Calls come in the order of arrival, together with those of redispatch().
-  virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
-  // Reports that a script returns to the client's node, to run as a transaction across ranges (leaving.h). Later
-  // commands of its connection must not run before it.
-  virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
@@ -103,15 +125,8 @@ class ReplicaHost {
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;
-  virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
-  virtual DeletionRoom deletion_room() const = 0;
-  // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memory().
-  virtual bool has_memory_for_large() const = 0;
-  virtual bool has_memory() const = 0;  // False: flushes lag, and new writes wait for Replica::resume_held().
-  // False: new writes have to wait, because memory is short or to keep the pace of flushes here and on the followers.
-  virtual bool admits_writes(Replica& replica) = 0;
-  // Reports a write that was admitted, with the size of its operations.
-  virtual void wrote(Replica& replica, size_t bytes) = 0;
+  virtual ReplicaReplies& replies() = 0;
+  virtual ReplicaAdmission& admission() = 0;
   virtual ReplicaMetrics& metrics() = 0;
   virtual ConvergentRowSteps& row_steps() = 0;
 };

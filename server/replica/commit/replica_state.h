@@ -52,6 +52,8 @@ struct ReplicaState {
   BlockingReceipts receipts;
   WriteReceipts write_receipts;
   const Loop& loop = host.loop();
+  ReplicaReplies& replies = host.replies();
+  ReplicaAdmission& admission = host.admission();
   TraceRecorder& traces = loop.traces();
   ReplicaMetrics& metrics = host.metrics();
   const std::shared_ptr<const SubscriberCounts> audience = host.audience();

@@ -155,7 +155,7 @@ void ReplyGate::leave(Reply& reply, Instant now) {
   CAIRN_ASSERT_MSG(reply.target.replied_at == 0, "a reply leaves twice");
   reply.target.replied_at = now;
   if (!reply.only_read && (!reply.retry || reply.number != 0)) replica_.metrics.writes_acked.add_owned();
-  replica_.host.deliver(reply.target, reply.text);
+  replica_.replies.deliver(reply.target, reply.text);
 }
 
 void ReplyGate::release_rounds(Instant now) {
@@ -201,8 +201,8 @@ void ReplyGate::expire() {
   }
   for (const Reply& reply : late) {
     replica_.metrics.indeterminate.add_owned();
-    replica_.host.deliver(reply.target, fmt::format("{}{} was not reached; the write may have been applied\r\n",
-                                                    kShortOfDurability, to_string(mode_of(reply))));
+    replica_.replies.deliver(reply.target, fmt::format("{}{} was not reached; the write may have been applied\r\n",
+                                                       kShortOfDurability, to_string(mode_of(reply))));
   }
 }
 
@@ -322,15 +322,15 @@ void ReplyGate::answer(Leftovers& left) {
   std::vector<std::string_view> argv;
   for (Unfinished& unfinished : left.again) {
     const CommandCall call = unfinished.command.call(argv);
-    unfinished.doubt ? replica_.host.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
-                     : replica_.host.redispatch(call, replica_.range);
+    unfinished.doubt ? replica_.replies.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
+                     : replica_.replies.redispatch(call, replica_.range);
   }
   for (Reply& reply : left.done) leave(reply);
   for (const ReplyTarget& target : left.unknown) {
     if (!target.wants_receipt) replica_.metrics.indeterminate.add_owned();
-    replica_.host.deliver(target, kIndeterminate);
+    replica_.replies.deliver(target, kIndeterminate);
   }
-  for (const ReplyTarget& target : left.overtaken) replica_.host.deliver(target, kOvertaken);
+  for (const ReplyTarget& target : left.overtaken) replica_.replies.deliver(target, kOvertaken);
 }
 
 }  // namespace cairn::server

@@ -1,11 +1,12 @@
-// The log and the tablets of a node: how they are opened, and how they follow changed settings.
+#include "server/ranges/range_store.h"
+
 #include <fmt/format.h>
 
+#include "server/cluster/state/node_state.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_families.h"
 #include "server/commands/rows/row_format.h"
-#include "server/node/data_plane/data_plane.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
@@ -16,21 +17,21 @@ namespace {
 constexpr uint64_t kExpiredGraceMs = 60'000;  // leaders delete what has expired within seconds
 }  // namespace
 
-Result<void> DataPlane::open() {
+Result<void> RangeStore::open(storage::DurableWriter& writer) {
   const StoragePaths& paths = storage_.paths();
   storage::LogRecovery recovery;
   storage::SharedLog::Environment log_env;
   log_env.fs = env_.fs;
-  log_env.writer = &timed_writer_;
+  log_env.writer = &writer;
   log_env.background = env_.background;
   log_env.loop = env_.loop;
   log_env.clock = env_.clock;
   log_env.on_durable = [this](LogPosition position) {
-    if (!loop_.stopped()) driver_.on_log_durable(position);
+    if (!loop_.stopped()) host_.log_durable(position);
   };
   log_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
-  log_env.make_room = [this] { return host_.make_room(); };
-  log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return host_.claim_disk(bytes, use); };
+  log_env.make_room = [this] { return node_host_.make_room(); };
+  log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return node_host_.claim_disk(bytes, use); };
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { log_truncation_.flush_in_turn(ranges); };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.adopt(std::move(recovered));
@@ -62,9 +63,9 @@ Result<void> DataPlane::open() {
     if (loop_.stopped()) return;
     if (Replica* replica = ranges_.find(range)) {
       replica->compact_log(false);
-      driver_.touch(*replica);  // an order may wait for it
+      replica_host_.touch(*replica);  // an order may wait for it
     }
-    admission_.resume();
+    host_.tablet_flushed();
   };
   store_env.on_corruption = [this](RangeId range, const Error& error) { repairs_.tablet_damaged(range, error); };
   store_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
@@ -89,63 +90,102 @@ Result<void> DataPlane::open() {
   return ranges_.recover(recovery);
 }
 
-void DataPlane::options_changed() {
-  if (!storage_.is_open()) return;
-  follow_keyspaces();
-  store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
-  store().set_delete_rate(node_.options.store.delete_bytes_per_second);
+void RangeStore::tick(Instant now) {
+  ranges_.tick();
+  snapshots_.tick(now);
+  convergent_.tick(now);
+  storage::SharedLog& log = storage_.log();
+  // Once the room for deletions is used up, the log keeps nothing for followers that lag.
+  log_truncation_.tick(
+      log.pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
+  log_truncation_.shorten_followed(log.pinning_groups(node_host_.room_without(0)));
+  if (!log.has_room()) log.flush();  // The log looks for room again.
 }
 
-void DataPlane::directory_changed() {
-  follow_slot_map();
+void RangeStore::stop() {
+  convergent_.stop();
+  for (const auto& [range, replica] : ranges_.all()) replica->abandon();
+}
+
+// ---- peers ----
+
+void RangeStore::liveness_changed(NodeId peer, bool met) {
   ranges_.stir();
-  range_router_.outdate_logs();
-  const auto imports = hub_.keyspaces.imports;
-  system_rows_.follow_directory();
-  follow_keyspaces();
-  size_limits().follow_directory();
-  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_leaders();
+  convergent_.liveness_changed(peer, met);
+  for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
+}
+
+// Replicas hear nothing here, because their cores repeat what is not acknowledged. A snapshot whose frames have not
+// left ends by its own timer. After the other two causes RangeRouter::peer_lost() tells the convergent ranges, at its
+// place among the commands that it gives back.
+void RangeStore::peer_lost(const PeerLoss& loss) {
+  if (loss.cause != PeerLoss::Cause::kUnsent) {
+    if (loss.bulk) snapshots_.peer_lost(loss.peer);
+  } else if (loss.concerns_commands()) {
+    convergent_.peer_lost(loss.peer);
+  }
+}
+
+// ---- replicas ----
+
+void RangeStore::replica_added(Replica& replica) {
+  follow_times(replica);
+  if (!is_default(replica.keyspace())) follow_keyspace(replica);
+  follow_durability(replica);
+}
+
+void RangeStore::replica_removed(RangeId range) {
+  repairs_.forget(range);
+  convergent_.forget(range);
+}
+
+void RangeStore::snapshot_installed(const Replica& replica) {
+  loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
+  if (repairs_.mended(replica.range())) repairs_.count_mended(replica.range());
+  if (replica.range() == kSystemRange) node_host_.system_replaced();
+}
+
+void RangeStore::renew(RangeId range) {
+  if (ranges_.find(range)->applier().changes_tablet()) return;
+  repairs_.count_mended(range);
+  ranges_.destroy(range);
+}
+
+// ---- settings ----
+
+void RangeStore::directory_changed() {
+  ranges_.stir();
   if (node_.directory_loaded) {
     for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
   }
   if (node_.directory_loaded && keyspaces_ != node_.directory.keyspaces()) {
     const bool first = std::exchange(keyspaces_, node_.directory.keyspaces()).empty();
     // A node that starts again has only the flushed rows until it hears a leader, and its site may be cut off.
-    if (Replica* system = ranges_.find(kSystemRange); system != nullptr && !first) system->tablet().flush();
+    if (!first) flush_system_range();
   }
-  // After a start it must know at once that compactions keep what has expired.
-  if (Replica* system = ranges_.find(kSystemRange); system != nullptr && imports != hub_.keyspaces.imports)
-    system->tablet().flush();
   ranges_.reconcile();
-  driver_.touch_those_with_orders();
 }
 
-void DataPlane::follow_slot_map() {
-  const Directory& directory = node_.directory;
-  hub_.cluster_clients.set_map(directory.slot_map().version);
-  const auto self = directory.nodes().find(node_.identity.node);
-  if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.guesses_cluster_clients());
-  if (!node_.directory_loaded || directory.whole() || !directory.range_map().covers({})) return;
-  Listeners::Slots own;
-  for (const sharding::RangeMap::Span& span : directory.range_map().spans({})) {
-    if (directory.other_owner({{}, static_cast<uint16_t>(span.first_slot)}, node_.identity.node) != nullptr) continue;
-    for (size_t slot = span.first_slot; slot <= span.last_slot; ++slot) own[slot] = true;
-  }
-  for (const sharding::LentSlot& lent : directory.slot_map().lent) {
-    if (lent.borrower == node_.identity.node) own[lent.slot] = true;
-  }
-  hub_.listeners.set_slots(own);
+void RangeStore::flush_system_range() {
+  if (Replica* system = ranges_.find(kSystemRange)) system->tablet().flush();
 }
 
-void DataPlane::follow_keyspaces() {
+void RangeStore::options_changed() {
+  if (!storage_.is_open()) return;
+  follow_keyspaces();
+  storage_.store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
+  storage_.store().set_delete_rate(node_.options.store.delete_bytes_per_second);
+}
+
+void RangeStore::follow_keyspaces() {
   for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);  // first: a new strategy picks at once
   const storage::StrategyKind wanted = node_.compaction_strategy();
-  storage::Tablet* system = store().find(kSystemRange);
-  if (store().strategy() != wanted) store().set_strategy(wanted);
+  storage::Tablet* system = storage_.store().find(kSystemRange);
+  if (storage_.store().strategy() != wanted) storage_.store().set_strategy(wanted);
   if (system != nullptr && system->stats().strategy != node_.options.store.strategy) {
     system->set_strategy(node_.options.store.strategy);
   }
-  if (store().compression() != node_.compression()) store().set_compression(node_.compression());
+  if (storage_.store().compression() != node_.compression()) storage_.store().set_compression(node_.compression());
   if (system != nullptr) system->set_compression(node_.options.store.compression);
   if (node_.directory.keyspaces().size() == 1) return;
   for (const auto& [id, replica] : ranges_.all()) {
@@ -153,13 +193,13 @@ void DataPlane::follow_keyspaces() {
   }
 }
 
-void DataPlane::follow_durability(Replica& replica) {
+void RangeStore::follow_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
 }
 
-void DataPlane::follow_times(Replica& replica) {
+void RangeStore::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
-  const uint64_t import = system_rows_.import_watch().import_for(replica);
+  const uint64_t import = host_.import_for(replica);
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});
@@ -167,7 +207,7 @@ void DataPlane::follow_times(Replica& replica) {
 }
 
 // The store itself has the choices of `default`.
-void DataPlane::follow_keyspace(Replica& replica) {
+void RangeStore::follow_keyspace(Replica& replica) {
   replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
   replica.tablet().set_compression(node_.compression(replica.keyspace()));
 }

@@ -1,0 +1,79 @@
+#include "server/coordination/coordination.h"
+
+#include "server/cluster/state/node_state.h"
+#include "storage/log/shared_log.h"
+
+namespace cairn::server {
+
+Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, RangeStore& store, Routing& routing,
+                           SessionHub& hub)
+    : DataPlanePart(part),
+      store_(store),
+      range_router_(routing.router()),
+      hub_(hub),
+      pub_sub_(part, store.ranges(), routing.relay(), range_router_, system_rows_, hub),
+      router_(part, host, store.ranges(), range_router_, system_rows_, transactions_, hub) {
+  hub.peers = &pub_sub_;
+  hub.shared = &system_rows_;
+  hub.size_limits = &size_limits_;
+}
+
+void Coordination::tick(Instant now) {
+  router_.tick(now);
+  transactions_.tick();
+  index_builds_.tick();
+  if (!hub_.keyspaces.imports.empty()) {
+    system_rows_.import_watch().confirm_leaders();
+    (void)system_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
+  }
+  cut_images_.tick(store_.storage().log().has_room());
+  cuts_.calls().tick();
+  exports_.tick();
+  pub_sub_.tick(now);
+  size_limits_.tick();
+}
+
+void Coordination::stop_work() {
+  transactions_.stop();
+  exports_.stop();
+}
+
+void Coordination::liveness_changed(NodeId peer, bool met) {
+  if (met) pub_sub_.met(peer);
+}
+
+// Only cuts send requests of their own that wait for one peer. The calls of the other parts pass through Routing.
+void Coordination::peer_lost(const PeerLoss& loss) {
+  if (loss.concerns_commands()) cuts_.calls().peer_lost(loss.peer);
+}
+
+// The tablets learn of imports from the system rows, and the size limits build on what the tablets have learned.
+void Coordination::directory_changed() {
+  follow_slot_map();
+  const auto imports = hub_.keyspaces.imports;
+  system_rows_.follow_directory();
+  store_.follow_keyspaces();
+  size_limits_.follow_directory();
+  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_leaders();
+  // After a start the node must know at once that compactions keep what has expired.
+  if (imports != hub_.keyspaces.imports) store_.flush_system_range();
+}
+
+void Coordination::follow_slot_map() {
+  const Directory& directory = node_.directory;
+  hub_.cluster_clients.set_map(directory.slot_map().version);
+  const auto self = directory.nodes().find(node_.identity.node);
+  if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.guesses_cluster_clients());
+  if (!node_.directory_loaded || directory.whole() || !directory.range_map().covers({})) return;
+  Listeners::Slots own;
+  for (const sharding::RangeMap::Span& span : directory.range_map().spans({})) {
+    if (directory.other_owner({{}, static_cast<uint16_t>(span.first_slot)}, node_.identity.node) != nullptr) continue;
+    for (size_t slot = span.first_slot; slot <= span.last_slot; ++slot) own[slot] = true;
+  }
+  for (const sharding::LentSlot& lent : directory.slot_map().lent) {
+    if (lent.borrower == node_.identity.node) own[lent.slot] = true;
+  }
+  hub_.listeners.set_slots(own);
+}
+
+}  // namespace cairn::server

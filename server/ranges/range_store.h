@@ -1,0 +1,85 @@
+// Owns the parts of server/ranges: the log, the tablets and the replicas of this node, and the work that keeps them.
+// It passes each event of the data plane on to the parts that need it.
+#pragma once
+
+#include <map>
+
+#include "server/cluster/state/data_plane_host.h"
+#include "server/cluster/state/directory.h"
+#include "server/cluster/wire/peer_loss.h"
+#include "server/ranges/convergent/convergent_ranges.h"
+#include "server/ranges/log_truncation.h"
+#include "server/ranges/ranges.h"
+#include "server/ranges/replica_repairs.h"
+#include "server/ranges/snapshots.h"
+#include "server/ranges/splits_and_merges.h"
+
+namespace cairn::storage {
+class DurableWriter;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+// What the parts of a RangeStore need of the folders above them.
+class RangeStoreHost : public RangeObserver, public ConvergentHost {
+ public:
+  virtual void log_durable(LogPosition position) = 0;
+  virtual void tablet_flushed() = 0;
+  virtual uint64_t import_for(const Replica& replica) = 0;  // Returns the value for Retention::import.
+};
+
+// Thread safety: on the range loop.
+class RangeStore : DataPlanePart {
+ public:
+  RangeStore(const DataPlanePart& part, const DataPlaneEnvironment& env, DataPlaneHost& node_host, RangeStoreHost& host,
+             ReplicaHost& replica_host)
+      : DataPlanePart(part), env_(env), node_host_(node_host), host_(host), replica_host_(replica_host) {}
+
+  Result<void> open(storage::DurableWriter& writer);  // Recovers the log, the tablets and the replicas.
+  void end_turn() { convergent_.end_turn(); }
+  void tick(Instant now);
+  void stop();  // Ends all leaderships, which hand their waiting commands back.
+
+  void options_changed();
+  void follow_keyspaces();   // Gives each tablet the strategy, compression and retention of its keyspace.
+  void directory_changed();  // Makes the replicas match the directory. Call follow_keyspaces() first.
+  void flush_system_range();
+  void liveness_changed(NodeId peer, bool met);
+  void peer_lost(const PeerLoss& loss);
+  bool owes_peers() { return convergent_.owes_peers(); }
+
+  void replica_added(Replica& replica);
+  void replica_removed(RangeId range);
+  void snapshot_installed(const Replica& replica);
+  void renew(RangeId range);  // See ConvergentHost::renew().
+
+  NodeStorage& storage() { return storage_; }
+  const NodeStorage& storage() const { return storage_; }
+  Ranges& ranges() { return ranges_; }
+  const Ranges& ranges() const { return ranges_; }
+  ConvergentRanges& convergent() { return convergent_; }
+  ReplicaRepairs& repairs() { return repairs_; }
+  Snapshots& snapshots() { return snapshots_; }
+  SplitsAndMerges& splits_and_merges() { return splits_and_merges_; }
+
+ private:
+  void follow_keyspace(Replica& replica);
+  void follow_times(Replica& replica);
+  void follow_durability(Replica& replica);
+
+  const DataPlaneEnvironment& env_;
+  DataPlaneHost& node_host_;
+  RangeStoreHost& host_;
+  ReplicaHost& replica_host_;
+  // The members above `ranges_` outlive the replicas, which use them.
+  ReplicaRepairs repairs_{*this, storage_, ranges_, snapshots_};
+  NodeStorage storage_{*this, env_};
+  Snapshots snapshots_{*this, storage_, ranges_, host_, node_host_};
+  ConvergentRanges convergent_{*this, host_};
+  Ranges ranges_{*this, storage_, replica_host_, host_, convergent_, repairs_, splits_and_merges_};
+  SplitsAndMerges splits_and_merges_{*this, storage_, ranges_, replica_host_};
+  LogTruncation log_truncation_{ranges_};
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as directory_changed() has last seen them.
+};
+
+}  // namespace cairn::server

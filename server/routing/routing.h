@@ -1,0 +1,37 @@
+// Owns the parts of server/routing, and passes each event of the data plane on to those that need it.
+#pragma once
+
+#include "server/cluster/wire/peer_loss.h"
+#include "server/routing/range_router.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class Routing : DataPlanePart {
+ public:
+  Routing(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, SessionHub& hub,
+          RangeRouter::Resume resume)
+      : DataPlanePart(part), router_(part, ranges, convergent, relay_, hub, std::move(resume)) {}
+
+  // The end of a turn calls begin_rounds() once, and then send_round() while any part of the data plane has work.
+  void begin_rounds() { router_.withdraw_closed(); }
+  bool has_round() { return router_.follower_reads().gathering(); }
+  void send_round() { router_.follower_reads().ask(); }
+  void tick() { router_.tick(); }
+  void stop() { router_.fail_all(); }  // Answers the commands of clients that still wait.
+
+  void directory_changed() { router_.outdate_logs(); }
+  void liveness_changed(NodeId peer, bool met);
+  void peer_lost(const PeerLoss& loss);
+  void replica_removed(RangeId range) { router_.replica_removed(range); }
+  bool owes_peers();  // True: a peer waits for an answer, or has not noted yet that this node leaves.
+
+  RangeRouter& router() { return router_; }
+  Relay& relay() { return relay_; }
+
+ private:
+  Relay relay_{*this};
+  RangeRouter router_;
+};
+
+}  // namespace cairn::server
