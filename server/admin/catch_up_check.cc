@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "base/assert.h"
+#include "base/wait_group.h"
 
 namespace cairn::server {
 namespace {
@@ -38,23 +39,20 @@ void CatchUpCheck::begin_round(Done done) {
   }
   const auto round = std::make_shared<Round>();
   round->done = std::move(done);
-  round->unanswered = ranges.size();
-  for (const RangeId range : ranges) ask_leader(round, range);
-}
-
-void CatchUpCheck::ask_leader(const RoundPointer& round, RangeId range) {
-  node_->ask_leader(range, [this, self = shared_from_this(), round, range](const auto& leader) {
-    if (!leader) {
-      round->obstacle = fmt::format("no leader of range {} answers", range.value);
-    } else if (leader->matters) {
-      round->commits[range] = leader->commit;
-    } else {
-      passed_.insert(range);
-    }
-    if (--round->unanswered > 0) return;
-    // The answer arrives in the middle of the router's work, so the next round begins in a task of its own.
+  // The last answer arrives in the middle of the router's work, so the round goes on in a task of its own.
+  const auto all = std::make_shared<WaitGroup>([this, self = shared_from_this(), round](const auto& outcome) {
+    round->obstacle = outcome.error;
     loop_.post([this, self, round] { await_commits(round, clock_.now() + kCatchUpPatience); });
   });
+  for (const RangeId range : ranges) {
+    all->begin();
+    node_->ask_leader(range, [this, all, round, range](const auto& leader) {
+      if (!leader) return all->fail(fmt::format("no leader of range {} answers", range.value));
+      leader->matters ? void(round->commits[range] = leader->commit) : void(passed_.insert(range));
+      all->end(true);
+    });
+  }
+  all->end(true);
 }
 
 void CatchUpCheck::await_commits(const RoundPointer& round, Instant deadline) {

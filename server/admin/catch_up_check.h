@@ -57,7 +57,6 @@ class CatchUpCheck : public std::enable_shared_from_this<CatchUpCheck> {
   // One examination of some replicas. Only one round runs at a time, however many callers ask.
   struct Round {
     Done done;
-    size_t unanswered = 0;                // The leaders whose answers are outstanding.
     std::map<RangeId, LogIndex> commits;  // What each replica has yet to apply.
     std::string obstacle;
   };
@@ -65,7 +64,6 @@ class CatchUpCheck : public std::enable_shared_from_this<CatchUpCheck> {
 
   std::vector<RangeId> ranges_to_examine() const;
   void begin_round(Done done);
-  void ask_leader(const RoundPointer& round, RangeId range);
   void await_commits(const RoundPointer& round, Instant deadline);
   void finish(const Done& done, const std::string& obstacle);
 

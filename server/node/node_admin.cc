@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
+#include "base/wait_group.h"
 #include "server/call/outcome.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/node.h"
-#include "server/ranges/convergent/values/wait_group.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
@@ -153,11 +153,9 @@ void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional
 }
 
 void NodeAdmin::probe(std::function<void(std::string)> done) {
-  const auto error = std::make_shared<std::string>();
-  const auto all = std::make_shared<WaitGroup>([error, done = std::move(done)](bool /*ok*/) { done(*error); });
-  const auto arrived = [error, all](std::string_view reply) {
-    if (reply != "+OK\r\n" && error->empty()) *error = reply;
-    all->end(true);
+  const auto all = std::make_shared<WaitGroup>([done = std::move(done)](const auto& outcome) { done(outcome.error); });
+  const auto arrived = [all](std::string_view reply) {
+    reply == "+OK\r\n" ? all->end(true) : all->fail(std::string(reply));
   };
   const std::string value = std::to_string(identity().node.value);
   for (const auto& [range, descriptor] : directory().ranges()) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "base/wait_group.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
@@ -214,24 +215,27 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
     if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
       return done_(conflict(why, "max_bytes"));
-    // What this node would refuse, the leader may grant: it knows more.
+    // What this node would refuse, or does not find in time, the leader decides: it knows more.
+    const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
-        for (const PrefixRule& rule : record.value_or(KeyspaceRecord()).rules) search(rule);
+        for (const PrefixRule& rule : record.value_or(KeyspaceRecord()).rules) search(rule, searches);
       }
     }
-    if (searches_ == 0) return send();
-    s_.range_executor->run_after(kFirstSearchMax, [self = shared_from_this()] { self->send(); });
+    searches->end(true);
+    if (!searches->is_over()) s_.range_executor->run_after(kFirstSearchMax, [searches] { searches->give_up(); });
   }
 
  private:
-  void search(const PrefixRule& rule) {
+  void search(const PrefixRule& rule, const std::shared_ptr<WaitGroup>& searches) {
     if (rule.active()) return;
-    ++searches_;
-    s_.node->find_key_with_prefix(rule.from, rule.prefix, [self = shared_from_this(), rule](const auto& found) {
-      if (found && *found && !std::exchange(self->over_, true)) return self->refuse(rule, **found);
-      if (--self->searches_ == 0) self->send();
-    });
+    searches->begin();
+    s_.node->find_key_with_prefix(rule.from, rule.prefix,
+                                  [self = shared_from_this(), rule, searches](const auto& found) {
+                                    if (found && *found && !std::exchange(self->over_, true))
+                                      self->refuse(rule, **found);
+                                    searches->end(true);
+                                  });
   }
 
   void refuse(const PrefixRule& rule, const std::string& key) const {
@@ -268,7 +272,6 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   const Request request_;
   const bool dry_run_;
   const AdminDone done_;
-  size_t searches_ = 0;
   bool over_ = false;  // the searches count no longer
 };
 
@@ -377,7 +380,8 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
   void answer_early() {
     if (is_sent_ || !done_) return;
     is_given_up_ = serial_ == 0;
-    if (is_given_up_) return answer(refusal_of("-nothing was removed: the system range does not answer", "/v1/status"));
+    if (is_given_up_)
+      return answer(refusal_of("-nothing was removed: the system range does not answer", "/v1/cluster"));
     const std::string job = fmt::format("backup-{}", serial_);
     answer(json_reply({{"dry_run", false},
                        {"job", job},

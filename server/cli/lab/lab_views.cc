@@ -3,6 +3,8 @@
 #include <array>
 #include <utility>
 
+#include "base/wait_group.h"
+
 namespace cairn::server {
 namespace {
 
@@ -57,22 +59,21 @@ json lab_switches(const LabCluster& rig) {
 
 void LabStatusCache::gather(Done done) {
   waiting_.push_back(std::move(done));
-  if (open_ > 0) return;
-  open_ = 1;
+  if (waiting_.size() > 1) return;
+  const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { answered(); });
   for (const RigNode& node : rig_.nodes()) {
     if (node.process.state() != NodeProcess::State::kRunning) continue;
-    ++open_;
+    all->begin();
     rig_.ask(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
-             [this, number = node.number](const HttpAnswer& answer) {
+             [this, all, number = node.number](const HttpAnswer& answer) {
                views_[number] = view_in(answer, number);
-               answered();
+               all->end(true);
              });
   }
-  answered();
+  all->end(true);
 }
 
 void LabStatusCache::answered() {
-  if (--open_ > 0) return;
   json all = json::array();
   for (auto& [number, view] : std::exchange(views_, {})) {
     if (!view.is_null()) all.push_back(std::move(view));

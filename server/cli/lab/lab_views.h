@@ -27,7 +27,6 @@ class LabStatusCache {
   LabCluster& rig_;
   std::vector<Done> waiting_;  // The callers that wait, at most one for each connection.
   std::map<uint64_t, nlohmann::json> views_;
-  size_t open_ = 0;
 };
 
 }  // namespace cairn::server

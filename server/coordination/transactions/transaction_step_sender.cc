@@ -1,6 +1,7 @@
 #include "server/coordination/transactions/transaction_step_sender.h"
 
 #include "base/assert.h"
+#include "base/wait_group.h"
 #include "server/ranges/ranges.h"
 #include "sharding/slot.h"
 
@@ -40,18 +41,14 @@ void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, 
 
 void TransactionStepSender::resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
                                     std::function<void(bool all)> done) const {
-  struct Tally {
-    size_t left = 0;
-    bool all = true;
-    std::function<void(bool)> done;
-  };
-  const auto count = [tally = std::make_shared<Tally>(keys.size() + 1, true, std::move(done))](std::string_view reply) {
-    CAIRN_ASSERT_MSG(tally->left > 0, "a step is answered twice");
-    tally->all = tally->all && reply == kStepDone;
-    if (--tally->left == 0 && tally->done) tally->done(tally->all);
-  };
-  for (const std::string& key : keys) send(kResolveStep, key, {id, {}, body, {}}, count);
-  count(kStepDone);
+  const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) {
+    if (done) done(ok);
+  });
+  for (const std::string& key : keys) {
+    all->begin();
+    send(kResolveStep, key, {id, {}, body, {}}, [all](std::string_view reply) { all->end(reply == kStepDone); });
+  }
+  all->end(true);
 }
 
 }  // namespace cairn::server

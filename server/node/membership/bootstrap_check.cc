@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/text.h"
+#include "base/wait_group.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/membership/cluster_join.h"
 
@@ -39,14 +40,16 @@ Result<void> BootstrapCheck::found() {
 void BootstrapCheck::ask() {
   const std::set<std::string> addresses(state_.options.join.begin(), state_.options.join.end());
   const auto round = std::make_shared<Round>();
-  round->open = addresses.size();
+  const auto all = std::make_shared<WaitGroup>([this, round](bool /*ok*/) { decide(*round); });
   for (const std::string& address : addresses) {
-    joining_.who_is_at(address, [this, round, address](const std::optional<LifeReplyFrame>& reply) {
+    all->begin();
+    joining_.who_is_at(address, [all, round, address](const std::optional<LifeReplyFrame>& reply) {
       if (!reply) round->silent = address;
       if (reply && !reply->cluster.empty()) round->member = address;
-      if (--round->open == 0) decide(*round);
+      all->end(true);
     });
   }
+  all->end(true);
 }
 
 void BootstrapCheck::decide(const Round& round) {

@@ -30,7 +30,6 @@ class BootstrapCheck : NodePart {
 
  private:
   struct Round {
-    size_t open = 0;     // The number of addresses that are still being asked.
     std::string member;  // An address at which a member of a cluster has answered.
     std::string silent;  // An address at which nobody has answered.
   };

@@ -103,7 +103,7 @@ class ClusterJoin : NodePart {
   LifeFrame own_life(bool takes_part) const;
   // Whether the reply is from another process that claims to be this node.
   bool is_this_node(const LifeReplyFrame& reply) const;
-  void inquire(const std::string& address, const std::shared_ptr<ReturnCheck>& check);
+  void inquire(const std::set<std::string>& addresses);
   void decide(const ReturnCheck& check);
   void refuse_start(const Error& why, Incarnation outlived);
   void serve_life(const LifeFrame& frame, Transport::CallDone done);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/wait_group.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/membership/bootstrap_check.h"
 #include "server/node/membership/cluster_join.h"
@@ -17,7 +18,6 @@ constexpr Duration kTellPause = kSecond;
 
 // What the peers answer to a restarted node before it takes part again.
 struct ClusterJoin::ReturnCheck {
-  size_t open = 0;    // questions without an answer
   std::string twin;   // where another process is this node; empty: nowhere
   Incarnation newer;  // life of this node that its directory does not know; 0: none
 };
@@ -40,10 +40,7 @@ Result<void> ClusterJoin::come_back() {
       for (const PeerHint& peer : peers_) addresses.insert(peer.address);
       addresses.erase(state_.options.addresses.peer);
       addresses.erase("");
-      const auto check = std::make_shared<ReturnCheck>();
-      check->open = addresses.size();
-      for (const std::string& address : addresses) inquire(address, check);
-      if (addresses.empty()) decide(*check);
+      inquire(addresses);
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
     // Earlier versions did not note it apart. The rows of a restored copy name the original's.
@@ -67,12 +64,18 @@ Result<void> ClusterJoin::come_back() {
   return {};
 }
 
-void ClusterJoin::inquire(const std::string& address, const std::shared_ptr<ReturnCheck>& check) {
-  who_is_at(address, [this, address, check](const std::optional<LifeReplyFrame>& reply) {
-    if (reply && is_this_node(*reply)) check->twin = address;
-    if (reply) check->newer = std::max(check->newer, reply->newer);
-    if (--check->open == 0) decide(*check);
-  });
+void ClusterJoin::inquire(const std::set<std::string>& addresses) {
+  const auto check = std::make_shared<ReturnCheck>();
+  const auto all = std::make_shared<WaitGroup>([this, check](bool /*ok*/) { decide(*check); });
+  for (const std::string& address : addresses) {
+    all->begin();
+    who_is_at(address, [this, address, all, check](const std::optional<LifeReplyFrame>& reply) {
+      if (reply && is_this_node(*reply)) check->twin = address;
+      if (reply) check->newer = std::max(check->newer, reply->newer);
+      all->end(true);
+    });
+  }
+  all->end(true);
 }
 
 void ClusterJoin::decide(const ReturnCheck& check) {

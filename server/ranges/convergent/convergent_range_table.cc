@@ -6,9 +6,9 @@
 
 #include "base/codec.h"
 #include "base/plant.h"
+#include "base/wait_group.h"
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/convergent/values/versioned_row.h"
-#include "server/ranges/convergent/values/wait_group.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
 

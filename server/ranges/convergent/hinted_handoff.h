@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/wait_group.h"
 #include "server/ranges/convergent/convergent_range_table.h"
-#include "server/ranges/convergent/values/wait_group.h"
 
 namespace cairn::server {
 
