@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process", "harness"))
 from cluster import ROOT, client_fields, expect, info, wait_for  # noqa: E402
 from resp import Client, encode  # noqa: E402
 

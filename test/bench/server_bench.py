@@ -27,7 +27,7 @@ import time
 
 import connection_sections
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process", "harness"))
 from cluster import ROOT, Demo, Workspace, wait_for  # noqa: E402
 from suite.servers import Servers  # noqa: E402
 

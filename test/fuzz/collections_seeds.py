@@ -5,7 +5,8 @@ import shutil
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process" / "harness"))
+import folders  # noqa: E402, F401
 import module_records as records  # noqa: E402
 from collection_grammar import TEMPLATES, Grammar  # noqa: E402
 from differential import Client, start_redis  # noqa: E402

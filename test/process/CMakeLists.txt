@@ -1,12 +1,24 @@
-# Each run_NAME.py is a test with real nodes. A script that has no line here runs in scripts/test.
-file(GLOB unlisted RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS run_*.py)
-list(REMOVE_ITEM unlisted run_later_servers.py run_containers.py)  # Debian lacks their programs, so scripts/endure runs them.
+# Each FOLDER/run_NAME.py is a test with real nodes. A script that has no line here runs in scripts/test.
+file(GLOB scripts CONFIGURE_DEPENDS */run_*.py)
+set(unlisted)
+foreach(script ${scripts})
+  string(REGEX REPLACE "^.*/run_(.*)\\.py$" "\\1" name ${script})
+  if(name IN_LIST unlisted)
+    message(FATAL_ERROR "Two folders of test/process have a run_${name}.py")
+  endif()
+  set(script_of_${name} ${script})
+  list(APPEND unlisted ${name})
+endforeach()
+list(REMOVE_ITEM unlisted later_servers containers)  # Debian lacks their programs, so scripts/endure runs them.
 
 # cairn_process_test(NAME SECONDS [QUICK | REST kind] [ALONE] [NEEDS target] [APART check kind seconds])
 # The options are those of cairn_add_test. APART makes the checks with such a name a test of `scripts/test rest`.
 function(cairn_process_test name seconds)
   cmake_parse_arguments(ARG "QUICK;ALONE" "REST;NEEDS" "APART" ${ARGN})
-  set(command env CAIRND=$<TARGET_FILE:cairnd> ${CMAKE_CURRENT_SOURCE_DIR}/run_${name}.py)
+  if(NOT script_of_${name})
+    message(FATAL_ERROR "No folder of test/process has a run_${name}.py")
+  endif()
+  set(command env CAIRND=$<TARGET_FILE:cairnd> ${script_of_${name}})
   if(ARG_APART)
     list(POP_FRONT ARG_APART check kind seconds_apart)
     cairn_add_test(run_${name}.${check} ${kind} ${seconds_apart} REST CLOCKS COMMAND ${command} --only ${check})
@@ -22,7 +34,7 @@ function(cairn_process_test name seconds)
     endif()
   endforeach()
   cairn_add_test(run_${name} ${options} CLOCKS NEEDS ${ARG_NEEDS} COMMAND ${command})
-  list(REMOVE_ITEM unlisted run_${name}.py)
+  list(REMOVE_ITEM unlisted ${name})
   set(unlisted ${unlisted} PARENT_SCOPE)
 endfunction()
 
@@ -126,7 +138,6 @@ cairn_process_test(sentinel 30 REST applications)
 cairn_process_test(snapshot 19 REST process)
 cairn_process_test(socket_threads 50 REST process)
 
-foreach(script ${unlisted})
-  string(REGEX REPLACE "^run_(.*)\\.py$" "\\1" name ${script})
+foreach(name ${unlisted})
   cairn_process_test(${name} 30)
 endforeach()

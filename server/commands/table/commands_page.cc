@@ -53,7 +53,7 @@ constexpr std::string_view kIntroduction = R"(# Commands
 
 Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}. It has {} commands with {} subcommands.
 They answer as that version does, errors included, but for the [differences](#differences-from-redis) below.
-`test/process/differential.py` compares both. All other commands get `ERR unknown command`.
+`test/process/commands/differential.py` compares both. All other commands get `ERR unknown command`.
 
 `COMMAND DOCS name`, or `help name` in redis-cli, shows the arguments and purpose of a command.
 [clients.md](clients.md) has transactions, SCAN, commands on several keys, limits and errors.

@@ -1,1 +1,2 @@
 """The code of scripts/bench."""
+import folders  # noqa: F401  # The suite uses modules of the process tests.

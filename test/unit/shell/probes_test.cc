@@ -1,4 +1,4 @@
-// The checks behind /livez?loop and /readyz?caught_up. test/process/run_helm_pods.py asks real nodes.
+// The checks behind /livez?loop and /readyz?caught_up. test/process/operating/run_helm_pods.py asks real nodes.
 #include <catch2/catch.hpp>
 
 #include "server/admin/catch_up_check.h"

@@ -1,4 +1,4 @@
-"""What BullMQ and RQ pay for the default cluster of three nodes. Their load programs are in test/process/libraries."""
+"""What BullMQ and RQ pay for the default cluster of three nodes. Their load programs are in test/process/applications/libraries."""
 import itertools
 import json
 import os

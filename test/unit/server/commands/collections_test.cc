@@ -1,5 +1,5 @@
-// Collections against simple models, with rows in memory and on disk. test/process/run_collections.py compares with
-// Redis.
+// Collections against simple models, with rows in memory and on disk. test/process/commands/run_collections.py
+// compares with Redis.
 #include <catch2/catch.hpp>
 #include <deque>
 #include <iterator>

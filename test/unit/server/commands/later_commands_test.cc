@@ -1,4 +1,5 @@
-// The commands and options of Redis 8 and Valkey 9. test/process/run_later_servers.py compares them with those servers.
+// The commands and options of Redis 8 and Valkey 9. test/process/commands/run_later_servers.py compares them with those
+// servers.
 #include <catch2/catch.hpp>
 
 #include "test/support/command_lines.h"

@@ -1,4 +1,4 @@
-// CAIRN.ONCE through a session over rows in memory. test/process/run_exactly_once.py has it with several nodes.
+// CAIRN.ONCE through a session over rows in memory. test/process/faults/run_exactly_once.py has it with several nodes.
 #include <catch2/catch.hpp>
 
 #include "server/commands/once.h"

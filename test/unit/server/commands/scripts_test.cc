@@ -1,4 +1,4 @@
-// Scripts in whole nodes. test/process/run_random_scripts.py compares their results with Redis.
+// Scripts in whole nodes. test/process/commands/run_random_scripts.py compares their results with Redis.
 #include <catch2/catch.hpp>
 
 #include "server/replica/waiting/key_queues.h"

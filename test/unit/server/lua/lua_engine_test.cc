@@ -1,4 +1,5 @@
-// What the engine promises beyond Redis. test/process/run_random_scripts.py compares the replies with those of Redis.
+// What the engine promises beyond Redis. test/process/commands/run_random_scripts.py compares the replies with those of
+// Redis.
 #include <catch2/catch.hpp>
 #include <string>
 

@@ -1,4 +1,4 @@
-// Blocked clients in whole nodes, where messages are lost. test/process/run_blocking.py compares with Redis.
+// Blocked clients in whole nodes, where messages are lost. test/process/commands/run_blocking.py compares with Redis.
 #include <catch2/catch.hpp>
 
 #include "test/support/node_cluster.h"

@@ -1,4 +1,4 @@
-// Rules, their text, and the judge. test/process/run_users.py compares them with Redis.
+// Rules, their text, and the judge. test/process/access/run_users.py compares them with Redis.
 #include <catch2/catch.hpp>
 #include <ranges>
 

@@ -1,4 +1,5 @@
-// Messages and invalidations in whole nodes, where frames are lost. test/process/run_messages.py compares with Redis.
+// Messages and invalidations in whole nodes, where frames are lost. test/process/commands/run_messages.py compares with
+// Redis.
 #include <catch2/catch.hpp>
 
 #include "test/support/node_cluster.h"

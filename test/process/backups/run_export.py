@@ -1,0 +1,250 @@
+#!/usr/bin/env python3
+"""`cairnd export` and `redis-cli --rdb`, with files that redis-server loads.
+
+With --full they also go to the programs that REDIS_8 and VALKEY_9 name."""
+import contextlib
+import os
+import pty
+import random
+import re
+import resource
+import signal
+import socket
+import subprocess
+import threading
+from pathlib import Path
+
+import folders  # noqa: F401
+from cluster import BINARY, ROOT, Cluster, Runner, expect, wait_for
+from command_line import cairnd
+from redis_server import RedisServer
+from resp import Client, Error, encode
+from run_import import FEW_RANGES, LATER, LIBRARY, content, every_type, expect_equal, run_all, to
+from tls import Certs, TlsCluster
+
+# With its head it has 16,383 bytes in a listpack, whose length the servers write in two ways.
+ODD_ITEM = b"x" * 16378
+
+
+def source(node):
+    return "--from=127.0.0.1:%d" % node.client
+
+
+def admin(node):
+    return "--address=127.0.0.1:%d" % node.admin
+
+
+@contextlib.contextmanager
+def loaded(path, program="redis-server"):
+    options = ("--dbfilename", path.name, "--sanitize-dump-payload", "yes", "--databases", 32, "--logfile", path.name + ".log")
+    with RedisServer(path.parent, *options, program=program) as server, Client(server.port, 120) as client:
+        yield client
+
+
+def redis_cli(port, path, *words):
+    return subprocess.run(["redis-cli", "-p", str(port), *words, "--rdb", path], capture_output=True, text=True, timeout=120)
+
+
+def large_values(count):
+    """Each of them fills several pages, and the stream's pending entries do with --full."""
+    rng = random.Random(1)
+    commands = [("SET", "long", rng.randbytes(3 << 20), "PXAT", LATER), ("HSET", "wide", "long", rng.randbytes(3 << 20), "", "")]
+    for i in range(count):
+        item = rng.randbytes(2_500_000 // count)
+        commands += [("RPUSH", "list", item), ("SADD", "set", item), ("ZADD", "zset", i, item), ("HSET", "wide", i, item),
+                     ("XADD", "stream", "%d-0" % (i + 1), "f", item)]
+    return commands + [("XGROUP", "CREATE", "stream", "g", 0), ("XGROUP", "CREATE", "stream", "h", 0),
+                       *(("XREADGROUP", "GROUP", group, name, "COUNT", size, "STREAMS", "stream", ">")
+                         for group in "gh" for name, size in (("b", 1), ("", 1), ("c", count - 4), ("a", 1)))]
+
+
+def out_and_back(workspace, program, target, count, settings):
+    cluster = Cluster(workspace.path, 3, settings).start()
+    node, file = cluster.nodes[1], Path(workspace.sub("files"), "dump.rdb")
+    has_expiries = target != "redis-7.0"
+    with node.client_connection(120) as client:
+        run_all(client, every_type("small:", 5) + every_type("large:", 200) + large_values(count) + [
+            ("FUNCTION", "LOAD", LIBRARY), ("SET", "", ""), ("PFADD", "sketch", 1, 2), ("GEOADD", "places", 13, 52, "here"),
+            ("XADD", "odd", "1-1", "f", ODD_ITEM, "g", b"y" * 2097146), ("XADD", "odd", "2-1", "f", 1), ("XGROUP", "CREATE", "empty", "g", 0, "MKSTREAM"),
+            ("SET", "due", 1, "PX", 1), ("RPUSH", "gone", *range(300)), ("DEL", "gone"), ("LINSERT", "large:list", "BEFORE", "e7", "new"),
+            ("SELECT", 3), ("SET", "small:string", 3), ("SELECT", 0)])
+        if has_expiries:
+            run_all(client, [("HPEXPIREAT", "wide", LATER + i, "FIELDS", 1, i) for i in (1, 2, count - 1)] + [("HPEXPIRE", "wide", 1, "FIELDS", 1, 3)])
+    cairnd("export", source(node), "--for", target, file, says="exported 26 keys")
+    with loaded(file, program) as server:
+        expect_equal(node, server, has_expiries)
+        expect(server("XREVRANGE", "odd", "+", "-")[1][1][1] == ODD_ITEM, "the long item is not read backwards")
+        server("SAVE")
+    cairnd("verify", to(node), file, says="all equal")
+    with node.client_connection(120) as client:
+        run_all(client, [("FLUSHALL",), ("FUNCTION", "FLUSH")])
+    cairnd("import", to(node), file, says="imported 26 keys and 1 library")
+    cairnd("export", source(node), "--for", target, file)
+    cairnd("verify", to(node), file, says="all equal")
+
+
+def recipes(workspace):
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    with node.client_connection() as client:
+        run_all(client, every_type("", 5) + [("FUNCTION", "LOAD", LIBRARY)])
+    for script in re.findall(r"^```\n(.*?)^```$", Path(ROOT, "docs/operating/moving-out.md").read_text(), re.M | re.S):
+        script = script.replace("cairnd ", BINARY + " ").replace("CAIRN:6379", "127.0.0.1:%d" % node.client)
+        done = subprocess.run(["bash", "-ec", script.replace("-h CAIRN", "-p %d" % node.client)], capture_output=True, text=True,
+                              timeout=60, cwd=workspace.path, stdin=subprocess.DEVNULL)
+        expect(done.returncode == 0, script + done.stdout + done.stderr)
+        with loaded(Path(workspace.path, "dump.rdb")) as server:
+            expect_equal(node, server)
+        os.remove(Path(workspace.path, "dump.rdb"))
+    keyboard, terminal = pty.openpty()
+    subprocess.run([BINARY, "export", source(node), "--for=redis-7.0", Path(workspace.path, "dump.rdb")], stdout=terminal, stderr=terminal, check=True)
+    expect(b"] 100%" in os.read(keyboard, 1 << 16), "a terminal sees no bar")
+    with node.client_connection() as client:
+        for words, says in ((("SYNC",), "cairnd export"), (("PSYNC", "?", -1), "no replication stream"), (("REPLCONF", "ack", 1), "Unrecognized"),
+                            (("REPLCONF", "capa"), "syntax"), (("REPLCONF", "cairn-for", "memcached"), "no file")):
+            expect(says in client(*words), "%s is not refused" % (words,))
+
+
+def losses(workspace):
+    """Also: keyspaces of every kind, and a convergent one whose replicas differ."""
+    cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
+    node, file = cluster.nodes[0], Path(workspace.sub("files"), "dump.rdb")
+    for name, number, *more in (("carts", 1, "--consensus=quorum", "--prefix=cart:", "--ranges=1"), ("sorted", 2, "--sharding=range"),
+                                ("both", 16, "--consensus=quorum", "--siblings", "--ranges=1"),
+                                ("far", 20, "--consensus=zab", "--ranges=1")):
+        cairnd("keyspace", "create", name, "--number", number, *more, admin(node))
+    with node.client_connection() as client:
+        run_all(client, [("TS.ADD", "heat", 1, 1), ("TS.ADD", "cold", 1, 1), ("HSET", "h", "f", 1, "g", 2), ("HPEXPIREAT", "h", LATER, "FIELDS", 1, "f"),
+                         ("FT.CREATE", "by-f", "PREFIX", 1, "h", "SCOPE", "GLOBAL", "SCHEMA", "f", "TAG"),
+                         ("SELECT", 20), ("SET", "k", 20), ("SELECT", 2), ("SET", "k", 2),
+                         ("SELECT", 16), ("SET", "k", "older"), ("CAIRN.RESOLVE", "k", "", "newer"),
+                         ("SELECT", 1), ("SET", "cart:deleted", 1), ("SADD", "cart:set", 1), *(("SET", "cart:%d" % i, "x" * 20_000) for i in range(60))])
+        cluster.nodes[2].kill()
+        run_all(client, [("DEL", "cart:deleted"), ("SADD", "cart:set", 2), ("INCRBY", "cart:count", 5), ("HSET", "cart:hash", "f", 1),
+                         ("PEXPIREAT", "cart:hash", LATER)])
+    node = cluster.nodes[2]
+    node.start()
+    node.wait_ready()
+    said = cairnd("export", source(node), "--for=redis-7.0", file, code=1, says="--lossy")
+    refused = redis_cli(node.client, file.with_name("cli.rdb"))
+    expect(not os.listdir(file.parent), "a refused export has left a file")
+    expect(refused.returncode != 0 and "2 time series" in refused.stderr and "fields" not in refused.stderr, refused.stderr)
+    warned = cairnd("export", source(node), "--for=redis-7.0", "--lossy", file, says="exported 67 keys")
+    for loss in "2 time series (such as", "expiries of fields in 1 hash", "1 index", "by-f", "siblings of 1 string":
+        expect(loss in said and loss in warned, "%s is not named: %s%s" % (loss, said, warned))
+    expect(all(note in warned for note in ("database 1 is not of one moment", "cart:", "`databases 21`")), warned)
+    with loaded(file) as server, node.client_connection() as client:
+        expect(server.pipeline([("SELECT", 20), ("GET", "k"), ("SELECT", 16), ("GET", "k")])[1::2] == [b"20", b"newer"], "it lacks something")
+        expect("2 time series" in Path("%s.log" % file).read_text(), "the server does not log the loss")
+        run_all(client, [("DEL", "heat", "cold"), ("SELECT", 1)])
+        # KEYS asks only the replica here, which has missed the last writes.
+        wait_for(lambda: set(client("KEYS", "cart:[a-z]*")) == {b"cart:set", b"cart:count", b"cart:hash"}, "the repair of the restarted node", 60)
+        ours, theirs = content(client), content(server)
+        expect({key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"} == theirs, "the data differ")
+
+
+def one_moment(workspace, rounds):
+    """Writers count up in one key and then in others. The first node has no replica of most ranges."""
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 6, "cluster.replication_factor": 1 if rounds < 10 else 2}).start()
+    file, stop, answered = Path(workspace.sub("files"), "dump.rdb"), threading.Event(), [0] * 3
+
+    def write(number):
+        with cluster.nodes[number].client_connection(30) as client:
+            while not stop.is_set():
+                count = answered[number] + 1
+                a, b, c, d = ("%s%d" % (name, number) for name in "abcd")
+                for command in ("SET", a, count), ("MSET", b, count, c, count), ("SET", d, count):
+                    if isinstance(client(*command), Error):
+                        return
+                answered[number] = count
+
+    writers = [threading.Thread(target=write, args=(number,)) for number in range(3)]
+    try:
+        for writer in writers:
+            writer.start()
+        for turn in range(rounds):
+            before = list(answered)
+            wait_for(lambda: all(now > then + 2 for now, then in zip(answered, before)), "the writers go on")
+            before = list(answered)
+            if turn == 1:
+                cairnd("range", "split", cluster.ranges()[0]["id"], "--no-wait", admin(cluster.nodes[0]))
+            expect(redis_cli(cluster.nodes[turn % 3].client, file).returncode == 0, "redis-cli has no file")
+            with loaded(file) as server:
+                for number in range(3):
+                    a, b, c, d = map(int, server("MGET", *("%s%d" % (name, number) for name in "abcd")))
+                    expect(a >= b == c >= d >= max(a - 1, before[number]), "no moment: %s after %d" % ((a, b, c, d), before[number]))
+    finally:
+        stop.set()
+        for writer in writers:
+            writer.join()
+
+
+def ask_for_file(node):
+    """The connection, when the file has begun. Its reader stands still."""
+    reader = socket.create_connection(("127.0.0.1", node.client), 30)
+    reader.sendall(encode("REPLCONF", "capa", "eof", "rdb-only", 1) + encode("SYNC"))
+    received = b""
+    while b"REDIS0010" not in received:
+        received += reader.recv(1)
+    return reader, received.split(b"$EOF:")[1][:40]
+
+
+def interruptions(workspace):
+    cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
+    node, file = cluster.nodes[0], Path(workspace.sub("files"), "dump.rdb")
+    with node.client_connection(120) as client:
+        run_all(client, [("SET", i, random.Random(i).randbytes(1 << 19)) for i in range(48)])
+        reader, mark = ask_for_file(node)
+        run_all(client, [("FLUSHALL",)])
+        waiting = max(int(size) for size in re.findall(rb"omem=(\d+)", client("CLIENT", "LIST")))
+        expect(waiting < 5 << 20, "%d bytes wait for the reader" % waiting)
+        with reader, reader.makefile("rb") as rest:
+            reader.sendall(encode("QUIT"))
+            file.write_bytes(b"REDIS0010" + rest.read().removesuffix(mark + b"+OK\r\n"))
+    cairnd("import", to(node), file, says="imported 48 keys")
+    file.write_bytes(b"old")
+    words = ["export", source(node), "--for=redis-8", file]
+    cairnd(*words, code=1, says="File too large", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20)))
+    cairnd(*words[:-1], file.parent, code=2, says="no plain file")
+    for victim in "exporter", "node":
+        node.process.send_signal(signal.SIGSTOP)
+        with subprocess.Popen([BINARY, *words], stderr=subprocess.DEVNULL) as exporter:
+            wait_for(lambda: len(os.listdir(f"/proc/{exporter.pid}/fd")) > 4 and len(os.listdir(file.parent)) == 2, "the file has begun")
+            exporter.terminate() if victim == "exporter" else node.kill()
+        expect(exporter.returncode != 0, "an export without its %s has succeeded" % victim)
+    expect(os.listdir(file.parent) == [file.name] and file.read_bytes() == b"old", "a failed export has left something")
+    cairnd("export", "--from=127.0.0.1:%d,127.0.0.1:%d" % (node.client, cluster.nodes[1].client), *words[2:], says="exported 48 keys")
+
+
+def user_and_tls(workspace):
+    certs = Certs(workspace.path)
+    node = TlsCluster(workspace.path, 1, {**FEW_RANGES, "tls.dir": certs.dir}).start().nodes[0]
+    file = Path(workspace.sub("files"), "dump.rdb")
+    users = {"ada": ("%R~*", "+sync", "+replconf"), "prefix": ("~a*", "+@all"), "one": ("~*", "+@all", "db=0"), "plain": ("~*", "+@all", "-@admin")}
+    with node.client_connection() as client:
+        run_all(client, [("SET", "k", os.urandom(2 << 20)), *(("ACL", "SETUSER", name, "on", ">a-password", *rules) for name, rules in users.items())])
+    for name in users:
+        cairnd("export", "--from=127.0.0.1:%d" % node.tls, "--cacert", certs.ca, "--user", name, "--for=valkey-9", file,
+               code=name != "ada", says="exported 1 key" if name == "ada" else "NOPERM", env={"CAIRN_PASSWORD": "a-password"})
+    cairnd("verify", to(node), file, says="all equal")
+    expect(redis_cli(node.tls, file, "--tls", "--cacert", certs.ca).returncode == 0, "redis-cli has no file")
+    cairnd("verify", to(node), file, says="all equal")
+
+
+def main():
+    runner = Runner(__doc__)
+    runner.check("export_recipes", recipes)
+    runner.check("export_to_redis_7", lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 100, FEW_RANGES))
+    runner.check("export_losses", losses)
+    runner.check("export_one_moment", lambda workspace: one_moment(workspace, runner.rounds(6, 100)))
+    runner.check("export_interruptions", interruptions)
+    runner.check("export_user_and_tls", user_and_tls)
+    if runner.arguments.full:
+        runner.check("export_databases_and_long_groups",
+                     lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 70_000, {"cluster.sharding": "whole"}))
+        for variable, target in ("REDIS_8", "redis-8"), ("VALKEY_9", "valkey-9"):
+            runner.check_with(variable, "export_to_" + target, lambda workspace, program: out_and_back(workspace, program, target, 100, FEW_RANGES))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,480 @@
+#!/usr/bin/env python3
+"""Mistakes and their undoing: flushes that wait for a backup, restores in place, and the backups that a schedule keeps."""
+import concurrent.futures
+import datetime
+import json
+import os
+import random
+import signal
+import threading
+from pathlib import Path
+
+import folders  # noqa: F401
+import s3_mock
+from cluster import BINARY, Runner, expect, wait_for
+from resp import Error, encode
+from run_admin import ask, check_against
+from run_backups import SECRET, Place, Writer, credentials, expect_equal, strings
+from run_import import every_type
+from run_operator import RECIPES
+
+RUNNER = None
+NOTHING_REMOVED = "ERR nothing was removed"
+
+
+class HeldStore:
+    """A bucket that can hold up the manifest of a backup, which is the last thing before its end."""
+
+    def __init__(self, workspace, nodes=1, settings=None):
+        self.bucket = s3_mock.Bucket(SECRET)
+        self.site = Place(workspace, "site", "main=" + self.bucket.url, nodes, {"backup.credentials_file": credentials(workspace, SECRET), **(settings or {})})
+        self.reached, self.goes_on = threading.Event(), threading.Event()
+
+    def hold(self, folder="/backups/"):
+        reached, goes_on = self.reached, self.goes_on = threading.Event(), threading.Event()
+        self.bucket.fault = lambda method, target: (reached.set(), goes_on.wait(60), None)[2] if method == "PUT" and folder in target else None
+
+    def wait(self):
+        expect(self.reached.wait(60), "no backup has begun")
+
+
+def in_background(function, *arguments, **choices):
+    return concurrent.futures.ThreadPoolExecutor(1).submit(function, *arguments, **choices)
+
+
+def moment(ms, hours=0):
+    return datetime.datetime.fromtimestamp(ms / 1000, datetime.timezone(datetime.timedelta(hours=hours))).isoformat(timespec="milliseconds")
+
+
+def wait_until_idle(site):
+    wait_for(lambda: site.get("backup-jobs")[0]["state"] in ("done", "failed"), "the end of the jobs", 60)
+
+
+def flushall_is_undone(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
+    site.run("keyspace create orders --prefix order: --ranges 2")
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    carts, orders = site.number("carts"), site.number("orders")
+    site.send([*every_type("", 5), ("SET", "order:1", 1), ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG", "UNIQUE"),
+               ("HSET", "person:1", "mail", "ada"), ("SELECT", carts), ("SET", "a", 1), ("SADD", "s", "x")])
+    before = {database: site.contents(database) for database in (0, orders, carts)}
+    site.recipe("Undo a mistake", {"2026-12-30T14:05Z": "2999-01-01T00:00Z", "cairnd backup restore": "cairnd backup restore --yes", "--every 5m": "",
+                                   "redis-cli FLUSHALL": "cairnd backup create"})
+    expect(site.call("FLUSHALL") == b"OK" and site.call("DBSIZE") == 0, "the flush")
+    saved = site.get("backups")[0]
+    expect(saved["before"] == "FLUSHALL" and saved["kept_until_ms"] == saved["at_ms"] + 7 * 86_400_000, "the backup: %s" % saved)
+    site.run("backup list", says="before FLUSHALL, until")
+    site.send([("SET", "since", 1), ("FT.CREATE", "people", "PREFIX", 1, "p:", "SCHEMA", "other", "TAG"),
+               ("SELECT", carts), ("SET", "a", 2), ("SADD", "s", "y"), ("SET", "b", 1), ("SAVE",)])
+    since = site.contents(0)
+    at = "backup restore --at " + moment(saved["at_ms"], -7)
+    site.run(at + " --keyspace carts", 1, "Give --replace")
+    site.run(at + " --replace", 2, "replaced from backup " + saved["id"])
+    for wrong in "2026-12-30T14:05", "2026-02-30T14:05Z", "yesterday", "2026-12-30T14:05+1":
+        site.run("backup restore --at " + wrong, 2, "with its zone")
+    for query in "keyspace=", "keyspace=carts&as=":
+        answer = ask(site.asked.admin, "POST", "/v1/backups/latest/restore?replace=true&" + query)
+        expect(answer.status == 400, "an empty name: %s" % answer.body)
+    site.run("backup restore --at 2001-01-01T00:00Z", 1, "no backup up to that time")
+    site.run("backup schedule --keep-last 1 --before-flush")
+    site.run(at + " --replace --yes", says="has what was there before")
+    for database, contents in before.items():
+        expect_equal(contents, site.contents(database), "database %d" % database)
+    expect(site.call("GET", "order:1") == b"1" and site.call("FT.SEARCH", "people", "@mail:{ada}")[0] == 1, "the rule and the index")
+    replaced = site.get("backups")[0]
+    expect(replaced["before"] == "a restore of " + saved["id"], "the backup of what was replaced: %s" % replaced)
+    site.run("backup restore %s --keyspace default --replace --yes" % replaced["id"])
+    expect_equal(since, site.contents(0), "the undoing is undone")
+    expect_equal(before[carts], site.contents(carts), "another keyspace")
+
+
+def databases_of_one_range(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.sharding": "whole"})
+    site.send([("SET", "a", 0), ("SELECT", 3), ("SET", "a", 3)])
+    site.run("backup schedule --before-flush")
+    with site.asked.client_connection() as client:
+        replies = client.pipeline([("MULTI",), ("FLUSHDB",), ("EXEC",), *(("EVAL", "return redis.call('%s')" % name, 0) for name in ("FLUSHDB", "FLUSHALL"))])
+    expect("--before-flush" in replies[1] and all(isinstance(reply, Error) for reply in replies[2:]) and site.call("GET", "a") == b"0", "%s" % replies)
+    site.send([("SELECT", 3), ("FLUSHDB",), ("SELECT", 5), ("SET", "since", 1)])
+    site.run("backup restore --replace --yes")
+    expect([site.call("KEYS", "*", database=number) for number in (0, 3, 5)] == [[b"a"], [b"a"], []], "the databases")
+
+
+def nothing_goes_without_its_backup(workspace):
+    store = HeldStore(workspace)
+    site = store.site
+    site.run("keyspace create orders --ranges 1")
+    site.run("keyspace create cache --ranges 1 --max-bytes 10MiB --eviction allkeys-lru")
+    site.send([*strings(20), ("FT.CREATE", "people", "SCHEMA", "mail", "TAG"), ("SAVE",), ("SET", "since", 1)])
+    site.run("backup schedule --before-flush")
+
+    def expect_kept(reply, why):
+        expect(NOTHING_REMOVED[4:] in reply and why in reply, reply)
+        expect(site.call("DBSIZE") == 21 and site.call("FT._LIST") == [b"people"] and site.number("orders"), "something was removed: " + why)
+    store.bucket.fault = lambda *_: 403
+    expect_kept(site.call("FLUSHALL"), "403")
+    expect_kept(site.run("keyspace delete orders --yes", 1), "403")
+    expect(site.call("FLUSHDB", database=site.number("cache")) == b"OK", "the flush of a cache needs the store")
+    site.run("keyspace delete cache --yes")
+    site.run("keyspace delete absent --yes", 1, "keyspace")
+    store.bucket.fault = lambda method, _: 403 if method == "PUT" else None
+    site.run("backup restore --replace --yes --keyspace default", 1, "nothing was replaced")
+    expect(site.call("SET", "since", 1) == b"OK", "the keyspace stays closed")
+
+    store.hold("/parts/")
+    flush = in_background(site.call, "FLUSHDB")
+    store.wait()
+    site.run("job cancel " + site.get("backup-jobs")[0]["id"])
+    store.goes_on.set()
+    expect_kept(flush.result(), "cancelled")
+
+    store.hold()
+    with site.asked.client_connection() as client:
+        client.socket.sendall(encode("FLUSHALL"))
+        store.wait()
+        client.socket.shutdown(1)
+        expect_kept(client.read(), "closed the connection")
+    # These flushes come after the cut of the running backup. They share the next one.
+    last = len(site.get("backup-jobs"))
+    with site.asked.client_connection(60) as one, site.asked.client_connection(60) as other:
+        for client in one, other:
+            client.socket.sendall(encode("FLUSHDB"))
+        wait_for(lambda: site.get("backup-jobs")[0]["state"] == "queued", "the next backup")
+        expect(site.call("DBSIZE") == 21, "a flush has not waited")
+        store.goes_on.set()
+        expect([one.read(), other.read()] == [b"OK"] * 2 and site.call("DBSIZE") == 0, "the flushes")
+    expect(len(site.get("backup-jobs")) <= last + 2 and site.get("backups")[0]["before"] == "FLUSHDB", "the backups of the flushes")
+
+    last, file = site.ids(), Path(workspace.path, "appendonly.aof")
+    file.write_bytes(encode("SET", "a", 1) + encode("FLUSHALL") + encode("SET", "b", 1))
+    site.run("import --to 127.0.0.1:%d %s" % (site.asked.client, file))
+    expect(site.call("KEYS", "*") == [b"b"] and site.ids() == last, "the flush of an import")
+
+
+def a_deleted_keyspace_returns(workspace):
+    store = HeldStore(workspace)
+    site = store.site
+    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.run("backup schedule --before-flush")
+    site.send([("SET", "order:1", 1)])
+    site.run("keyspace delete orders --yes")
+    expect(site.get("backups")[0]["before"] == "the deletion of orders" and site.call("GET", "order:1") is None, "the deletion")
+    site.send([("SET", "order:2", 1)])
+    site.run("backup restore --keyspace orders", 1, "holds keys with the prefix")
+    site.send([("DEL", "order:2")])
+    site.send([("SELECT", 1), ("SET", "stray", 1)])  # This makes another keyspace with the number of the deleted one.
+    site.run("backup restore --keyspace orders", says="orders has the number 2, and had 1")
+    expect(site.call("GET", "order:1") == b"1", "the keyspace and its rule")
+    site.run("keyspace create other --ranges 1")
+    store.hold()
+    command = in_background(site.run, "keyspace delete other --yes")
+    store.wait()
+    answer, document = ask(site.asked.admin, "DELETE", "/v1/keyspaces/orders"), site.get("openapi.json")
+    expect(answer.status == 202 and site.call("GET", "order:1") == b"1", "a long backup: %s" % answer.body)
+    expect(not command.done(), "the command has not waited: %s" % (command.done() and command.result()))
+    check_against(document, document["paths"]["/v1/keyspaces/{name}"]["delete"], answer, "the deletion")
+    store.goes_on.set()
+    command.result()
+    expect("other" not in str(site.get("keyspaces")), "the command has ended before the deletion")
+    wait_for(lambda: "orders" not in str(site.get("keyspaces")), "the deletion after its backup")
+
+
+def restart_with_small_disk(node):
+    node.kill()
+    node.flags.append("--disk.budget=64MiB")
+    node.start().wait_ready()
+
+
+def replaced_keys_count_as_room(workspace):
+    """The data lies in one table of half the new budget, which the node has to cut up before it has any room."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 1, {"cluster.ranges": 1})
+    site.send([*strings(2100, 16_000), ("SAVE",)])
+    site.run("storage compact --node=all")
+    restart_with_small_disk(site.asked)
+    wait_for(lambda: site.call("SET", "since", 1) == b"OK" and site.get("cluster")["status"] == "ok", "room within the budget", 60)
+    site.run("backup restore --keyspace default --as copy", 1, "too little room")
+    site.run("backup restore --replace --yes")
+    expect(site.call("DBSIZE") == 2100 and site.call("GET", "since") is None, "the keys after the restore")
+
+
+def a_backup_does_without_a_full_node(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    site.send(strings(4200, 16_000))
+    site.wait_caught_up(lag=0)
+    restart_with_small_disk(site.nodes[2])
+    wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
+    site.run("backup create")
+    expect(site.get("backups")[0]["keys"] == 4200, "the keys of the backup")
+
+
+def a_full_node_and_a_restore(workspace):
+    """A node without room refuses a restore that has changed nothing yet. It does not end one that has emptied a keyspace."""
+    store = HeldStore(workspace, 3)
+    site, small = store.site, store.site.nodes[2]
+    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.send([*strings(4200, 16_000), ("SET", "order:1", 1), ("SAVE",), ("DEL", "order:1")])
+    site.wait_caught_up(lag=0)
+    line = "backup restore %s --keyspace orders --replace --yes" % site.ids()[0]
+    store.hold()
+    restore = in_background(site.run, line, says="is restored")
+    store.wait()
+    restart_with_small_disk(small)
+    wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
+    store.goes_on.set()
+    restore.result()
+    expect(site.call("GETDEL", "order:1") == b"1", "the key after a restore during which a node has become full")
+    said = site.run(line, 1, "too little room")
+    expect("you may stop it" in said and "Nothing was written" in said, said)
+    small.terminate()
+    site.run(line, says="is restored")
+    expect(site.call("GET", "order:1") == b"1", "the key after a restore without the full node")
+
+
+def a_damaged_backup_replaces_nothing(workspace):
+    """The backup of the present keys would share the damaged chunk, so it would be no way back."""
+    store = Path(workspace.sub("store"))
+    site = Place(workspace, "site", "main=%s" % store)
+    site.send([*strings(1000), ("SAVE",), ("DEL", "key:1")])
+    line, before = "backup restore %s --replace --yes" % site.ids()[0], site.contents(0)
+    chunk = max((store / "chunks").iterdir(), key=lambda path: path.stat().st_size)
+    chunk.write_bytes(chunk.read_bytes()[::-1])
+    said = site.run(line, 1, "is damaged")
+    expect_equal(before, site.contents(0), said)
+    site.run("backup create")
+    site.run(line, says="is restored")
+    expect(site.call("DBSIZE") == 1000, "the keys of the mended backup")
+
+
+def choices_stay(workspace):
+    """The backup has a size limit, which would evict present keys before they are saved."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.run("keyspace set default --max-bytes 1MiB --eviction allkeys-lru --yes")
+    site.send([("SET", "a", 1), ("SAVE",)])
+    site.run("keyspace set default --max-bytes 0 --eviction noeviction --yes")
+    site.send(strings(1000, 4000))
+    said = site.run("backup restore --replace --yes")
+    expect(site.get("backups")[0]["keys"] == 1001, "keys were evicted before their backup: %s" % site.get("backups")[0])
+    expect(site.call("CONFIG", "GET", "maxmemory")[1] == b"0" and "default keeps its choices" in said, "the limit has come back: " + said)
+
+
+def a_failed_restore_keeps_its_backup(workspace):
+    """The backup lies in another store than that of what is replaced, and the restore is cancelled after the emptying."""
+    bucket = s3_mock.Bucket(SECRET)
+    site = Place(workspace, "site", "own=%s main=%s" % (workspace.sub("own"), bucket.url),
+                 settings={"backup.credentials_file": credentials(workspace, SECRET)})
+    site.send(strings(100))
+    before = site.contents(0)
+    site.run("backup schedule --store main --keep-last 2")
+    site.run("backup create --store main")
+    wanted = site.get("backups?store=main")[0]["id"]
+    site.send(strings(100, seed=2))
+    site.run("backup create --store main")
+    line = "backup restore %s --store main --replace --yes" % wanted
+    bucket.fault = lambda *_: 403 if site.call("DBSIZE") == 0 else None
+    job = json.loads(site.run(line + " --no-wait --json").split("restoring")[0])["job"]
+    wait_for(lambda: site.call("DBSIZE") == 0, "the emptying")
+    site.run("job cancel " + job)
+    bucket.fault = lambda *_: None
+    for _ in range(22):  # The cluster remembers 20 jobs of other kinds.
+        expect(ask(site.asked.admin, "POST", "/v1/backups?store=main").status == 202, "a backup")
+        wait_until_idle(site)
+    expect(wanted in site.run("backup list --store main"), "the schedule has deleted the backup")
+    site.run("backup list --store main", says="for a restore, until")
+    site.run(line, says="is restored")
+    expect_equal(before, site.contents(0), "the second try")
+
+
+def a_deleted_backup_ends_its_restore(workspace):
+    """The cluster that owns a store deletes the backup that another one reads. That is no outage to wait for."""
+    bucket = s3_mock.Bucket(SECRET)
+    settings = {"backup.credentials_file": credentials(workspace, SECRET)}
+    owner = Place(workspace, "owner", "main=" + bucket.url, settings=settings)
+    site = Place(workspace, "site", "own=%s main=%s" % (workspace.sub("own"), bucket.url), settings=settings)
+    owner.send([*strings(100), ("SAVE",), ("SAVE",)])
+    doomed = owner.ids()[-1]
+    site.send([("SET", "mine", 1)])
+
+    def delete_once_emptied(*_):
+        if site.call("DBSIZE") == 0:
+            bucket.objects.pop("backups/" + doomed, None)
+    bucket.fault = delete_once_emptied
+    said = site.run("backup restore %s --store main --replace --yes --timeout 30" % doomed, 1, "was deleted from the store main")
+    expect("has what was there before" in said, said)
+    site.run("backup restore --replace --yes")
+    expect(site.call("KEYS", "*") == [b"mine"], "the keys that were replaced")
+
+
+def the_page_on_repairing_is_right(workspace):
+    """Two flushes come within a second, as from a client that sends one to each node. All keyspaces return."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.run("backup schedule --before-flush")
+    site.send([*strings(100), ("SET", "order:1", 1), ("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("SET", "since", 1)])
+    wanted = next(backup["id"] for backup in site.get("backups") if backup["before"] and backup["keys"])
+    for line in RECIPES["repairing: I have deleted data"]:
+        line = line.removeprefix("cairnd ").replace("20261230-140531-7", wanted)
+        site.run(line + " --yes" * ("--replace" in line or "delete" in line))
+    expect(site.call("DBSIZE") == 100 and site.call("GET", "order:1") == b"1" and "earlier" not in str(site.get("keyspaces")), "the keys after the recipe")
+
+
+def a_schedule_keeps_the_last_good_backup(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.run("keyspace create small --ranges 1")
+    site.send([*strings(1000), ("SELECT", site.number("small")), *strings(10)])
+    site.run("backup schedule --every 1s --keep-last 1")
+    wait_for(lambda: [backup["census"] for backup in site.get("backups")] == [False, True], "a backup without a census")
+    expect(site.get("backups")[0]["keys"] == 1010, "the keys of a backup without a census")
+    site.send([("SELECT", site.number("small")), ("FLUSHDB",)])
+    wait_for(lambda: any(backup["before"] for backup in site.get("backups")), "the loss is seen")
+    site.run("backup schedule --keep-last 1")
+    wait_until_idle(site)
+    site.send([("SAVE",), ("SAVE",)])
+    _, kept = site.get("backups")
+    expect(kept["before"] == "the loss of 10 keys" and kept["keys"] == 1010, "the kept backup: %s" % kept)
+    site.run("backup verify --deep " + kept["id"], says="1010 keys")
+    site.run("backup restore %s --keyspace small" % kept["id"])
+    site.run("backup delete --yes " + kept["id"])
+    expect(len(site.ids()) == 1, "a kept backup cannot be deleted")
+
+
+def many_backups_cost_no_more(workspace):
+    store = HeldStore(workspace, settings={"cluster.ranges": 1})
+    site, bucket = store.site, store.bucket
+    site.send([("SET", "a", 1), *[("SAVE",)] * 14])
+    bucket.requests.clear()
+    site.send([("SAVE",)])
+    read = [target for method, target in bucket.requests if method == "GET" and target.startswith("/bucket/backups/")]
+    expect(len(read) <= 3 and not any(key.startswith("parts/") for key in bucket.objects), "a backup has read %s" % read)
+    unused = "chunks/" + "0" * 64
+    bucket.objects[unused] = b"of no backup"
+    site.run("backup schedule --keep-last 13")
+    site.send([("SAVE",)])
+    expect(unused not in bucket.objects, "no sweep has followed the deletions")
+    site.run("backup verify --deep " + site.ids()[-1])
+
+
+def flushes_under_load_and_kills(workspace):
+    """A node dies while a flush waits, and another while the restore works. Every fourth time the first stays dead throughout."""
+    store, chance = HeldStore(workspace, 3, {"cluster.ranges": 4}), random.Random(1)
+    site = store.site
+    site.run("keyspace create load --prefix turn: --ranges 2")
+    site.send([*strings(300), *every_type("", 5)])
+    site.run("backup schedule --before-flush --keep-last 1")
+    writer = Writer(site.nodes)
+    writer.start()
+
+    def kill(leader):
+        first = site.get("ranges/0")["leader"]["client_addr"]
+        victim = chance.choice([node for node in site.nodes if (first == "127.0.0.1:%d" % node.client) == leader])
+        victim.kill()
+        site.asked = next(node for node in site.nodes if node is not victim)
+        return victim
+
+    def flush_at(node):
+        try:
+            with node.client_connection(120) as client:
+                return client("FLUSHDB")
+        except (OSError, EOFError):
+            return None
+    rounds, undone = RUNNER.rounds(1, 20), 0
+    while undone < rounds:
+        site.send(strings(50, seed=undone))
+        before, answered = site.contents(0), writer.answered
+        store.hold(chance.choice(["/parts/", "/chunks/", "/backups/"]))
+        flush = in_background(flush_at, chance.choice(site.nodes))
+        store.wait()
+        victim = kill(leader=undone % 3 != 2)
+        store.goes_on.set()
+        stays_dead = undone % 4 == 3
+        if not stays_dead:
+            victim.start()
+            site.wait_ready()
+        reply = flush.result()
+        wait_until_idle(site)
+        if reply != b"OK":
+            expect_equal(before, site.contents(0), "a flush that was answered with %s" % reply)
+            if stays_dead:
+                victim.start()
+            site.wait_ready()
+            continue
+        expect(site.call("DBSIZE") == 0, "the flush has left keys")
+        site.send([("SET", "since", 1)])
+        line = "backup restore %s --keyspace default --replace --yes --no-wait --json" % site.ids()[0]
+        if not stays_dead:
+            store.hold()
+        job = json.loads(site.run(line).split("restoring")[0])["job"]
+        if not stays_dead:
+            store.wait()
+            expect(site.call("SET", "late", 1).startswith("READONLY"), "a client writes while what is replaced is saved")
+            if chance.random() < 0.5:
+                store.goes_on.set()
+                wait_for(lambda: "is written to" not in site.get("backup-jobs")[0]["text"], "the emptying", pause=0)
+            kill(leader=True).start()
+            store.goes_on.set()
+            site.wait_ready()
+        site.run("job wait " + job, says="is restored")
+        expect_equal(before, site.contents(0), "round %d" % undone)
+        expect(writer.answered > answered, "the load has stood still")
+        if stays_dead:
+            victim.start()
+        site.wait_ready()
+        undone += 1
+    writer.stopped = True
+    writer.join()
+    print("%d of %d flushes are undone with equal contents" % (undone, rounds))
+
+
+def a_flush_without_a_majority(workspace):
+    store = HeldStore(workspace, 3)
+    site = store.site
+    site.send(strings(20))
+    site.run("backup schedule --before-flush")
+    store.hold()
+    flush = in_background(site.call, "FLUSHALL")
+    store.wait()
+    for node in site.nodes[1:]:
+        os.kill(node.pid, signal.SIGSTOP)
+    expect(flush.result().startswith(NOTHING_REMOVED), "the flush: %s" % flush.result())
+    for node in site.nodes[1:]:
+        os.kill(node.pid, signal.SIGCONT)
+    store.goes_on.set()
+    site.wait_ready()
+    wait_until_idle(site)
+    expect(site.call("DBSIZE") == 20, "a refused flush has removed keys")
+
+
+def during_an_upgrade(workspace, released):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.upgrade_delay": "1s"}, released)
+    site.send([*strings(100), ("SAVE",)])
+    before = site.contents(0)
+    site.run("backup schedule --keep-last 5")
+    for node in site.nodes:
+        if node is not site.asked:
+            site.run("backup schedule --before-flush", 1, "needs level 21")
+            site.run("backup restore --replace --yes", 1, "needs level 21")
+        node.terminate()
+        node.start(binary=BINARY).wait_ready()
+        site.wait_ready()
+        site.run("backup create")
+    wait_for(lambda: "needs level" not in site.run("backup schedule --before-flush", None), "level 21", 60, 0.2)
+    site.send([("FLUSHALL",), ("SET", "since", 1)])
+    site.run("backup restore %s --replace --yes" % site.ids()[-1])
+    expect_equal(before, site.contents(0), "the backup of the release")
+
+
+def main():
+    global RUNNER
+    RUNNER = Runner(__doc__)
+    checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
+              replaced_keys_count_as_room, a_backup_does_without_a_full_node,
+              a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
+              the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
+    for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
+        RUNNER.check("undo_" + check.__name__, check)
+    RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)
+    RUNNER.finish()
+
+
+if __name__ == "__main__":
+    main()

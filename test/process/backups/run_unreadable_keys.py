@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""A key whose rows are damaged is named, and costs an export or a backup no other key.
+
+The release 297023d damaged a hash by RENAME. test/data/golden/damaged-hashes.tar.xz has its data directory with two such hashes, and
+its backup of them. With CAIRN_REWRITE naming the program of that release, this script makes the file anew."""
+import os
+import tarfile
+from pathlib import Path
+
+import folders  # noqa: F401
+from cluster import ROOT, Cluster, Runner, expect, wait_for
+from run_backups import Place, expect_equal
+from run_export import loaded, redis_cli, source
+from run_import import every_type, run_all
+
+GOLDEN = Path(ROOT, "test/data/golden/damaged-hashes.tar.xz")
+DAMAGED = ("page", "wide")  # The second one fills some pages of an export before its damage shows.
+DRAFTS = ("draft", "notes")
+SOUND_KEYS = 8
+
+
+def make_golden(workspace, program):
+    store = workspace.sub("store")
+    cluster = Cluster(workspace.path, 1, {"cluster.ranges": 16, "backup.stores": "main=" + store}, program).start()
+    with cluster.nodes[0].client_connection(60) as client:
+        expect(len({cluster.range_of(name)["id"] for name in DAMAGED + DRAFTS}) == 4, "each key needs a range of its own")
+        for draft, name, fields in zip(DRAFTS, DAMAGED, (0, 40)):
+            run_all(client, [("HSET", draft, "z", b"b" * 1_100_000), ("RENAME", draft, name), ("HSET", name, "picture", b"p" * 1_100_000),
+                             ("HDEL", name, "picture"), *(("HSET", name, i, b"f" * 90_000) for i in range(fields))])
+            expect(str(client("HGET", name, "z")).startswith("ERR"), name + " can be read")
+        run_all(client, [*every_type("", 5), ("RPUSH", "long", *[b"e" * 90_000] * 40), ("SAVE",)])
+    cluster.nodes[0].terminate()
+    with tarfile.open(GOLDEN, "w:xz") as archive:
+        archive.add(workspace.path + "/node1/data", "node1/data")
+        archive.add(store, "store")
+
+
+def names_both(text):
+    expect(all('"%s" in database 0' % name in text for name in DAMAGED), "the keys are not named: " + text)
+
+
+def old_site(workspace, level=14):
+    with tarfile.open(GOLDEN) as archive:
+        archive.extractall(workspace.sub("site"))
+    stores = "main=%s/site/store" % workspace.path
+    site = Place(workspace, "site", stores, settings={"cluster.ranges": 16, "cluster.upgrade_delay": "0s" if level > 13 else "1h"})
+    wait_for(lambda: site.get("cluster")["level"] >= level, "the level")
+    return site
+
+
+def exports(workspace):
+    site, file = old_site(workspace), Path(workspace.sub("files"), "dump.rdb")
+    names_both(site.run("export %s --for redis-7.0 %s" % (source(site.asked), file), 1, "lacks 2 unreadable keys"))
+    by_cli = file.with_name("cli.rdb")
+    expect(redis_cli(site.asked.client, by_cli).returncode != 0, "redis-cli takes the file for complete")
+    for path in file, by_cli:
+        with loaded(path) as server:
+            expect(server("DBSIZE") == SOUND_KEYS and server("LLEN", "long") == 40, "%s lacks other keys" % path.name)
+
+
+def backups(workspace):
+    site = old_site(workspace)
+    old, = site.ids()
+    names_both(site.run("backup verify --deep", 1))
+    site.run("backup schedule --keep-last 1")
+    names_both(site.run("backup create", 1, "all other keys"))
+    expect(site.ids()[1:] == [old], "a backup that lacks keys has replaced the one before it")
+    for line, code in ("backup verify", 1), ("backup verify --deep", 1), ("backup list", 0), ("status", None):
+        names_both(site.run(line, code))
+    names_both(site.run("backup restore %s --keyspace default --as old" % old, 1, "is restored"))
+    names_both(site.run("backup restore --keyspace default --as new", 1, "is restored"))
+    for name in "old", "new":
+        expect(len(site.contents(site.number(name))) == SOUND_KEYS, "the restore of the %s backup lacks other keys" % name)
+    restored = site.ids()
+    names_both(site.run("backup create", 1, "all other keys"))
+    site.send([("DEL", *DAMAGED)])
+    site.run("backup create", says="1 older")
+    expect(site.ids()[1:] == restored, "the backups that restores have asked for are not held")
+    expect("lacks" not in site.run("status", None), "the warning stays")
+
+
+def backups_at_the_old_level(workspace):
+    """Until the level rises, a restore has no fence, and brings the groups of a large stream first."""
+    site = old_site(workspace, 13)
+    site.send([*(("XADD", "wide stream", "*", "f", b"e" * 90_000) for _ in range(30)), ("XGROUP", "CREATE", "wide stream", "g", 0),
+               ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "wide stream", ">")])
+    names_both(site.run("backup create", 1, "all other keys"))
+    names_both(site.run("backup restore --keyspace default --as copy", 1, "is restored"))
+    site.send([("DEL", *DAMAGED)])
+    expect_equal(site.contents(0), site.contents(site.number("copy")), "at level 13")
+    expect(site.get("cluster")["level"] == 13, "the level has risen")
+
+
+def main():
+    runner = Runner(__doc__)
+    if program := os.environ.get("CAIRN_REWRITE"):
+        runner.check("rewrite", lambda workspace: make_golden(workspace, program))
+    for check in exports, backups, backups_at_the_old_level:
+        runner.check("unreadable_keys_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

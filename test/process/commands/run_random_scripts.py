@@ -1,0 +1,64 @@
+#!/usr/bin/env python3
+"""Random Lua scripts and function libraries get the same replies from Cairn as from redis-server, byte for byte.
+
+What the scripts leave out, because the servers differ there:
+- error() with a table that has no `err`: redis-server 7.0.15 crashes.
+- Settings of the shared `cjson`: Redis keeps them for later scripts. Those of cjson.new() are compared.
+- math.random() without a seed, addresses in tostring(), and the counts of the collector.
+- The order of pairs() over the libraries, and over keys of 32 bytes or more, which Redis hashes in its own way.
+- A reader of load() that fails: Cairn reads all pieces before it compiles, and returns a string where Redis has a table.
+- Nesting deeper than 1,000, which Cairn refuses, and the notes of `cmsgpack` on its authors.
+"""
+import random
+
+import folders  # noqa: F401
+from beside_redis import Wire
+from cluster import Cluster, Runner, expect
+from redis_server import redis_port
+from resp import encode
+from script_grammar import KEYS, TEMPLATES, Grammar
+
+BATCH = 50
+
+
+def commands_of(family, script):
+    arguments = [b"%d" % len(KEYS), *(key.encode() for key in KEYS), b"an argument"]
+    if family == "functions":
+        return [[b"FUNCTION", b"LOAD", b"REPLACE", script], [b"FCALL", b"f", *arguments]]
+    return [[b"EVAL", script, *arguments]]
+
+
+def differences(ours, theirs, family, batches):
+    """Yields a description of each reply that differs."""
+    grammar = Grammar(random.Random(family))
+    for batch in range(batches):
+        commands = [argv for _ in range(BATCH) for argv in commands_of(family, grammar.script(family))]
+        proto = 2 + batch % 2
+        for client in (ours, theirs):
+            client("HELLO", proto)
+            client("DEL", *KEYS)
+            client.socket.sendall(b"".join(encode(*argv) for argv in commands))
+        for number, argv in enumerate(commands):
+            a, b = ours.read(), theirs.read()
+            if a != b:
+                script = argv[1] if family != "functions" else commands[number - number % 2][-1]
+                yield "RESP%d %s %r\n  cairn %.700r\n  redis %.700r" % (proto, argv[0].decode(), script[-400:], a, b)
+
+
+def compare(workspace, batches):
+    cluster = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start()
+    with redis_port() as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
+        for family in TEMPLATES:
+            difference = next(differences(ours, theirs, family, batches), None)
+            expect(difference is None, "%s: %s" % (family, difference))
+    print("  %d random scripts equal" % (len(TEMPLATES) * batches * BATCH), flush=True)
+
+
+def main():
+    runner = Runner(__doc__)
+    runner.check("random_scripts", lambda w: compare(w, runner.rounds(10, 400)))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

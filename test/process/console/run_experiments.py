@@ -1,0 +1,409 @@
+#!/usr/bin/env python3
+"""The lab's workbench and its experiments, in a headless Chromium and by visible controls alone. What the page says is compared
+with what a client of the test gets from the nodes.
+
+The experiments run on one lab, in the order of the page. With --full they do that twice. They then also run in a drawn order, which
+CAIRN_SEED repeats, and beside a load that takes all processors.
+
+Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
+"""
+import contextlib
+import json
+import os
+import random
+import re
+import subprocess
+import sys
+import time
+import urllib.parse
+
+import folders  # noqa: F401
+from browser import Browser
+from cluster import ROOT, Runner, expect, free_base, wait_for
+from resp import Error
+from run_admin import ask
+from run_console import clean
+from run_inside import MARKUP, look_at, shows
+from run_lab import Lab
+
+WRITE_STEPS = {"raft": "appends entry", "multipaxos": "phase 2a", "zab": "PROPOSAL", "quorum": "write quorum", "sites": "sends the row"}
+LABELS_FIT = """[...document.querySelectorAll('#drawing .entry')].every((cell) =>
+  cell.querySelector('text').getBBox().width <= cell.querySelector('rect').getBBox().width)"""
+
+
+def term_of(text):
+    """Returns the number that the API has for a term of the page. A ballot is written as round.node."""
+    first, _, node = text.partition(".")
+    return int(first) << 17 | int(node) << 1 if node else int(first)
+
+
+class Page:
+    """The page of a lab, and a client beside it."""
+
+    def __init__(self, workspace, lab, browser):
+        self.workspace, self.lab, self.browser = workspace, lab, browser
+        self.looked = set()
+
+    def nodes(self):
+        return len(ask(self.lab.page, "GET", "/v1/lab").json()["nodes"])
+
+    def expect_of_copies(self, keyspace, holds, text):
+        """For a claim about what the copies of a keyspace keep in memory or in their runs. When an experiment has ended, the planner may
+        move those copies at once, but only in a lab of more than three nodes."""
+        ids = [one["id"] for one in self.admin("/v1/ranges?keyspace=" + keyspace)]
+        moved = any(one["range"] in ids and one["by"] != "operator" and " moves " in one["text"] for one in self.admin("/v1/balancer/decisions"))
+        expect(holds or moved, text)
+
+    def events(self, range_id):
+        """Of all replicas, each with its `node`."""
+        replicas = self.admin("/v1/ranges/%s/events?replicas=all" % range_id)["replicas"]
+        return [{**event, "node": replica["node"]} for replica in replicas for event in replica["events"]]
+
+    def admin(self, path, node=1):
+        return ask(self.lab.admin(node - 1), "GET", path).json()
+
+    def client(self, keyspace, *command, node=1):
+        return self.lab.run(node, *command, keyspace=self.admin("/v1/keyspaces/" + keyspace)["number"])
+
+    def texts(self, selector):
+        return self.browser.value("[...document.querySelectorAll(%s)].map((e) => e.textContent)" % json.dumps(selector))
+
+    def kinds(self):
+        return self.browser.value("[...document.querySelectorAll('#steps li')].map((e) => e.dataset.kind)")
+
+    def go_to(self, kind):
+        """Stops the replay at the first step of this kind."""
+        self.browser.click("#steps [data-kind='%s'] button" % kind)
+
+    def press(self, button, title):
+        self.browser.click(button)
+        shows(self.browser, "#steps-title", title)
+
+    def experiment(self, name):
+        """Runs it, and returns its finding."""
+        began = time.monotonic()
+        self.browser.click("#try-" + name, limit=40)
+        self.browser.until("!document.querySelector('#finding').hidden && document.querySelector('#doing').hidden", "the finding of " + name, 600)
+        finding = self.browser.text("#finding-text")
+        expect(self.texts("#finding-head") == ["What happened"] and len(self.browser.text("#expect")) > 100, "%s: %s" % (name, finding))
+        expect(os.path.isfile(os.path.join(ROOT, self.browser.text("#reading code").split("#")[0])), "the page of the manual for " + name)
+        print("  %s, %.1f s: %s" % (name, time.monotonic() - began, finding), flush=True)
+        return finding
+
+    def scene(self, number, kind):
+        self.browser.click("#scenes li:nth-child(%d) button" % number)
+        self.go_to(kind)
+
+    def look(self, name, *selectors):
+        if name not in self.looked:
+            look_at(self.browser, self.workspace, "lab-" + name, "#caption", "#reason", *selectors)
+        self.looked.add(name)
+
+
+@contextlib.contextmanager
+def page_of(workspace):
+    lab = Lab(workspace.sub("demo"), "--cluster.ranges=2", port=free_base(8, lab=True))
+    browser = Browser(workspace.path)
+    try:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/" % lab.page)
+        yield Page(workspace, lab, browser)
+        expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")
+        clean(browser, lab.page)
+    finally:
+        browser.close()
+
+
+def write_and_read(page, protocol):
+    browser, keyspace, value = page.browser, "lab-" + protocol, MARKUP + protocol
+    browser.enter("#keyspace", keyspace)
+    browser.enter("#value", value)
+    page.press("#write", "SET k " + value)
+    shows(browser, "#steps", WRITE_STEPS[protocol])
+    expect(page.texts("#reply-text") == ["OK"] and page.client(keyspace, "GET", "k") == value.encode(), "the write under " + protocol)
+    page.go_to("entry-sent" if protocol in ("raft", "multipaxos", "zab") else "row-sent")
+    expect(page.texts("#packets .packet"), "no message is under way")
+    page.client(keyspace, "CAIRN.WITH", "ALL", "SET", "k", "of the client")
+    page.press("#read", "GET k")
+    expect(page.texts("#reply-text") == ["of the client"] and "memtable" in page.kinds(), "the read under " + protocol)
+
+
+def replay_shows_the_logs(page):
+    browser = page.browser
+    browser.enter("#keyspace", "lab-raft")
+    browser.enter("#value", "hello")
+    page.press("#write", "SET k hello")
+    held = page.admin("/v1/ranges?keyspace=lab-raft&key=k")
+    entry = "#spot-%d.leader .entry[data-index='%d']" % (held["leader"]["node"], held["log_last"])
+    for kind, state in (("appended", "pending"), ("committed", "committed")):
+        page.go_to(kind)
+        expect(page.texts("%s.%s text" % (entry, state)) == [str(held["term"])], "the leader's entry is not " + state)
+        browser.click(entry)
+        shows(browser, "#entry-meaning", "SET k hello")
+    page.go_to("ack-sent")
+    caption = browser.text("#caption")
+    page.look("write", "#steps time", "#place")
+    browser.click("#next")
+    browser.click("#back")
+    expect(browser.text("#caption") == caption, "a step on and a step back")
+    browser.enter("#pace", "300")
+    browser.click("#play")
+    shows(browser, "#play", "Replay")
+    expect(len(page.texts(".entry.committed[data-index='%d']" % held["log_last"])) == 3, "the replay ends with three commits")
+
+
+def transaction_and_elections(page):
+    browser = page.browser
+    page.press("#transact", "MSET k hello")
+    expect(page.client("lab-raft", "MGET", *page.texts("#steps-title")[0].split()[1::2]) == [b"hello"] * 2, "the keys of the transaction")
+    page.go_to("prepared")
+    expect(page.texts(".fact.locked") == ["locked"] * 2, "two ranges are locked")
+    page.look("transaction", "#folded")
+    folded = page.kinds()
+    browser.click("#steps [data-kind='prepared'] ~ [data-kind='applied'] button")
+    expect("no read sees it" in browser.text("#reason"), "of an intent the page says: " + browser.text("#reason"))
+    browser.click(".entry.fresh")
+    shows(browser, "#entry-meaning", "an intent of MSET k hello")
+    caption = browser.text("#caption")
+    browser.click("#unfold")
+    expect(len(folded) < 35 < 70 < len(page.kinds()) and browser.text("#caption") == caption, "the folded steps: %s" % folded)
+    browser.click("#unfold")
+    for protocol, kind in (("raft", "vote-granted"), ("multipaxos", "promise"), ("zab", "epoch-accepted")):
+        browser.enter("#keyspace", "lab-" + protocol)
+        browser.until("document.querySelectorAll('#steps li').length === 0", "the live view")
+        page.press("#elect", "An election")
+        page.go_to(kind)
+        browser.click("#steps li:last-child button")
+        term = max(term_of(text.split()[1]) for text in page.texts(".spot.leader .fact:not(.end)"))
+        expect(browser.value(LABELS_FIT) and not re.search(r"\d{6}", browser.text("#steps")), "a term of %s cannot be read" % protocol)
+        page.look("election-" + protocol)
+        wait_for(lambda: page.admin("/v1/ranges?keyspace=lab-%s&key=k" % protocol).get("term", 0) >= term > 1, "the term that the page shows")
+        page.lab.wait_well()
+
+
+def workbench(workspace):
+    with page_of(workspace) as page:
+        for protocol in WRITE_STEPS:
+            write_and_read(page, protocol)
+        replay_shows_the_logs(page)
+        transaction_and_elections(page)
+
+
+def holders(page, keyspace):
+    return [replica["node"] for replica in page.admin("/v1/ranges?keyspace=" + keyspace)[0]["replicas"]]
+
+
+def minority(page):
+    finding = page.experiment("minority")
+    node, index = map(int, re.search(r"Node (\d) dropped its log from entry (\d+)", finding).groups())
+    events = page.events(page.admin("/v1/ranges?keyspace=lab-minority")[0]["id"])
+    dropped = any((event["node"], event["kind"], event["index"]) == (node, "truncated", index) for event in events)
+    page.expect_of_copies("lab-minority", dropped, "node %d has dropped nothing" % node)
+    expect(page.client("lab-minority", "GET", "k", node=node) == b"majority" and "minority → OK" not in page.browser.text("#scenes"), finding)
+    page.scene(5, "truncated")
+    expect(page.texts("#spot-%d .entry.dropped" % node), "no entry is struck out")
+    page.look("minority", "#expect", "#finding-text", "#finding-head", ".scenes code")
+
+
+def lost_tail(page):
+    page.experiment("lost-tail")
+    expect("SET k tail → OK" in page.browser.text("#scenes") and page.client("lab-lost-tail", "GET", "k") == b"replicated", "the tail is not lost")
+    page.scene(2, "answered")
+    page.look("lost-tail")
+
+
+def stale_read(page):
+    page.experiment("stale-read")
+    expect(page.texts("#scenes b") == ["OK", "old", "new", "new"], "the replies: %s" % page.texts("#scenes b"))
+    expect([page.client("lab-stale-read", "GET", "k", node=node) for node in holders(page, "lab-stale-read")] == [b"new"] * 3, "a replica is still stale")
+    page.scene(3, "read-repair")
+    expect(sorted(page.texts("#drawing .value")) == ["new", "new", "old"], "the copies before the repair")
+    page.look("stale-read")
+
+
+def conflicts(page):
+    page.experiment("conflicts")
+    for node in (1, 2):
+        def read(*command, keyspace="lab-conflicts"):
+            reply = page.client(keyspace, *command, node=node)
+            return b", ".join(reply).decode() if isinstance(reply, list) else reply if isinstance(reply, Error) else reply.decode()
+        siblings = page.client("lab-siblings", "CAIRN.SIBLINGS", "colour", node=node)[1:]
+        siblings = siblings[0] if isinstance(siblings[0], list) else siblings
+        got = [read("GET", "colour"), read("GET", "likes"), read("SMEMBERS", "cart"), read("HMGET", "user", "name", "city"),
+               b", ".join(sorted(siblings)).decode()]
+        expect(page.texts(".ways b") == got == ["blue", "7", "milk", "ada, rome", "blue, red"], "node %d has %s" % (node, got))
+    expect(page.texts(".ways small")[:4] == ["reads red", "reads blue", "reads 3", "reads 4"], "the parted sites did not differ")
+    page.scene(1, "quorum")
+    page.look("conflicts", ".ways small", ".ways b")
+
+
+def failover(page):
+    finding = page.experiment("failover")
+    winners = re.findall(r"node (\d+) took over", finding)
+    for protocol, winner, kinds in zip(("raft", "multipaxos", "zab"), winners, (("vote-granted",), ("promise", "accept"), ("synchronization", "broadcast"))):
+        keyspace = "lab-failover-" + protocol
+        events = page.events(page.admin("/v1/ranges?keyspace=" + keyspace)[0]["id"])
+        expect(page.client(keyspace, "GET", "k") == b"half-sent", "%s has lost the write" % protocol)
+        has_led = any(event["kind"] == "leader" and event["node"] == int(winner) for event in events)
+        page.expect_of_copies(keyspace, has_led, "node %s has not led %s" % (winner, protocol))
+        for kind in kinds:
+            shown = page.texts("#election-%s [data-kind=%s] span" % (protocol, kind))
+            expect(shown, "%s shows no %s" % (protocol, kind))
+            page.expect_of_copies(keyspace, set(shown) <= {event["text"] for event in events}, "%s shows %s" % (protocol, shown))
+        expect(len(page.texts("#election-%s .half-sent" % protocol)) == 4, "two logs have the entry before, and two afterwards")
+    expect(len(winners) == 3, finding)
+    page.scene(2, "promise")
+    page.look("failover", ".decisive span", ".logs small", ".logs .half-sent")
+
+
+def multi_raft(page):
+    dead, led = map(int, re.search(r"Node (\d+) led (\d+)", page.experiment("multi-raft")).groups())
+    rows = page.browser.value("[...document.querySelectorAll('.groups [data-range]')].map((e) => [e.dataset.range, e.lastChild.textContent])")
+    elected = [(range_id, int(text.split()[-1])) for range_id, text in rows if text.startswith("election")]
+    expect(1 < led == len(elected) < len(rows), "the rows: %s" % rows)
+    for range_id, term in elected:
+        has_elected = any(e["kind"] == "leader" and e["term"] == term and e["node"] != dead for e in page.events(range_id))
+        page.expect_of_copies("lab-multi-raft", has_elected, "no election in " + range_id)
+    expect(page.client("lab-multi-raft", "DBSIZE") == 40, "the keys")
+    page.scene(1, "vote-granted")
+    page.look("multi-raft", ".groups .elected small", ".groups .heads")
+
+
+def shardings(page):
+    page.experiment("shardings")
+    for sharding, asked in (("range", 1), ("hash", 4), ("compound", 1)):
+        keyspace = "lab-by-" + sharding
+        newest = [key.decode() for key in page.client(keyspace, "KEYS", "*10:1[2-5]*")]
+        homes = [page.admin("/v1/ranges?keyspace=%s&key=%s" % (keyspace, urllib.parse.quote(key)))["id"] for key in newest]
+        for range_id in (one["id"] for one in page.admin("/v1/ranges?keyspace=" + keyspace)):
+            expect(page.texts("#sharding-%s [data-range='%d'] b" % (sharding, range_id)) == [str(homes.count(range_id))], "the writes of " + keyspace)
+        expect(len(homes) == 48 and (len(set(homes)) == 1) == (sharding == "range"), "%s has its newest keys in %s" % (keyspace, homes))
+        expect(len(page.texts("#sharding-%s .is-asked" % sharding)) == asked, "the ranges that a scan of %s asks" % keyspace)
+    page.scene(2, "answered")
+    page.look("shardings", ".shares small", ".shares .is-asked")
+
+
+def ring(page):
+    page.experiment("ring")
+    nodes = page.nodes()
+    share = page.admin("/v1/ring?keyspace=lab-ring")["nodes"][-1]
+    expect(share["node"] == nodes and page.texts("#by-ring dd") == ["%.0f\xa0%%" % (100 * share["share"]), "0\xa0%"], "the ring gives %s" % share)
+    moved = sum(hash % (nodes - 1) != hash % nodes for hash in range(nodes * (nodes - 1))) / (nodes * (nodes - 1))
+    expect(abs(int(page.texts("#by-modulo .share")[0].split()[0]) - 100 * moved) <= 0.5, "hash mod N moves %f" % moved)
+    expect(any(one["node"] == nodes for placed in page.admin("/v1/ranges?keyspace=lab-ring") for one in placed["replicas"]), "no copy has moved")
+    page.look("ring", ".owners .who")
+
+
+def compaction(page):
+    page.experiment("compaction")
+    contents, costs = set(), {}
+    for strategy in ("stcs", "lcs", "twcs", "ics"):
+        keyspace = "lab-" + strategy
+        trees = [tree for node in range(1, page.nodes() + 1) for tree in page.admin("/v1/storage/levels?keyspace=" + keyspace, node)]
+        expect(len(trees) >= 3, "%s has %d copies" % (keyspace, len(trees)))
+        shown = len(page.texts("#tree-%s li" % strategy))
+        counts = [len(tree["runs"]) for tree in trees if tree["strategy"] == strategy]
+        # The end of a time window makes a flush or a merge, also after the page has looked.
+        agrees = shown in counts or (strategy == "twcs" and min(shown, max(counts)) > 3)
+        page.expect_of_copies(keyspace, agrees, "%s shows %d runs, and has %s" % (strategy, shown, counts))
+        contents.add((page.client(keyspace, "DBSIZE"), *page.client(keyspace, "MGET", *("key%d" % i for i in range(50)))))
+        costs[strategy] = [float(text.split()[0]) for text in page.texts("#tree-%s dd" % strategy)]
+    expect(len(contents) == 1, "the keyspaces differ")
+    (lcs_reads, lcs_writes, lcs_space), (reads, writes, space) = costs["lcs"], costs["stcs"]
+    expect(lcs_writes > 1.5 * writes and lcs_reads < reads and lcs_space < space and lcs_writes > costs["ics"][1], "no trade shows: %s" % costs)
+    expect(costs["twcs"][0] > reads and costs["twcs"][1] < writes, "time windows do not write least, for most runs: %s" % costs)
+    expect(len(set(page.texts("#tree-lcs li small")) - {"L0"}) > 1, "lcs has filled no second level")
+    page.scene(3, "table")
+    page.look("compaction", ".panel dt", ".panel small")
+    page.browser.enter("#flush", "3")
+    expect(len(page.texts("#tree-stcs li")) == 4, "the runs after three flushes")
+
+
+def gorilla(page):
+    page.experiment("gorilla")
+    for key in ("steady", "noisy"):
+        info = page.client("lab-gorilla", "TS.INFO", key, "BLOCKS")
+        block, = info[info.index(b"sealedBlocks") + 1]
+        stored = "".join(format(byte, "08b")[::-1] for byte in block)
+        shown = "".join(page.texts("#block-%s code i" % key))
+        expect(len(shown) > 100 and shown in stored and page.texts("#block-%s dd" % key)[0].startswith(format(len(block), ",") + " of"), "the block of " + key)
+        values = [round(float(value), 4) for _, value in page.client("lab-gorilla", "TS.RANGE", key, "-", "+", "COUNT", 7)]
+        expect(list(map(float, page.texts("#block-%s li b" % key))) == values, "the samples of " + key)
+    page.look("gorilla", ".samples .time-bits", ".samples .value-bits", ".samples small")
+
+
+def indexes(page):
+    page.experiment("indexes")
+    shown = [int(text.split()[0]) for text in page.texts(".touched small")]
+    for scope, asked in (("local", shown[0]), ("global", shown[2])):
+        found, profile = page.client("lab-%s-index" % scope, "FT.PROFILE", "people-" + scope, "SEARCH", "QUERY", "@name:{grace}", "NOCONTENT")
+        expect(found == [1, b"user:4"] and len({one[1] for one in profile[-1]}) == asked, "the %s index asks %s" % (scope, profile))
+    page.scene(3, "answered")
+    page.look("indexes", ".touched small")
+
+
+def growth(page):
+    finding = page.experiment("growth")
+    ranges, joined, copies, increments = map(int, re.search(r"become (\d+), and node (\d+) holds (\d+) .* counted (\d+)", finding).groups())
+    placed = page.admin("/v1/ranges?keyspace=lab-growth")
+    # The planner may go on after the page has looked.
+    expect(len(placed) >= ranges > 1 and sum(replica["node"] == joined for one in placed for replica in one["replicas"]) >= copies > 0, str(placed))
+    values = page.client("lab-growth", "MGET", *("key%d" % i for i in range(500)), node=joined)
+    expect(sum(int(value or 0) for value in values) == increments > 0, "the increments")
+    expect(page.admin("/v1/config/cluster.split_load")["value"] == 20000, "the limit stays low")
+    page.look("growth", ".planner li", ".range-map small")
+
+
+EXPERIMENTS = (minority, failover, multi_raft, lost_tail, stale_read, conflicts, shardings, growth, ring, compaction, gorilla, indexes)
+
+
+def run_all(page, experiments):
+    offered = wait_for(lambda: page.browser.value("[...document.querySelectorAll('#experiments button')].map((e) => e.id)"), "the experiments")
+    expect(offered == ["try-" + one.__name__.replace("_", "-") for one in EXPERIMENTS], "the page offers %s" % offered)
+    for experiment in experiments:
+        experiment(page)
+        expect(page.admin("/v1/config/cluster.balance")["value"] is True, "%s leaves the planner off" % experiment.__name__)
+    page.lab.wait_well()
+    wait_for(lambda: page.admin("/v1/cluster")["can_lose_one_more_node"], "a cluster in which any node may fail")
+
+
+def experiments_once(workspace):
+    with page_of(workspace) as page:
+        run_all(page, (*EXPERIMENTS, stale_read))  # The repeated one meets what all others have left.
+
+
+def experiments_twice(workspace):
+    with page_of(workspace) as page:
+        run_all(page, EXPERIMENTS)
+        run_all(page, EXPERIMENTS)
+
+
+def experiments_in_drawn_order(workspace):
+    seed = int(os.environ.get("CAIRN_SEED", time.time()))
+    print("  CAIRN_SEED=%d" % seed)
+    with page_of(workspace) as page:
+        run_all(page, random.Random(seed).sample(EXPERIMENTS, len(EXPERIMENTS)))
+
+
+def experiments_beside_load(workspace):
+    spin = "import os\nparent = os.getppid()\nwhile os.getppid() == parent: sum(range(100000))"
+    spinners = [subprocess.Popen([sys.executable, "-c", spin]) for _ in os.sched_getaffinity(0)]
+    try:
+        with page_of(workspace) as page:
+            run_all(page, EXPERIMENTS)
+    finally:
+        for spinner in spinners:
+            spinner.kill()
+            spinner.wait()
+
+
+def main():
+    runner = Runner(__doc__)
+    full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
+    for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
+        runner.check("lab_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,252 @@
+#!/usr/bin/env python3
+"""One node's disk gets full: the others take the writes within two seconds, and it leads again once there is room. With one
+more node down reads go on, and writes are refused with the reason. Nodes start without a free byte, and take writes
+again once half of the keys are deleted; --full tries that on 128 MiB and 2 GiB, with one node and three. Disks are small tmpfs in
+mount namespaces (needs root).
+"""
+import itertools
+import json
+import os
+import random
+import subprocess
+import time
+
+import folders  # noqa: F401
+from cluster import Cluster, Runner, expect, http_get, info, metrics, need_root, wait_for
+from resp import Error
+
+DISK = 200 << 20
+VALUE = 16000
+
+
+class SmallDisk:
+    """A tmpfs that only the processes started with `prefix` see; a process that waits keeps it."""
+
+    def __init__(self, path, size=DISK):
+        self.path = path
+        need_root("a small disk")
+        self.keeper = subprocess.Popen(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=%d none '%s' && echo mounted && exec cat" % (size, path)],
+                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        expect(self.keeper.stdout.readline().strip() == "mounted", "no tmpfs: this test needs root")
+        self.prefix = ["nsenter", "-t", str(self.keeper.pid), "-m"]
+        self.filler = "/proc/%d/root%s/filler" % (self.keeper.pid, path)
+
+    def fill(self):
+        """Up to the last byte, again and again while the node gives some back."""
+        with open(self.filler, "ab") as out:
+            while True:
+                room = os.statvfs(os.path.dirname(self.filler))
+                free = room.f_bavail * room.f_frsize
+                if free == 0:
+                    return
+                try:
+                    os.posix_fallocate(out.fileno(), os.fstat(out.fileno()).st_size, free)
+                except OSError:  # the node was quicker
+                    return
+
+    def free(self):
+        os.unlink(self.filler)
+
+    def close(self):
+        self.keeper.stdin.close()
+        self.keeper.wait(10)
+
+
+def said(node):
+    return json.loads(http_get(node.admin, "/v1/cluster"))
+
+
+def names(node):
+    return [m["name"] for m in said(node)["messages"]]
+
+
+def write_all(client, value, keys=64):
+    return client.pipeline([("SET", "k%d" % i, value) for i in range(keys)])
+
+
+def start(workspace, nodes=3, size=DISK, settings=None):
+    disks = [SmallDisk(workspace.sub("disk%d" % i), size) for i in range(nodes)]
+    if settings is None:
+        settings = {"storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 64 << 20}
+    cluster = Cluster(workspace.path, nodes, settings)
+    for node, disk in zip(cluster.nodes, disks):
+        node.kill()
+        with open(node.file) as f:
+            text = f.read().replace('data_dir: "data"', "data_dir: %s" % json.dumps(os.path.join(disk.path, "data")))
+        with open(node.file, "w") as f:
+            f.write(text)
+        node.start(prefix=disk.prefix)
+    cluster.wait_ready()
+    wait_for(lambda: all(cluster.ranges_led_by(node) for node in cluster.nodes), "every node to lead something")
+    return cluster, disks
+
+
+def full_disk(workspace):
+    cluster, disks = start(workspace)
+    full, other, third = cluster.nodes
+    try:
+        with other.client_connection() as client:
+            write_all(client, b"x" * 10000)
+            disks[0].fill()
+            # It is noticed by what needs space, which is nothing before enough was written.
+            refused, last, began = [], None, time.monotonic()
+
+            def unwell():
+                nonlocal last
+                now = time.monotonic()
+                errors = [r for r in write_all(client, b"y" * 10000) if isinstance(r, Error)]
+                expect(all(e.startswith("MISCONF") for e in errors), "replies: %s" % errors[:3])
+                if errors:
+                    refused.append(now)
+                disks[0].fill()
+                return metrics(full.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(full)
+            wait_for(unwell, "a full disk, and its node to lead nothing", 90)
+            end = time.monotonic() + 5
+            while time.monotonic() < end:
+                if any(isinstance(r, Error) for r in write_all(client, b"z" * 1000)):
+                    refused.append(time.monotonic())
+            took = refused[-1] - refused[0] if refused else 0
+            print("  full after %.1f s of writes; refused for %.2f s" % (time.monotonic() - 5 - began, took))
+            expect(took < 2, "writes were refused for %.2f s" % took)
+            for node in cluster.nodes:
+                wait_for(lambda: "disk_full" in names(node), "node %d to say it" % node.number)
+                expect(said(node)["status"] == "degraded" and not said(node)["can_lose_one_more_node"], "node %d says: %s" % (node.number, said(node)))
+
+            disks[0].free()
+            wait_for(lambda: cluster.ranges_led_by(full), "the node with room to lead again", 60)
+            wait_for(lambda: all(said(n)["status"] == "ok" and said(n)["can_lose_one_more_node"] for n in cluster.nodes), "all to be well", 60)
+            expect(all(r == b"OK" for r in write_all(client, b"end")), "writes in the end")
+    finally:
+        cluster.kill()
+        for disk in disks:
+            disk.close()
+
+
+def full_disk_and_a_node_down(workspace):
+    cluster, disks = start(workspace)
+    full, other, third = cluster.nodes
+    try:
+        with other.client_connection(30) as client:
+            def unwell():
+                expect(all(r == b"OK" or r.startswith("MISCONF") for r in write_all(client, b"x" * 3000)), "replies")
+                disks[0].fill()
+                return metrics(full.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(full)
+            wait_for(unwell, "a full disk, and its node to lead nothing", 90)
+            expect(all(r == b"OK" for r in write_all(client, b"kept")), "writes with one full disk")
+            third.kill()
+            wait_for(lambda: "writes_refused" in names(other) and "writes_refused" in names(full), "the message")
+            expect(said(other)["status"] == "failing", "the state: %s" % said(other))
+            wait_for(lambda: all(r == b"kept" for r in client.pipeline([("GET", "k%d" % i) for i in range(64)])), "reads to go on")
+            began = time.monotonic()
+            replies = write_all(client, b"lost")
+            expect(all(isinstance(r, Error) and r.startswith("MISCONF the disk") for r in replies), "writes: %s" % replies[:3])
+            expect(time.monotonic() - began < 1, "the refusal took %.1f s" % (time.monotonic() - began))
+            disks[0].free()
+            wait_for(lambda: all(r == b"OK" for r in write_all(client, b"back")), "writes once there is room", 60)
+    finally:
+        cluster.kill()
+        for disk in disks:
+            disk.close()
+
+
+def fill_with_keys(client, most, prefix="key"):
+    """Writes values that do not compress until one is refused. Returns the keys that were acknowledged."""
+    keys, value = [], random.Random(1).randbytes(VALUE * 200)
+    for first in range(0, most, 100):
+        numbers = range(first, first + 100)
+        replies = client.pipeline([("SET", "%s:%d" % (prefix, n), value[n * 7919 % (VALUE * 199):n * 7919 % (VALUE * 199) + VALUE]) for n in numbers])
+        keys += ["%s:%d" % (prefix, n) for n, reply in zip(numbers, replies) if reply == b"OK"]
+        expect(all(r == b"OK" or r.startswith("MISCONF") for r in replies), "replies: %s" % set(replies))
+        if replies[-1] != b"OK":
+            break
+    return keys
+
+
+def in_batches(client, command, keys):
+    return [reply for at in range(0, len(keys), 500) for reply in client.pipeline([(command, key) for key in keys[at:at + 500]])]
+
+
+def way_out(workspace, nodes, size, foreign, strict):
+    """No client writes between the first write that is taken again and the end, so a full follower has to find its own way out."""
+    cluster, disks = start(workspace, nodes, size, {"storage.compression": "none"})
+    first = cluster.nodes[0]
+    try:
+        with first.client_connection(60) as client:
+            keys = fill_with_keys(client, size // VALUE // (2 if foreign else 1))
+            share = max(int(info(node.client, "persistence")["disk_tables"]) for node in cluster.nodes) / size
+            held, rounds = len(keys) * VALUE / size, itertools.count()
+            if strict and not foreign:
+                expect(share >= (0.6 if size < 1 << 30 else 0.75), "the first write is refused with tables of %.2f of the disk" % share)
+
+            # The first refusal may pass, when compactions have lagged. What the disk holds in the end does not depend on that.
+            def is_full():
+                if foreign:
+                    for disk in disks:
+                        disk.fill()
+                    refuses = isinstance(client("SET", "more:%d" % next(rounds), os.urandom(VALUE)), Error)
+                    return refuses and {"disk_full", "disk_low"} & set(names(first))
+                if len(keys) * VALUE >= 0.6 * size and {"disk_full", "disk_low"} & set(names(first)):
+                    return True
+                keys.extend(fill_with_keys(client, size // VALUE, "more%d" % next(rounds)))
+                return False
+            wait_for(is_full, "the disks to be full, and status to say so", 120, 0 if foreign else 0.1)
+        for _ in range(10):
+            first.kill()
+            disks[0].fill()
+            first.start(prefix=disks[0].prefix)
+            first.wait_ready()
+            with first.client_connection(60) as client:
+                expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after a start")
+        with first.client_connection(60) as client:
+            expect(set(in_batches(client, "DEL", keys[::2])) == {1}, "a deletion has failed")
+            began = time.monotonic()
+            wait_for(lambda: all(r == b"OK" for r in write_all(client, b"1")), "writes to go on", 60, 0.1)
+            resumed = time.monotonic() - began
+            wait_for(lambda: all(said(node)["status"] == "ok" for node in cluster.nodes), "all to be well", 180, 0.2)
+            expect(in_batches(client, "STRLEN", keys[1::2]) == [VALUE] * len(keys[1::2]), "keys are missing in the end")
+        print("  %stables took %.2f of the disk, values %.2f; writes resume %.1f s after the deletions, and all is well after %.1f s" %
+              ("another program fills the disk; " * foreign, share, held, resumed, time.monotonic() - began))
+    finally:
+        cluster.kill()
+        for disk in disks:
+            disk.close()
+
+
+def never_without_space(workspace, written):
+    """A node that is alone on its disk meets no ENOSPC: neither as a cache, nor when it fills the disk."""
+    cluster, disks = start(workspace, 1, 128 << 20, {})
+    node, trace = cluster.nodes[0], os.path.join(workspace.path, "failed-calls")
+    tracer = subprocess.Popen(["strace", "-f", "-Z", "-o", trace, "-e", "trace=write,pwrite64,pwritev2,writev,fallocate,ftruncate,openat",
+                               "-p", str(node.pid)], stderr=subprocess.PIPE)
+    try:
+        expect(b"attached" in tracer.stderr.readline(), "strace does not attach")
+        with node.client_connection(60) as client:
+            expect(client("CONFIG", "SET", "maxmemory", "10mb", "maxmemory-policy", "allkeys-lru") == b"OK", "CONFIG SET")
+            expect(len(fill_with_keys(client, written // VALUE)) >= written // VALUE, "a cache of 10 MiB has refused a write")
+            expect(client("CONFIG", "SET", "maxmemory", "0") == b"OK", "CONFIG SET")
+            keys = fill_with_keys(client, (128 << 20) // VALUE)
+            in_batches(client, "DEL", keys[::2])
+            wait_for(lambda: client("SET", "probe", 1) == b"OK", "writes to go on", 60, 0.1)
+    finally:
+        cluster.kill()
+        tracer.wait(10)
+        disks[0].close()
+    with open(trace) as lines:
+        failed = [line for line in lines if "ENOSPC" in line]
+    expect(not failed, "%d calls found no space, first %s" % (len(failed), failed[:1]))
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (full_disk, full_disk_and_a_node_down):
+        runner.check(check.__name__, check)
+    cases = itertools.product((1, 3), (128, 2048), (False, True)) if runner.arguments.full else [(1, 128, True), (3, 128, False)]
+    for nodes, mebibytes, foreign in cases:
+        runner.check("way_out_%d_%d_%s" % (nodes, mebibytes, "foreign" if foreign else "clients"),
+                     lambda workspace: way_out(workspace, nodes, mebibytes << 20, foreign, runner.arguments.full))
+    runner.check("never_without_space", lambda workspace: never_without_space(workspace, runner.rounds(50, 1000) * 10 ** 6))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,73 @@
+#!/usr/bin/env python3
+"""Packets between real nodes get lost under load: the cluster goes on where it can, and everywhere soon after they arrive again.
+No acknowledged write is lost, and no read is stale."""
+import time
+
+import folders  # noqa: F401
+from cluster import Runner, expect, wait_for
+from load import key_in
+from network import Network, NetworkLoad
+from resp import Error
+from run_failover import check_history
+
+HEALED_S = 2.0  # from the first packet that arrives to a write in every range through every node
+RANGES = [(first, first + 1023) for first in range(0, 16384, 1024)]
+
+
+def refused_writes(node, what, timeout=30.0):
+    """Writes to every part of the key space through one node: [(slots, error)]."""
+    with node.client_connection(timeout) as client:
+        replies = client.pipeline([("SET", key_in(first, last, "cut"), what) for first, last in RANGES])
+    return [(slots, reply) for slots, reply in zip(RANGES, replies) if isinstance(reply, Error)]
+
+
+def heal_and_measure(network, what):
+    network.heal()
+    healed = time.monotonic()
+
+    def all_written(node):
+        refused = refused_writes(node, what)
+        if refused:
+            print("  %.2f s after the cut, node %d refuses %d ranges: %s" % (time.monotonic() - healed, node.number, len(refused), refused[0]), flush=True)
+        return not refused
+
+    for node in network.nodes:
+        wait_for(lambda: all_written(node), "writes through node %d after the cut" % node.number, 60)
+    took = time.monotonic() - healed
+    print("  %s: writes in all ranges through all nodes %.2f s after packets arrived again" % (what, took), flush=True)
+    return took
+
+
+def cut_for(network, pairs, seconds, what):
+    for sender, receiver in pairs:
+        network.cut(sender, receiver)
+    end = time.monotonic() + seconds
+    wait_for(lambda: time.monotonic() > end, "the end of the cut", seconds + 1, 0.1)
+    took = heal_and_measure(network, what)
+    expect(took <= HEALED_S, "%s: %.2f s after the cut" % (what, took))
+
+
+def cuts(workspace, seconds, rounds):
+    network = Network(workspace.path).start()
+    load = NetworkLoad(network, rate=1500)
+    load.start()
+    nodes = network.nodes
+    every = [(a, b) for a in nodes for b in nodes if a is not b]
+    for number in range(rounds):
+        lonely = nodes[number % len(nodes)]
+        cut_for(network, every, seconds, "all cut for %g s" % seconds)
+        cut_for(network, [pair for pair in every if pair[0] is lonely], seconds, "node %d not heard for %g s" % (lonely.number, seconds))
+        cut_for(network, [pair for pair in every if pair[1] is lonely], seconds, "node %d deaf for %g s" % (lonely.number, seconds))
+    check_history(load, network)
+    load.stop()
+
+
+def main():
+    runner = Runner(__doc__)
+    seconds, rounds = (60, runner.rounds(10, 10)) if runner.arguments.full else (12, runner.rounds(1, 10))
+    runner.check("cuts", lambda w: cuts(w, seconds, rounds))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,478 @@
+#!/usr/bin/env python3
+"""What deploy/ holds: the unit, the image's commands, the compose file. The commands of the image and of the compose file are
+run as they stand, as processes, with the addresses of the containers mapped to loopback. run_containers.py has real ones.
+"""
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import time
+
+import yaml
+
+import folders  # noqa: F401
+from cluster import BINARY, ROOT, Failure, Runner, expect, free_base, gone, need_root, wait_for
+from resp import Client
+from run_admin import ask
+
+DEPLOY = os.path.join(ROOT, "deploy")
+
+
+def read(*path):
+    with open(os.path.join(DEPLOY, *path)) as f:
+        return f.read()
+
+
+def run(command, **options):
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, **options)
+
+
+# ---- the unit ----
+
+def unit(workspace):
+    text = read("systemd", "cairn.service")
+    path = os.path.join(workspace.path, "cairn.service")
+    with open(path, "w") as out:
+        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
+    verified = run(["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", path])
+    noise = [l for l in verified.stderr.splitlines() if "cairn" in l]
+    expect(verified.returncode == 0 and not noise, "systemd-analyze verify: %d %s" % (verified.returncode, verified.stderr))
+    rated = run(["systemd-analyze", "security", "--offline=true", "--threshold=20", "--no-pager", path])
+    level = re.search(r"exposure level for \S+: ([0-9.]+)", rated.stdout)
+    print("  exposure level %s" % (level and level.group(1)))
+    expect(rated.returncode == 0 and level and float(level.group(1)) <= 2.0, "systemd-analyze security: %s" % rated.stdout[-300:])
+    sysusers = run(["systemd-sysusers", "--dry-run", os.path.join(DEPLOY, "systemd", "cairn.sysusers")])
+    expect(sysusers.returncode == 0 or "dry-run" in sysusers.stderr, "sysusers: %s" % sysusers.stderr)
+    line = re.search(r"^ExecStart=(.*)$", text, re.M).group(1)
+    expect(shlex.split(line)[:4] == ["/usr/local/bin/cairnd", "start", "--config", "/etc/cairn/cairn.yaml"], line)
+    reload = re.findall(r"^ExecReload=(.*)$", text, re.M)
+    expect(reload and "config check" in reload[0] and "-HUP" in reload[-1], "ExecReload: %s" % reload)
+    # The allocator finds what it needs to know for its huge pages in /proc as the unit shows it.
+    shown = {"ProtectProc=invisible": "hidepid=invisible", "ProcSubset=pid": "subset=pid"}
+    options = ",".join(option for setting, option in shown.items() if re.search("^%s$" % setting, text, re.M))
+    need_root("a mount namespace")
+    seen = run(["unshare", "--mount", "--pid", "--fork", "sh", "-c", "mount -t proc -o %s proc /proc && cat /proc/sys/vm/overcommit_memory" % options])
+    expect(seen.returncode == 0 and seen.stdout.strip() in "012", "/proc/sys with %s: %s" % (options, seen.stderr))
+
+
+def instance_unit(workspace):
+    """cairn@.service is cairn.service with other files, so the same limits and protections hold."""
+    def settings(text):
+        return {line for line in text.splitlines() if line and not line.startswith(("#", "Description="))}
+    text = read("systemd", "cairn@.service")
+    alone = read("systemd", "cairn.service").replace("cairn.yaml", "cairn-%i.yaml").replace("StateDirectory=cairn", "StateDirectory=cairn-instances/%i")
+    differences = settings(text) ^ settings(alone)
+    expect(differences == {"Environment=CAIRN_CLUSTER__MACHINE=%H", "EnvironmentFile=/etc/cairn/cairn-%i.env"}, "the units differ in %s" % differences)
+    expect("data_dir: /var/lib/cairn-instances/INSTANCE\n" in read("systemd", "cairn-instance.yaml"), "an instance may write to its data_dir")
+    with open(os.path.join(workspace.path, "cairn@.service"), "w") as out:
+        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
+    verified = run(["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", os.path.join(workspace.path, "cairn@1.service")])
+    expect(verified.returncode == 0 and "cairn" not in verified.stderr, "systemd-analyze verify: %d %s" % (verified.returncode, verified.stderr))
+
+
+def instances(workspace):
+    """Three instances on one machine, set up by the documented commands. The unit's command runs as a process, with its
+    environment. Addresses, ports and directories are moved to those of the test."""
+    base, secrets = free_base(3), make_secrets(workspace)
+
+    def moved(text):
+        text = text.replace("/usr/share/cairn", os.path.join(DEPLOY, "systemd")).replace("/etc/cairn", workspace.path).replace("/usr/local/bin/cairnd", BINARY)
+        text = re.sub(r"(10\.0\.0\.1|0\.0\.0\.0):([6-9])40(\d)", lambda m: "127.0.0.1:%d" % (base + 1000 * (int(m[2]) - 6) + int(m[3]) - 1), text)
+        return text.replace("/var/lib/cairn-instances/", "data")
+    with open(os.path.join(ROOT, "docs", "operating", "installing.md")) as f:
+        blocks = f.read().split("## Several nodes on one machine")[1].split("\n## ")[0].split("```")[1::2]
+    done = run(["sh", "-ec", moved(blocks[0] + blocks[1])])
+    expect(done.returncode == 0, "the documented commands: %s" % done.stderr)
+    processes = []
+    try:
+        for instance in "123":
+            path = pathlib.Path(workspace.path, "cairn-%s.yaml" % instance)
+            path.write_text(moved(path.read_text()))
+            text = moved(read("systemd", "cairn@.service")).replace("%i", instance).replace("%H", "db1")
+            lines = re.findall(r"^Environment=(.*)$", text, re.M) + path.with_suffix(".env").read_text().splitlines()
+            variables = {**secrets, **dict(line.split("=", 1) for line in lines)}
+            command = re.search(r"^ExecStart=(.*)$", text, re.M)[1].replace("$CAIRN_FLAGS", variables["CAIRN_FLAGS"])
+            processes.append(subprocess.Popen(shlex.split(command), env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        status = [BINARY, *shlex.split(moved(blocks[2].strip().splitlines()[-1]))[1:]]
+        wanted = ("3 of 3 nodes reachable", "MACHINE", "if machine db1 is lost, range 0 and 16 more have no majority")
+        wait_for(lambda: all(map(run(status, env={}).stdout.__contains__, wanted)), "cairnd status says %s" % (wanted,), pause=0.1)
+    finally:
+        for process in processes:
+            process.kill()
+            process.wait()
+
+
+def configured(workspace, text, base):
+    """deploy/systemd/cairn.yaml as an operator completes it."""
+    text = text.replace("192.0.2.11", "127.0.0.1").replace("/var/lib/cairn", "data")
+    for i, port in enumerate(("6379", "7379", "8379", "9379")):
+        text = text.replace(":" + port, ":%d" % (base + 1000 * i))
+    return node_file(workspace.path, text)
+
+
+def service(workspace):
+    """The documented set-up: secrets in cairn.env, which the service has and the operator's shell has not."""
+    example, base = read("systemd", "cairn.yaml"), free_base()
+    file = configured(workspace, example, base)
+    expect(run([BINARY, "config", "check", file], env={}).returncode == 2, "the example without secrets")
+    secrets = make_secrets(workspace)
+    checked = run([BINARY, "config", "check", file], env={})
+    expect(checked.returncode == 0, "the example with secrets beside it: %s" % checked.stderr)
+    status = [BINARY, "status", "--config", file]
+    began = time.monotonic()
+    nobody = run(status, env={})
+    expect(nobody.returncode == 1 and "no answer" in nobody.stdout and time.monotonic() - began < 2, "status without a node: %s" % nobody)
+    process = subprocess.Popen([BINARY, "start", "--config", file, "--bootstrap"], env=secrets, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    try:
+        wait_for(lambda: run([BINARY, "health", "--config", file], env={}).returncode == 0, "cairnd health in the operator's shell")
+        nice = nice_values(process.pid)["cairn-link"]
+        expect("LimitNICE=%d\n" % nice in read("systemd", "cairn.service"), "the nice value of cairn-link is %d" % nice)
+        well = wait_for(lambda: (lambda done: done if done.returncode == 0 else None)(run(status, env={})), "cairnd status says that all is well")
+        expect("1 of 1 node reachable" in well.stdout, "status: %s" % well.stdout)
+        address = "127.0.0.1:%d" % (base + 2000)
+        expect(run([BINARY, "status", address], env={"CAIRN_ADMIN__TOKEN": secrets["CAIRN_ADMIN__TOKEN"]}).returncode == 0, "status by address")
+        refused = run([BINARY, "status", address], env={})
+        expect(refused.returncode == 2 and "admin.token" in refused.stderr, "status without the token: %s" % refused)
+        prometheus(workspace, base + 2000)
+    finally:
+        process.terminate()
+        process.wait(10)
+
+
+def nice_values(pid):
+    """Thread name -> nice value."""
+    found = {}
+    for thread in os.listdir("/proc/%d/task" % pid):
+        with open("/proc/%d/task/%s/stat" % (pid, thread)) as f:
+            name, rest = f.read().split("(", 1)[1].rsplit(")", 1)
+        found[name] = int(rest.split()[16])
+    return found
+
+
+def prometheus(workspace, admin):
+    """Its configuration is whole with what make-secrets has written, and the token is the right one."""
+    for name in ("prometheus.yaml", "prometheus-alerts.yaml"):
+        shutil.copy(os.path.join(DEPLOY, name), workspace.path)
+    checked = run(["promtool", "check", "config", os.path.join(workspace.path, "prometheus.yaml")])
+    expect(checked.returncode == 0, "promtool: %s" % checked.stderr)
+    scrape = yaml.safe_load(read("prometheus.yaml"))["scrape_configs"][0]
+    with open(os.path.join(workspace.path, scrape["authorization"]["credentials_file"])) as f:
+        token = f.read().strip()  # as Prometheus does
+    expect(ask(admin, "GET", "/metrics", headers={"Authorization": "Bearer " + token}).status == 200, "/metrics with that token")
+
+
+def make_secrets(workspace):
+    path = os.path.join(workspace.path, "cairn.env")
+    script = os.path.join(DEPLOY, "make-secrets")
+    expect(run([script, path]).returncode == 0 and os.stat(path).st_mode & 0o777 == 0o600, "make-secrets")
+    with open(path) as f:
+        first = f.read()
+    values = dict(line.split("=", 1) for line in first.splitlines())
+    expect(set(values) == {"CAIRN_REQUIREPASS", "CAIRN_PEER__SECRET", "CAIRN_ADMIN__TOKEN"} and all(len(v) == 48 for v in values.values())
+           and len(set(values.values())) == 3, "what it writes: %s" % sorted(values))
+    run([script, path])
+    with open(path) as f:
+        expect(f.read() == first, "make-secrets changes an existing file")
+    return values
+
+
+def notify(workspace):
+    """READY=1 when the node serves, WATCHDOG=1 from its loop, STOPPING=1 on SIGTERM; exit 0 within 5 s."""
+    base = free_base()
+    path = os.path.join(workspace.path, "notify")
+    listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    listener.bind(path)
+    listener.settimeout(10)
+    process = subprocess.Popen([BINARY, "start", "--config", node_file(workspace.sub("node")), "--bootstrap",
+                                "--client.listen=127.0.0.1:%d" % base, "--peer.listen=127.0.0.1:%d" % (base + 1000),
+                                "--admin.listen=127.0.0.1:%d" % (base + 2000)],
+                               env={"NOTIFY_SOCKET": path, "WATCHDOG_USEC": "200000"}, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    try:
+        heard = []
+        while "READY=1" not in heard or heard.count("WATCHDOG=1") < 5:
+            heard.append(listener.recv(100).decode())
+        expect(ask(base + 2000, "GET", "/readyz").status == 200, "READY=1 before /readyz")
+        process.send_signal(signal.SIGTERM)
+        began = time.monotonic()
+        while heard[-1] != "STOPPING=1":
+            heard.append(listener.recv(100).decode())
+        out, log = process.communicate(timeout=10)
+        expect(process.returncode == 0 and time.monotonic() - began < 5, "SIGTERM: %d after %.1f s" % (process.returncode, time.monotonic() - began))
+        expect("READY\n" in out and " ready\n" in log and " stopped\n" in log, "READY is neither printed nor logged: %s" % log)
+    finally:
+        if process.poll() is None:
+            process.kill()
+        process.wait()
+        listener.close()
+
+
+def node_file(directory, text="data_dir: data\n"):
+    path = os.path.join(directory, "cairn.yaml")
+    with open(path, "w") as out:
+        out.write(text)
+    return path
+
+
+def health_command(workspace):
+    base = free_base()
+    file = node_file(workspace.path, "data_dir: data\nclient.listen: 127.0.0.1:%d\npeer.listen: 127.0.0.1:%d\nadmin.listen: 127.0.0.1:%d\n"
+                     "admin.token: some-token-of-length\n" % (base, base + 1000, base + 2000))
+    health = [BINARY, "health", "--config", file]
+    nobody = run(health)
+    expect(nobody.returncode == 1 and "no answer" in nobody.stdout, "health without a node: %s" % nobody)
+    expect(run([*health, "--no.such=1"]).returncode == 2, "health with a wrong flag")
+    process = subprocess.Popen([BINARY, "start", "--config", file, "--bootstrap", "--initial-nodes", "2"], stdout=subprocess.DEVNULL,
+                               stderr=subprocess.DEVNULL)
+    try:
+        wait_for(lambda: run([*health, "--live"]).returncode == 0, "it lives")
+        waits = run(health)
+        expect(waits.returncode == 1 and "Service unavailable" in waits.stdout, "health of a node that waits for others: %s" % waits)
+    finally:
+        process.terminate()
+        process.wait(10)
+
+
+# ---- manual page and completion ----
+
+def subcommands(*path):
+    """Every command of the program as (words, options), from what --help says."""
+    text = run([BINARY, *path, "--help"]).stdout
+    yield path, re.findall(r"^  (?:-\w,)?(--[a-z-]+)", text, re.M)
+    for name in re.findall(r"^  ([a-z][a-z-]*) ", text.partition("Subcommands:")[2], re.M):
+        yield from subcommands(*path, name)
+
+
+def manual(workspace):
+    page, completion = os.path.join(workspace.path, "cairnd.8"), os.path.join(workspace.path, "cairnd.bash")
+    for file, what in ((page, "manual"), (completion, "completion")):
+        with open(file, "w") as out:
+            out.write(run([BINARY, "dump", what]).stdout)
+    lint = run(["mandoc", "-T", "lint", "-W", "warning", page])
+    expect(lint.returncode == 0, "mandoc: %s" % lint.stdout)
+    shown = run(["mandoc", "-T", "ascii", "-O", "width=1000", page]).stdout.replace("_\b", "")
+    shown = re.sub(".\b", "", shown)
+    script = 'source "%s"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _cairnd; printf "%%s\\n" "${COMPREPLY[@]}"' % completion
+    complete = lambda *words: run(["bash", "-c", script, "bash", BINARY, *words]).stdout.split()
+    commands = list(subcommands())
+    expect(len(commands) > 15, "commands: %s" % commands)
+    for path, options in commands:
+        expect(not path or path[-1] in complete(*path[:-1], ""), "completion of %s" % " ".join(path))
+        expect(not path or re.search(r"cairnd %s\b.*\b%s\b|cairnd %s" % (path[0], path[-1], " ".join(path)), shown), "the manual on %s" % " ".join(path))
+        offered = complete(*path, "--")
+        for option in options:
+            expect(option in offered, "completion of %s %s: %s" % (" ".join(path), option, offered[:9]))
+            expect(option in shown or option in ("--help", "--version"), "the manual on %s %s" % (" ".join(path), option))
+    expect(complete("keyspace", "set", "a", "--compaction", "l") == ["lcs"], "completion of a choice")
+    expect(complete("start", "--client.ma") == ["--client.max="], "completion of keys: %s" % complete("start", "--client.ma"))
+
+
+# ---- the image ----
+
+def instructions():
+    text = re.sub(r"\\\n", " ", read("Dockerfile"))
+    found = [line.split(None, 1) for line in text.splitlines() if line.strip() and not line.startswith("#")]
+    return [(word, rest) for word, rest in found]
+
+
+def image(workspace):
+    all_of = instructions()
+    known = {"FROM", "ARG", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
+    expect({w for w, _ in all_of} <= known, "instructions: %s" % {w for w, _ in all_of})
+    bases = [r for w, r in all_of if w == "FROM"]
+    expect(bases == ["debian:12-slim AS build", "debian:12-slim"], "bases: %s" % bases)
+    last = all_of[[i for i, (w, _) in enumerate(all_of) if w == "FROM"][-1]:]
+    by_word = {w: r for w, r in last}
+    expect(by_word["USER"] == "cairn" and by_word["STOPSIGNAL"] == "SIGTERM", "user and signal")
+    for word, rest in last:
+        if word == "COPY" and not rest.startswith("--from=build"):
+            source = rest.split()[0]
+            expect(os.path.exists(os.path.join(ROOT, source)), "COPY %s" % source)
+        if word == "RUN":
+            expect(run(["bash", "-n", "-c", rest]).returncode == 0, "RUN %s" % rest)
+    # The packages that it installs are those that the binary needs itself, and those for S3.
+    wanted, found = {"ca-certificates", "libcurl4"}, dict(re.findall(r"(\S+) => (/\S+)", run(["ldd", BINARY]).stdout))
+    for library in filter(None, map(found.get, re.findall(r"\(NEEDED\).*\[(.*)\]", run(["readelf", "-d", BINARY]).stdout))):
+        real = os.path.realpath(library)  # packages name it with or without /usr
+        owner = next(filter(None, (run(["dpkg", "-S", p]).stdout for p in (real, real.removeprefix("/usr"), library))), "?")
+        wanted.add(owner.split(":")[0])
+    installed = set(re.search(r"--no-install-recommends\s+(.*?)\s+&&", by_word["RUN"] if "apt-get" in by_word["RUN"] else
+                              next(r for w, r in last if w == "RUN")).group(1).split())
+    expect(wanted - {"libc6", "libgcc-s1", "libstdc++6"} == installed, "packages: %s, needed %s" % (sorted(installed), sorted(wanted)))
+
+
+# ---- the compose file ----
+
+class Service:
+    """A service of compose.yaml as a process: its command, variables and health check, addresses mapped to loopback."""
+
+    def __init__(self, workspace, name, spec, config, mapped):
+        self.name, self.spec, self.mapped = name, spec, mapped
+        self.directory = workspace.sub(name)
+        self.file = node_file(self.directory, config.replace("/data", os.path.join(self.directory, "data")))
+        self.environment = {k: self.map(v) for k, v in spec["environment"].items()}
+        for key, port in (("CLIENT", mapped["client"]), ("PEER", mapped["peer"]), ("ADMIN", mapped["admin"])):
+            self.environment["CAIRN_%s__LISTEN" % key] = "0.0.0.0:%d" % port
+            if key != "PEER":
+                self.environment["CAIRN_%s__ADVERTISE" % key] = "127.0.0.1:%d" % port
+        self.environment["CAIRN_CLIENT__CLUSTER_LISTEN"] = "0.0.0.0:%d" % (mapped["client"] + 3000)
+        self.environment["CAIRN_CLIENT__CLUSTER_ADVERTISE"] = "127.0.0.1:%d" % (mapped["client"] + 3000)
+        self.process = None
+
+    def map(self, text):
+        for address, port in self.mapped["addresses"].items():
+            text = text.replace(address, "127.0.0.1:%d" % port)
+        return text
+
+    def start(self):
+        entry = [w for w in ["start", "--config", self.file]]
+        self.out = open(os.path.join(self.directory, "out"), "ab")
+        self.process = subprocess.Popen([BINARY, *entry, *[self.map(w) for w in self.spec["command"]]], env=self.environment,
+                                        stdin=subprocess.DEVNULL, stdout=self.out, stderr=self.out)
+        self.out.close()
+
+    def healthy(self):
+        test = self.spec["healthcheck"]["test"]
+        expect(test[:2] == ["CMD", "cairnd"], "the health check")
+        if self.process.poll() is not None:
+            raise Failure("%s ended with %d" % (self.name, self.process.returncode))
+        words = [self.file if w == "/etc/cairn/cairn.yaml" else w for w in test[2:]]
+        return run([BINARY, *words], env=self.environment).returncode == 0
+
+    def stop(self):
+        self.process.send_signal(signal.SIGTERM)
+        code = self.process.wait(10)
+        expect(code == 0, "%s ends with %d on SIGTERM" % (self.name, code))
+
+
+def make_config(workspace, variables):
+    """What the service `secrets` writes, by the name of the file."""
+    folder = os.path.join(workspace.path, "secrets")
+    os.makedirs(folder, exist_ok=True)
+    done = run([os.path.join(DEPLOY, "compose", "make-config"), os.path.join(DEPLOY, "container.yaml"), folder], env=variables)
+    expect(done.returncode == 0, "make-config: %s" % done.stderr)
+    return {name: read(folder, name).rstrip("\n") for name in ("cairn.yaml", "password", "token")}
+
+
+def compose_with_tls(workspace):
+    """What the service `secrets` writes with CAIRN_TLS=on fits the variables of the nodes. The authority stays."""
+    folder, authority = workspace.sub("secrets"), workspace.sub("authority")
+    command = [os.path.join(DEPLOY, "compose", "make-config"), os.path.join(DEPLOY, "container.yaml"), folder, authority]
+    bundles = set()
+    for _ in range(2):
+        done = run(command, env={"CAIRN_TLS": "on", "PATH": os.path.dirname(BINARY) + ":" + os.defpath})
+        expect(done.returncode == 0, "make-config: %s" % done.stderr)
+        bundles.add(read(folder, "certs", "ca.crt"))
+    expect(len(bundles) == 1 and os.listdir(authority) == ["ca.key"], "one authority")
+    variables = {**yaml.safe_load(read("compose.yaml"))["services"]["node2"]["environment"], "CAIRN_TLS": "on"}
+    words = [os.path.join(folder, "cairn.yaml"), "--tls.dir=certs"]
+    checked = run([BINARY, "config", "check", *words], env=variables)
+    expect(checked.returncode == 0 and not checked.stderr, "config check: %s" % checked.stderr)
+    shown = run([BINARY, "config", "show", *words], env=variables).stdout
+    for line in ("client.listen: off", "client.tls_listen: 0.0.0.0:6379", "client.tls_advertise: 127.0.0.1:6380", "peer.tls: require"):
+        expect(line in shown, line)
+
+
+def monitoring(services):
+    """The files of the profile are there, and name each other and the services rightly."""
+    def mounted(name):
+        parts = [volume.split(":") for volume in services[name]["volumes"] if volume.startswith("./")]
+        return {target: read(source) for source, target, _ in parts}
+    address = {name: spec["networks"]["cairn"]["ipv4_address"] for name, spec in services.items() if "networks" in spec}
+    expect([name for name, spec in services.items() if "profiles" in spec] == ["prometheus", "grafana"], "the profile")
+    files = mounted("prometheus")
+    scrape = yaml.safe_load(files[services["prometheus"]["command"][0].split("=")[1]])
+    expect(scrape["scrape_configs"][0]["static_configs"][0]["targets"] == [address["node%d" % i] + ":8379" for i in (1, 2, 3)], "the targets")
+    expect("/etc/prometheus/" + scrape["rule_files"][0] in files, "the alerts")
+    files = mounted("grafana")
+    source, boards = (yaml.safe_load(files["/etc/grafana/provisioning/%s/cairn.yaml" % kind]) for kind in ("datasources", "dashboards"))
+    expect(source["datasources"][0]["url"] == "http://%s:9090" % address["prometheus"], "Grafana's source")
+    home = services["grafana"]["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"]
+    expect(home in files and os.path.dirname(home) == boards["providers"][0]["options"]["path"], "the dashboard")
+
+
+def compose(workspace):
+    document = yaml.safe_load(read("compose.yaml"))
+    services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
+    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "prometheus"}, "services and volumes")
+    # One service builds the image, and the others do not look for it elsewhere.
+    expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets"], "services that build")
+    monitoring(document["services"])
+    expect(all(spec["image"] == "cairn" and spec["pull_policy"] == "never" for spec in services.values()), "the image")
+    seen = set()
+    for name, spec in services.items():
+        for port in spec["ports"]:
+            expect(re.fullmatch(r"127\.0\.0\.1:\d+:(6379|8379|9379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
+            seen.add(port.rsplit(":", 1)[0])
+        expect(spec["volumes"][0] == "%s:/data" % name and spec["read_only"] and spec["cap_drop"] == ["ALL"], name)
+        expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "unless-stopped", name)
+        expect("ulimits" not in spec, "%s asks for limits that a host may refuse" % name)
+        published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
+        expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["6379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
+        expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:9379"
+               and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["9379"], "%s: the cluster port" % name)
+    given = make_config(workspace, {"CAIRN_REQUIREPASS": "of cairn.env"})
+    made = make_config(workspace, {})
+    expect(given["password"] == "of cairn.env" and len(made["password"]) == 48, "the password")
+    expect(given["cairn.yaml"] == made["cairn.yaml"] and given["token"] == made["token"] != made["password"], "the secrets stay")
+    base = free_base(3)
+    addresses = {spec["environment"]["CAIRN_PEER__ADVERTISE"]: base + 1000 + i for i, spec in enumerate(services.values())}
+    processes = [Service(workspace, name, spec, made["cairn.yaml"], {"client": base + i, "peer": base + 1000 + i, "admin": base + 2000 + i, "addresses": addresses})
+                 for i, (name, spec) in enumerate(services.items())]
+    password = made["password"]
+    try:
+        def up():
+            for service in processes:
+                service.start()
+            began = time.monotonic()
+            for service in processes:
+                wait_for(service.healthy, "%s is healthy" % service.name, 30, 0.1)
+            return time.monotonic() - began
+        first = up()
+        with Client(base + 1) as client:
+            expect(str(client("GET", "a")).startswith("NOAUTH"), "a client without the password")
+            expect(client("AUTH", password) == b"OK", "AUTH")
+            for i in range(200):
+                expect(client("SET", "k%d" % i, "v%d" % i) == b"OK", "SET")
+            expect({row[2][1] for row in client("CLUSTER", "SLOTS")} == {base + 3000 + i for i in range(3)}, "the ports of the slot map")
+        expect(ask(base + 2000, "GET", "/v1/cluster").status == 401, "the admin API without the token")
+
+        def whole():  # a node is ready with a majority of copies; leaders report the last copy up to a second later
+            answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + made["token"]}).json()
+            return answer["nodes"] == {"total": 3, "reachable": 3} and answer["status"] == "ok"
+        wait_for(whole, "three reachable nodes and the status ok", 10, 0.1)
+        for service in processes:
+            service.stop()
+        second = up()
+        with Client(base + 2) as client:
+            client("AUTH", password)
+            expect(all(client("GET", "k%d" % i) == b"v%d" % i for i in range(200)), "the data after down and up")
+        processes[0].stop()
+        shutil.rmtree(os.path.join(processes[0].directory, "data"))
+        processes[0].start()
+        wait_for(processes[0].healthy, "node1 is healthy without its volume", 30, 0.1)
+        with Client(base) as client:
+            client("AUTH", password)
+            expect(client("GET", "k7") == b"v7", "the data through node1 after the loss of its volume")
+        for service in processes:
+            service.stop()
+        print("  healthy after %.1f s, again after %.1f s" % (first, second))
+    finally:
+        for service in processes:
+            if service.process and service.process.poll() is None:
+                service.process.kill()
+                service.process.wait()
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls):
+        runner.check("deploy_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

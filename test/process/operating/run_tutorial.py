@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""The commands of docs/using/tutorial.md print what it says. They run as they stand there, but for their ports."""
+import os
+import re
+import signal
+import subprocess
+
+import folders  # noqa: F401
+from cluster import BINARY, ROOT, Demo, Failure, Runner, expect, free_base, wait_for
+
+CHANGES = re.compile(r"\bkill\b|redis-benchmark|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
+LAB = "## Disturb the network"  # from here on the reader has another cluster
+
+
+def steps(lab):
+    """Each command, with the lines that it must print."""
+    with open(os.path.join(ROOT, "docs", "using", "tutorial.md")) as f:
+        blocks = re.findall(r"^```console\n(.*?)^```$", f.read().split(LAB)[lab], re.M | re.S)
+    return [step.splitlines() for block in blocks for step in re.split(r"^\$ ", block, flags=re.M)[1:]]
+
+
+def lacks(output, wanted):
+    lines = [line.strip() for line in output.splitlines()]
+    patterns = [".*".join(" +".join(map(re.escape, re.split(" +", part))) for part in line.split("...")) for line in wanted]  # columns vary
+    return [line for line, pattern in zip(wanted, patterns) if not any(re.fullmatch(pattern, got) for got in lines)]
+
+
+def run_step(command, wanted, directory, admin):
+    output = []
+
+    def prints_it():
+        done = subprocess.run(["bash", "-c", command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, timeout=120, env={**os.environ, "CAIRN_ADDRESS": admin})
+        output[:] = [done.stdout]
+        return not lacks(done.stdout, wanted) and (bool(wanted) or done.returncode == 0)
+
+    try:
+        # A reader repeats a command that only looks.
+        expect(prints_it() if CHANGES.search(command) else wait_for(prints_it, command, 90, 0.1), command)
+    except Failure:
+        raise Failure("%s printed %r, not %r" % (command, output[0][-600:], wanted)) from None
+
+
+def tutorial(workspace, lab=False):
+    os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
+    base = free_base(4, lab)
+    Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base, name_ranges=False).wait_ready()
+    all_steps, jobs = steps(lab), []
+    expect(len(all_steps) > (10 if lab else 30), "the tutorial has only %d commands" % len(all_steps))
+    expect(not any("curl" in step[0] for step in all_steps), "the tutorial needs curl")
+    try:
+        for command, *wanted in all_steps:
+            command = re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), command)
+            if "cairnd lab " in command:
+                command += " --port %d" % base
+            if command.endswith("&"):
+                jobs.append(subprocess.Popen(["bash", "-c", "exec " + command[:-1]], cwd=workspace.path,
+                                             stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            else:
+                # In a terminal redis-cli shows the type of a reply.
+                run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
+        for job in jobs:
+            expect(job.wait(30) == 0, "%s ended with %d" % (job.args[-1], job.returncode))
+    finally:
+        for job in jobs:
+            job.send_signal(signal.SIGKILL)
+            job.wait()
+
+
+def main():
+    runner = Runner(__doc__)
+    runner.check("tutorial", tutorial)
+    runner.check("tutorial_lab", lambda workspace: tutorial(workspace, lab=True))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

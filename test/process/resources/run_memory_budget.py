@@ -1,0 +1,143 @@
+#!/usr/bin/env python3
+"""A node keeps to its memory.budget and to its limit of open files, and reads past a page cache that is of no use."""
+import os
+import pathlib
+import random
+import socket
+
+import folders  # noqa: F401
+from cluster import Cluster, Runner, Skipped, expect, info, metrics, wait_for
+from command_line import cairnd
+from operations import compact_all
+from resp import Error, encode
+
+MIB = 1 << 20
+
+
+def peak_mib(node):
+    status = pathlib.Path("/proc/%d/status" % node.pid).read_text()
+    return int(status.split("VmHWM:")[1].split()[0]) / 1024
+
+
+def flush(node):
+    cairnd("storage", "flush", "--address=127.0.0.1:%d" % node.admin)
+
+
+def fill(client, count, size):
+    noise = random.Random(1).randbytes(MIB + size)
+    values = [memoryview(noise)[i * 7919 % MIB:][:size] for i in range(count)]
+    for first in range(0, count, 200):
+        replies = client.pipeline([("SET", "k%d" % i, bytes(values[i])) for i in range(first, min(first + 200, count))])
+        expect(set(replies) == {b"OK"}, "SET answers %s" % set(replies))
+    return values
+
+
+def read_back(client, values, numbers):
+    for first in range(0, len(numbers), 200):
+        some = numbers[first:first + 200]
+        expect(client.pipeline([("GET", "k%d" % i) for i in some]) == [values[i] for i in some], "a value has changed")
+
+
+def three_times_the_budget(workspace):
+    node = Cluster(workspace.path, 1, {"memory.budget": "96MiB", "cluster.ranges": 64}).start().nodes[0]
+    with node.client_connection(120) as client:
+        values = fill(client, 10_000, 30_000)
+        compact_all(node)
+        read_back(client, values, list(range(len(values))))
+    expect(int(info(node.client, "memory")["mem_budget"]) == 96 * MIB, "INFO does not tell the budget")
+    expect(metrics(node.admin)['cairn_memory_bytes{subsystem="block_cache"}'] > 8 * MIB, "the block cache has not taken what is left")
+    print("  peak: %.0f MiB" % peak_mib(node))
+    expect(peak_mib(node) < 1.5 * 96, "the node has taken %.0f MiB" % peak_mib(node))
+
+
+def clients_that_do_not_read(workspace):
+    node = Cluster(workspace.path, 1, {"memory.budget": "64MiB"}).start().nodes[0]
+    with node.client_connection(60) as client:
+        client("SET", "large", b"x" * (12 * MIB))
+        deaf = [socket.create_connection(("127.0.0.1", node.client)) for _ in range(10)]
+        for one in deaf:
+            one.sendall(encode("GET", "large"))
+        wait_for(lambda: metrics(node.admin)['cairn_memory_refusals_total{subsystem="connections"}'] >= 1, "deaf clients are disconnected", 30, 0.1)
+        for one in deaf:
+            one.close()
+        expect(client("GET", "large") == b"x" * (12 * MIB), "a client that reads is served")
+    wait_for(lambda: "memory.budget is used up" in node.tail(20), "the log names the cause")
+
+
+def paused_subscribers(workspace):
+    """A message that many subscribers wait for takes its memory once."""
+    node = Cluster(workspace.path, 1, {"memory.budget": "64MiB"}).start().nodes[0]
+    subscribers = [node.client_connection() for _ in range(30)]
+    for subscriber in subscribers:
+        subscriber("SUBSCRIBE", "news")
+    with node.client_connection(60) as client:
+        expect(client.pipeline([("PUBLISH", "news", b"x" * MIB)] * 12) == [30] * 12, "a subscriber is missing")
+    counted = metrics(node.admin)['cairn_memory_bytes{subsystem="connections"}']
+    expect(counted < 20 * MIB, "12 MiB of messages count as %d bytes" % counted)
+
+
+def more_tables_than_files(workspace, tables):
+    files = 1024 if tables > 1024 else 512
+    cluster = Cluster(workspace.path, 1, {"cluster.ranges": tables, "cluster.balance": False, "cluster.wait_for_leader": "60s"})
+    node, limited = cluster.nodes[0], ["prlimit", "--nofile=%d" % files]
+    node.start(limited)
+    cluster.wait_ready(180)
+    with node.client_connection(120) as client:
+        values = fill(client, 12 * tables, 20)
+    flush(node)
+    on_disk = len(os.listdir(os.path.join(node.directory, "data", "sst")))
+    expect(on_disk > 0.99 * tables, "only %d SSTables" % on_disk)
+    node.kill()
+    node.start(limited)
+    cluster.wait_ready(180)
+    with node.client_connection(120) as client:
+        allowed = int(info(node.client, "clients")["maxclients"])
+        others = [node.client_connection() for _ in range(allowed - 5)]
+        expect(not any(isinstance(other("PING"), Error) for other in others), "a client is refused")
+        read_back(client, values, list(range(len(values))))
+        values = fill(client, len(values), 30)
+        compact_all(node)
+        read_back(client, values, list(range(len(values))))
+    print("  %d SSTables and %d clients with %d files" % (on_disk, len(others), files))
+    expect(metrics(node.admin)["cairn_lsm_sstables_closed_total"] > 0, "no file was closed")
+
+
+def direct_reads(workspace, prefix):
+    cluster = Cluster(workspace.path, 1, {"cluster.ranges": 2, "storage.block_cache_bytes": "1MiB", "storage.hot_row_bytes": 0})
+    node = cluster.nodes[0].start(prefix)
+    cluster.wait_ready()
+    chance = random.Random(2)
+    with node.client_connection(60) as client:
+        values = fill(client, 12_000, 2500)
+        flush(node)
+
+        def direct_share(cold):
+            before = metrics(node.admin)["cairn_lsm_direct_reads_total"]
+            for _ in range(10):
+                for path in pathlib.Path(node.directory, "data", "sst").iterdir():
+                    with path.open("rb", 0) as file:
+                        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED) if cold else file.read()
+                read_back(client, values, chance.sample(range(len(values)), 100 if cold else 1000))
+            return (metrics(node.admin)["cairn_lsm_direct_reads_total"] - before) / (1000 if cold else 10_000)
+        expect(direct_share(False) == 0, "reads bypass a page cache that has everything")
+        direct_share(True)
+        if metrics(node.admin)['cairn_lsm_cache_misses_total{kind="page"}'] < 100:
+            raise Skipped("this file system keeps its files in memory")
+        wait_for(lambda: direct_share(True) > 0.8, "direct reads", 60)
+        wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
+
+
+def main():
+    runner = Runner(__doc__)
+    without_uring = ["python3", os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench/suite/standard/forbid_uring.py")]
+    runner.check("memory_three_times_the_budget", three_times_the_budget)
+    runner.check("memory_clients_that_do_not_read", clients_that_do_not_read)
+    runner.check("memory_paused_subscribers", paused_subscribers)
+    runner.check("memory_more_tables_than_files", lambda workspace: more_tables_than_files(workspace, runner.rounds(600, 5000)))
+    runner.check("memory_direct_reads", lambda workspace: direct_reads(workspace, []))
+    runner.check("memory_direct_reads_by_aio", lambda workspace: direct_reads(workspace, without_uring))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
