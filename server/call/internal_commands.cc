@@ -45,7 +45,8 @@ EvalStatus run_swap_row(EvalContext& context, Argv argv) {
   return answer_ok(context);
 }
 EvalStatus run_step(EvalContext& context, Argv argv) {
-  if (!context.rows.steps->run(get_fixed<uint64_t>(argv[2].data()), context.rows)) return EvalStatus::kNeedsRows;
+  if (!context.rows.leader->steps()->run(get_fixed<uint64_t>(argv[2].data()), context.rows))
+    return EvalStatus::kNeedsRows;
   return answer_ok(context);
 }
 constexpr CommandSpec step_command(std::string_view name, uint64_t flags) {

@@ -90,7 +90,8 @@ KeyAccess::KeyAccess(EvalContext& ctx, std::string_view user_key)
 KeyState KeyAccess::load() {
   KeyState state = load_expiring(kFieldsExpiredAtOnce);
   while (state == KeyState::kFound && has_due_fields(ctx_, meta_)) {
-    const bool deferred = ctx_.rows.import == 0 && ctx_.rows.defer_expiry(meta_key_);
+    const bool deferred =
+        ctx_.rows.import == 0 && ctx_.rows.leader != nullptr && ctx_.rows.leader->defer_expiry(meta_key_);
     state = deferred ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
   }
   return state;

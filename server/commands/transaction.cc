@@ -52,7 +52,8 @@ Answered find_changes(EvalContext ctx, std::string_view watched, bool& changed) 
     if (!mark) return fail(ctx, kMalformed);
     if (has_databases(ctx)) {
       if (const Answered answered = enter_database(ctx, mark->database)) return answered;
-      changed = changed || ctx.keyspace != mark->rows || ctx.rows.database_changed_since(mark->database, mark->moment);
+      changed = changed || ctx.keyspace != mark->rows ||
+                (ctx.rows.leader != nullptr && ctx.rows.leader->database_changed_since(mark->database, mark->moment));
     }
     const bool due = mark->expire_ms != 0 && mark->expire_ms <= ctx.rows.now_ms();
     changed = due || ctx.rows.changed_since(prefix_of_key(ctx.keyspace, words[i]), mark->moment) || changed;
@@ -181,7 +182,7 @@ std::string end_inner_command(RowView& rows, RowView::Effects start) {
     return fmt::format("more than {} bytes or {} rows", most.bytes, most.count);
   };
   if (rows.held_bytes() > kHeldBytesMax) return fmt::format("more than {} bytes of memory", kHeldBytesMax);
-  if (rows.writes_bulk()) return rows.leaves_at_most(own_entry_max(rows)) ? "" : beyond(own_entry_max(rows));
+  if (rows.bulk != nullptr) return rows.bulk->leaves_at_most(own_entry_max(rows)) ? "" : beyond(own_entry_max(rows));
   const bool fits = rows.written().since(start).within(shared_entry_max(rows));
   return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(shared_entry_max(rows));
 }

@@ -57,7 +57,7 @@ void Leadership::tick() {
     replica_.touch();
   }
   if (runner_->has_ready() && leads()) replica_.touch();  // A transfer has failed.
-  runner_->evaluator().vectors->trim(replica_.loop.now());
+  runner_->evaluator().vectors()->trim(replica_.loop.now());
   runner_->reassure_peers();
   runner_->long_commands().watch_scripts();
   blocking_.expire();

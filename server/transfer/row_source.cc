@@ -75,9 +75,7 @@ class RowReader final : Sink {
 
   Result<void> read_series(const KeyPage::Odd& found) {
     storage::PinnedRows& rows = *copies_.front();
-    PinnedView view(rows, reading_.now_ms);
-    view.range = &range_;
-    view.set_retention({reading_.retention_ms});
+    PinnedView view(rows, range_, {reading_.retention_ms}, reading_.now_ms);
     std::string unused;
     RespWriter reply(unused, 2);
     EvalContext ctx{view, reply, range_.keyspace_id};

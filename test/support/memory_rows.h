@@ -22,7 +22,16 @@ class MemoryRows final : public server::RowView {
  public:
   using Rows = std::map<std::string, std::string, std::less<>>;
 
-  MemoryRows() : RowView(server::kBuildLevel) {}
+  MemoryRows()
+      : RowView({.level = server::kBuildLevel,
+                 .range = nullptr,
+                 .limits = {},
+                 .retention = {},
+                 .catalog = nullptr,
+                 .audience = nullptr,
+                 .leader = nullptr,
+                 .bulk = nullptr,
+                 .remote = nullptr}) {}
 
   uint64_t now = 1'700'000'000'000;  // ms
   bool cold = false;                 // every row must be fetched once before it can be read
@@ -67,14 +76,6 @@ class MemoryRows final : public server::RowView {
     const auto it = rows_.find(row_key);
     if (it == rows_.end()) return {server::RowState::kAbsent, {}};
     return {server::RowState::kFound, it->second};
-  }
-  server::RowState scan(std::string_view prefix,
-                        const std::function<bool(std::string_view, std::string_view)>& visit) override {
-    if (miss(prefix)) return server::RowState::kNeedsRows;
-    for (auto it = rows_.lower_bound(prefix); it != rows_.end() && it->first.starts_with(prefix); ++it) {
-      if (!visit(it->first, it->second)) break;
-    }
-    return server::RowState::kFound;
   }
   server::RowState page(const storage::RowPage& page,
                         const std::function<bool(std::string_view, std::string_view)>& visit, PageEnd& end) override {
@@ -168,6 +169,12 @@ class MemoryRows final : public server::RowView {
   uint64_t next_owner(std::string_view) override { return next_version({}); }
   uint64_t now_ms() const override { return now; }
   uint64_t random() override { return random_.next(); }
+  bool has_marks(std::string_view /*key_prefix*/) const override { return false; }
+  size_t held_bytes() const override { return 0; }
+  void end_command() override { drop_kept(); }
+  bool use_key(std::string_view /*key*/) override { return true; }
+  bool script_may_go_on() override { return true; }
+  uint64_t script_time_us() override { return now_ms() * 1000; }
 
   bool recording = true;  // off: rollback() is not possible, and steady state allocates nothing
 

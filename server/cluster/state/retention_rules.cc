@@ -4,7 +4,7 @@
 
 #include "base/key_place.h"
 #include "server/commands/rows/level.h"
-#include "server/replica/evaluation/retention.h"
+#include "server/commands/rows/retention.h"
 
 namespace cairn::server {
 namespace {

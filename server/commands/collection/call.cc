@@ -36,7 +36,7 @@ bool Call::take(Answered answered) {
 void Call::wrote_row() {
   if (!spend(WorkBudget::kRow)) return;
   if (ctx.rows.written().since(effects_start_).within(shared_entry_max(ctx.rows))) return;
-  if (ctx.rows.writes_bulk()) {
+  if (ctx.rows.bulk != nullptr) {
     if (ctx.rows.held_bytes() > kHeldBytesMax) refuse(kHoldsTooMuch);
   } else if (expect(WorkBudget::kBackground)) {
     refuse("ERR the transaction would write more than 41943040 bytes or 500000 rows; nothing was changed");

@@ -221,11 +221,12 @@ void Collection::save(std::string_view header) {
   if (count == 0 && encoding_ != Encoding::kStream) return drop();
   if (!fits_inline()) {
     explode();
-  } else if (exists() && exploded() && call_.ctx.rows.outgrows_entry(row_key({}))) {
+  } else if (BulkWriter* bulk = call_.ctx.rows.bulk;
+             bulk != nullptr && exists() && exploded() && bulk->outgrows_entry(row_key({}))) {
     // The changes go to a copy, which nobody sees yet.
     const std::string before(row_key({}));
     set_version(call_.ctx.rows.next_version(key_prefix()));
-    call_.ctx.rows.move_bulk(before, row_key({}));
+    bulk->move_bulk(before, row_key({}));
   }
   if (may_keep_meta_row && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
       meta_->expire_ms == expire_ms && header == header_ && outgrown == (meta_->payload[kCollectionNumbersBytes] != 0))

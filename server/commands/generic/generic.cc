@@ -78,7 +78,7 @@ Answered load_pair(EvalContext& ctx, EvalContext& there, Argv argv, bool asks_fo
 
 void copy_rows(Call& call, const std::string& from, const std::string& to) {
   RowView& rows = call.ctx.rows;
-  if (rows.writes_bulk()) return rows.copy_bulk(from, to);
+  if (rows.bulk != nullptr) return rows.bulk->copy_bulk(from, to);
   const auto copy = [&](std::string_view key, std::string_view value) {
     rows.put(to + std::string(key.substr(from.size())), value);
     call.wrote_row();

@@ -52,7 +52,9 @@ void answer_use(Call& call, bool frequency) {
                               : "ERR An LFU maxmemory policy is selected, idle time not tracked.") +
         " Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.");
   }
-  const std::optional<KeyUse> use = tracks_uses(policy) ? call.ctx.rows.use_of(call.argv[2]) : KeyUse();
+  std::optional<KeyUse> use = KeyUse();
+  if (LeaderDuties* leader = call.ctx.rows.leader; tracks_uses(policy))
+    use = leader != nullptr ? leader->use_of(call.argv[2]) : std::nullopt;
   if (!use)
     return call.reply.error("ERR the use of a key is not known in a transaction across ranges or a long script");
   call.count(frequency ? use->frequency : use->idle_ms / 1000);

@@ -191,7 +191,8 @@ RowState walk_keys(EvalContext& ctx, const ScanOptions& options, uint64_t& curso
   sharding::append_keyspace_prefix(walk.prefix, ctx.keyspace);
   walk.width = kCursorBytes;
   walk.position = cursor;
-  walk.end = uint64_t{std::max(ctx.rows.slots_end(), ctx.slot + 1u)} << 32;
+  const uint32_t slots_end = ctx.rows.leader != nullptr ? ctx.rows.leader->slots_end() : sharding::kSlots;
+  walk.end = uint64_t{std::max(slots_end, ctx.slot + 1u)} << 32;
   walk.rows = rows_to_look_at(options);
   walk.value_bytes_max = kMetaBytesRead;
   walk.skip = &sharding::meta_row_behind;

@@ -24,7 +24,7 @@ void IndexUpdater::note(std::string_view row_key, bool is_prefix) {
   // A sample changes no label. Rows that are copied in bulk are not told one by one.
   constexpr size_t kSettingsRest = 1 + sizeof(uint64_t) + 1;
   const bool settings = kind == sharding::RowKind::kCollection && rest.size() == kSettingsRest && rest.back() == 'l';
-  const bool labels = (is_prefix || settings || rows_.writes_bulk()) && rows_.catalog->of_labels() != nullptr;
+  const bool labels = (is_prefix || settings || rows_.bulk != nullptr) && rows_.catalog->of_labels() != nullptr;
   if (keys_.empty() || keys_.back().prefix != prefix) {
     std::optional<std::string> name;
     const auto covers = [&](const search::Definition& index) {

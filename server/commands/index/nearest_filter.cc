@@ -18,11 +18,11 @@ std::optional<NearestFilter> NearestFilter::of(EvalContext& ctx, const search::S
                                                const search::SearchPageBuilder& page, bool may_guess) {
   const RowView& rows = ctx.rows;
   const search::QueryVector* vector = question.neighbours().vector;
-  if (vector == nullptr || question.by_scan() || rows.vectors == nullptr || rows.catalog == nullptr)
-    return std::nullopt;
+  VectorCache* cache = rows.leader != nullptr ? rows.leader->vectors() : nullptr;
+  if (vector == nullptr || question.by_scan() || cache == nullptr || rows.catalog == nullptr) return std::nullopt;
   const search::Definition* index = rows.catalog->find(question.index().id);
   PackedVectors* vectors =
-      index == nullptr ? nullptr : rows.vectors->find_or_make(*index, vector->field(), rows.range->first_slot);
+      index == nullptr ? nullptr : cache->find_or_make(*index, vector->field(), rows.range->first_slot);
   if (vectors == nullptr) return std::nullopt;
   return NearestFilter(ctx, question, page, *vectors, may_guess);
 }
@@ -53,7 +53,7 @@ std::optional<Candidates> NearestFilter::find_candidates(const Wanted& wanted, s
     const std::string key = name_of_key(row_at(ctx_.keyspace, position));
     return !index_.covers(key) || key.size() > kIndexedKeyBytesMax;
   });
-  if (wants_all && from == listed_to) vectors_.list(*found, ctx_.rows.vectors->applied_batch());
+  if (wants_all && from == listed_to) vectors_.list(*found, ctx_.rows.leader->vectors()->applied_batch());
   return found;
 }
 
@@ -63,7 +63,7 @@ bool NearestFilter::rules_out(std::string_view position) const {
 }
 
 bool NearestFilter::wants(std::string_view position) const {
-  return vectors_.wants(position, ctx_.rows.vectors->applied_batch());
+  return vectors_.wants(position, ctx_.rows.leader->vectors()->applied_batch());
 }
 
 bool NearestFilter::pack(StoredDocument& document) {
@@ -75,12 +75,12 @@ bool NearestFilter::pack(StoredDocument& document) {
 }
 
 void NearestFilter::recall(std::string_view position, StoredDocument& document) const {
-  if (vectors_.is_known_as_indexed(position, ctx_.rows.vectors->applied_batch())) document.note_as_indexed();
+  if (vectors_.is_known_as_indexed(position, ctx_.rows.leader->vectors()->applied_batch())) document.note_as_indexed();
 }
 
 void NearestFilter::remember(std::string_view position, const StoredDocument& document) {
   if (document.is_known_as_indexed() && document.state() == StoredDocument::State::kRead && !ctx_.rows.work.exceeded())
-    vectors_.note_as_indexed(position, ctx_.rows.vectors->applied_batch());
+    vectors_.note_as_indexed(position, ctx_.rows.leader->vectors()->applied_batch());
 }
 
 }  // namespace cairn::server::indexing

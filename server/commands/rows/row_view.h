@@ -1,5 +1,5 @@
-// What the evaluation of a command may see and do. Implemented by the replica (pending overlay over tablet)
-// and, in tests, by an in-memory view.
+// What the evaluation of a command may see and do. Each path on which commands run implements RowView. No duty has a
+// default: a view defines every virtual function, and gives or declines every field of ViewFacts by name.
 #pragma once
 
 #include <algorithm>
@@ -15,8 +15,8 @@
 #include "base/work_memory.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/notice.h"
+#include "server/commands/rows/retention.h"
 #include "server/commands/rows/row_limits.h"
-#include "server/commands/rows/size_limit.h"
 #include "server/commands/rows/work_budget.h"
 
 namespace cairn::storage {
@@ -36,6 +36,11 @@ class VectorCache;
 
 class SubscriberCounts;
 class ConvergentRowSteps;
+class LeaderDuties;
+class BulkWriter;
+class RemoteKeys;
+
+using RowVisit = std::function<bool(std::string_view key, std::string_view value)>;
 
 enum class RowState : uint8_t {
   kFound,
@@ -70,16 +75,38 @@ struct DatabaseUse {
   bool mapped = false;      // it has written the row that maps them, or has deleted it
 };
 
+// No field has an initializer, so the compiler names every view that leaves one out.
+struct ViewFacts {
+  uint32_t level;                          // The cluster's level.
+  const sharding::RangeDescriptor* range;  // Null: the rows belong to no range.
+  const RowLimits& limits;
+  const Retention& retention;
+  const indexing::Catalog* catalog;  // Null: the keyspace has never had an index, or the view uses none.
+  const SubscriberCounts* audience;  // Null: nobody listens.
+  LeaderDuties* leader;              // Null: the view is not on the loop of a replica.
+  BulkWriter* bulk;                  // Null: all effects must fit into one log entry.
+  RemoteKeys* remote;                // Null: the view has the keys of one range only.
+};
+
 // Reads see, newest first: writes of this evaluation, effects proposed but not committed, committed rows.
 class RowView : public RowLimits {
  public:
-  explicit RowView(uint32_t cluster_level) : level(cluster_level) {}
+  explicit RowView(const ViewFacts& facts)
+      : RowLimits(facts.limits),
+        level(facts.level),
+        range(facts.range),
+        catalog(facts.catalog),
+        audience(facts.audience),
+        leader(facts.leader),
+        bulk(facts.bulk),
+        remote(facts.remote) {
+    set_retention(facts.retention);
+  }
   virtual ~RowView() = default;
   virtual RowResult get(std::string_view row_key) = 0;
   // Visits the rows with `prefix` in key order. kFound: visited (perhaps none). kNeedsRows: nothing useful
   // was visited.
-  virtual RowState scan(std::string_view prefix,
-                        const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
+  RowState scan(std::string_view prefix, const RowVisit& visit);
 
   // A page is a scan of a limited stretch of rows. After kFound, `end.complete` says that the prefix has no more rows;
   // otherwise they were looked at up to `end.reached`. Beyond the page's bounds, only rows that are not committed yet
@@ -88,34 +115,22 @@ class RowView : public RowLimits {
     bool complete = false;
     std::string reached;
   };
-  virtual RowState page(const storage::RowPage& page,
-                        const std::function<bool(std::string_view key, std::string_view value)>& visit,
-                        PageEnd& end) = 0;
-  // The keys of the rows of several pages, as they all were at one moment since the command came. False: some are
-  // missing.
+  virtual RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) = 0;
   struct PageKeys {
     std::vector<std::string> keys;
     PageEnd end;
   };
-  virtual bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found);
-  // A page of meta rows, for a script that lists keys. The view may leave out the keys that do not match `pattern`.
-  // The page may end before it is full; then `end.reached` need not be the key of a row.
-  virtual RowState page_of_keys(const storage::RowPage& rows, std::string_view /*pattern*/,
-                                const std::function<bool(std::string_view key, std::string_view value)>& visit,
-                                PageEnd& end) {
-    return page(rows, visit, end);
-  }
-  // The slot behind the last one of the range.
-  virtual uint32_t slots_end() const { return 16384; }
+  // Reads the keys of the rows of several pages, one page after another. False: some rows are missing.
+  bool keys_of_pages(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found);
+  // Reads as keys_of_pages() does, but the pages are as they all were at one moment since the command came.
+  bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found);
 
   // False: the key of this meta row certainly has no element rows, so it may be overwritten without being
   // read.
-  virtual bool may_be_exploded(std::string_view /*meta_key*/) { return true; }
+  virtual bool may_be_exploded(std::string_view meta_key) = 0;
   // Every key of the range that has more rows also has a mark row. The filters of SSTables then tell without a read
   // that a key has none.
-  virtual bool has_marks(std::string_view /*key_prefix*/) const { return false; }
-  // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
-  virtual bool defer_expiry(std::string_view /*meta_key*/) { return false; }
+  virtual bool has_marks(std::string_view key_prefix) const = 0;
 
   // Effects. Visible to later reads of this evaluation and of later ones.
   virtual void put(std::string_view row_key, std::string_view value) = 0;
@@ -123,17 +138,8 @@ class RowView : public RowLimits {
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
 
-  // Whether rows under fresh versions may fill many log entries. Only then copy_bulk() and move_bulk() may be called.
-  virtual bool writes_bulk() const { return false; }
-  // `to`, the prefix of a fresh version, gets the rows under `from` as this evaluation has left them.
-  virtual void copy_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
-  // Copies as copy_bulk() does, and deletes the rows under `from`.
-  virtual void move_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
-  // True: the changes under this prefix of a version are too many for one entry, and should move to a fresh one.
-  virtual bool outgrows_entry(std::string_view /*prefix*/) { return false; }
-
   // Strings and values of fields of more bytes are kept in chunk rows.
-  virtual uint64_t whole_bytes_max() const { return ~0ull; }
+  virtual uint64_t whole_bytes_max() const = 0;
   // Writes chunk rows for the text `head` + `tail` of the key that `key_prefix` (append_key_prefix()) stands for,
   // under a fresh version, where nobody sees them before a meta row or element row names it. `owner`: 0, or the version
   // of the collection that it will be an element of. kChunksToCome: the effects of this evaluation are void, it is run
@@ -155,9 +161,7 @@ class RowView : public RowLimits {
     Effects since(Effects start) const { return {bytes - start.bytes, count - start.count}; }
   };
   virtual Effects written() const = 0;
-  // What a view with bulk rows can tell. It counts the last write of each row that is not under a fresh version.
-  virtual bool leaves_at_most(Effects /*most*/) { return true; }
-  virtual size_t held_bytes() const { return 0; }  // the memory of all its rows
+  virtual size_t held_bytes() const = 0;  // The memory of the rows that the view buffers outside of a log entry.
 
   // This evaluation, among all of one leadership of one range.
   struct Moment {
@@ -170,15 +174,13 @@ class RowView : public RowLimits {
   virtual Moment watch(std::string_view key_prefix) = 0;
   // True: some row of the key was written after the evaluation that watched it, or this leader cannot tell.
   virtual bool changed_since(std::string_view key_prefix, const Moment& moment) = 0;
-  // True: it was flushed or swapped after that moment of this leadership.
-  virtual bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) { return false; }
 
   // A fresh version for a collection, larger than any given before in the range of its key. Part of the
   // replicated state.
   virtual uint64_t next_version(std::string_view key_prefix) = 0;
   // The range of the key gives out only versions above `last` from now on.
   // Requires: has_marks(), or `last` lies below kMarkedVersions.
-  virtual void skip_versions(std::string_view /*key_prefix*/, uint64_t /*last*/) {}
+  virtual void skip_versions(std::string_view key_prefix, uint64_t last) = 0;
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;
@@ -193,17 +195,9 @@ class RowView : public RowLimits {
 
   // Scripts, patterns of SORT and rules of time series call use_key() before they use a key that the command may not
   // have named. False: another command holds it, so they give up.
-  virtual bool use_key(std::string_view /*key*/) { return true; }
-  // A script calls use_all_keys() before it first lists keys. False: this view may lack a write that the listing has to
-  // see, so the script gives up and runs in the background.
-  virtual bool use_all_keys() { return true; }
-  // A script has called use_key() for all keys of its next command. The view may fetch them together.
-  virtual void await_used_keys() {}
-  virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
-  virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
-
-  // Only the leader's loop knows how a key has been used. Requires: tracks_uses(cache.policy).
-  virtual std::optional<KeyUse> use_of(std::string_view /*key*/) { return std::nullopt; }
+  virtual bool use_key(std::string_view key) = 0;
+  virtual bool script_may_go_on() = 0;    // False: the script's time here is up, or nobody will ask for its result.
+  virtual uint64_t script_time_us() = 0;  // The time rises with each call, because scripts make names of it.
 
   // A command calls this before it builds something of a size that a client decides. It counts until the command ends.
   // False: the command gives up as if rows were missing.
@@ -214,40 +208,93 @@ class RowView : public RowLimits {
     if (work_memory != nullptr) work_memory->drop_elements();
   }
   // Where several commands make one evaluation, what the last one has read is no longer used.
-  virtual void end_command() { drop_kept(); }
+  virtual void end_command() = 0;
 
+  void set_retention(const Retention& retention) {
+    retention_ms = retention.ms;
+    import = retention.import;
+    cache = retention.cache;
+    block_period_ms = retention.block_period_ms();
+  }
+
+  // ViewFacts describes these fields.
+  uint32_t level;
+  const sharding::RangeDescriptor* range;
+  const indexing::Catalog* catalog;
+  const SubscriberCounts* audience;
+  LeaderDuties* const leader;
+  BulkWriter* const bulk;
+  RemoteKeys* const remote;
+  const bool across_ranges = remote != nullptr;  // The view has the keys of all ranges in the keyspace of `range`.
+
+  // set_retention() sets these fields.
+  uint64_t retention_ms = 0;     // The samples of time series stay so long by the range's clock. 0: for ever.
+  uint64_t block_period_ms = 0;  // A block is sealed when a sample lies in a later period.
+  uint64_t import = 0;           // The import_number() of the import that the keyspace follows. 0: it follows none.
+  CacheState cache;
+
+  // The remaining fields belong to the present evaluation.
   WorkBudget work;
   WorkMemory* work_memory = nullptr;  // Null: the memory of this evaluation is bounded by other means.
   DatabaseUse databases;
-  const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
-  bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`
   // `range` is the sole range of its keyspace, and this command may use any key there.
   bool has_all_keys = false;
   // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
   bool crossed_slots = false;
-  bool listed_keys = false;                    // A script of this evaluation has called use_all_keys().
-  uint32_t level;                              // The cluster's level.
-  const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
-  indexing::VectorCache* vectors = nullptr;    // Only the leader's loop has packed vectors.
-  ConvergentRowSteps* steps = nullptr;         // in a convergent range
-
+  bool listed_keys = false;                  // A script of this evaluation has listed keys.
+  bool importing = false;                    // The keyspace follows an import, and this evaluation may write.
   uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()
-
-  uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
-  bool importing = false;  // It follows one, and this evaluation may write.
-
-  CacheState cache;
-
-  // The keyspace says how time series are kept.
-  uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever
-  uint64_t block_period_ms = 2 * 60 * 60 * 1000;  // A block is sealed when a sample lies in a later period.
-
-  const SubscriberCounts* audience = nullptr;  // null: nobody listens
-  uint32_t events = 0;                         // see notify()
+  uint32_t events = 0;                       // see notify()
   Notices notices;  // The notices that this evaluation has made. They are sent when its reply may leave.
 
  private:
   LazyQueue<std::string, 16> kept_;
+};
+
+// What a view owes if it is on the loop of a replica, where other commands write between two evaluations of a command.
+class LeaderDuties {
+ public:
+  virtual ~LeaderDuties() = default;
+  // Does the work of RowView::keys_of_one_moment().
+  virtual bool read_together(const std::vector<storage::RowPage>& pages, std::vector<RowView::PageKeys>& found) = 0;
+  virtual uint32_t slots_end() const = 0;  // A walk through the slots need not look at this slot or a later one.
+  // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
+  virtual bool defer_expiry(std::string_view meta_key) = 0;
+  // True: the database was flushed or swapped after that moment of this leadership.
+  virtual bool database_changed_since(uint8_t database, const RowView::Moment& moment) = 0;
+  // A script calls use_all_keys() before it first lists keys. False: this view may lack a write that the listing has to
+  // see, so the script gives up and runs in the background.
+  virtual bool use_all_keys() = 0;
+  // Returns how the key has been used. Requires: tracks_uses(cache.policy).
+  virtual std::optional<KeyUse> use_of(std::string_view key) = 0;
+  virtual indexing::VectorCache* vectors() = 0;  // Null: searches read the vectors from their rows.
+  virtual ConvergentRowSteps* steps() = 0;       // Only the leader of a convergent range has steps.
+};
+
+// What a view owes if its rows under fresh versions may fill many log entries.
+class BulkWriter {
+ public:
+  virtual ~BulkWriter() = default;
+  // `to`, the prefix of a fresh version, gets the rows under `from` as this evaluation has left them.
+  virtual void copy_bulk(std::string_view from, std::string_view to) = 0;
+  // Copies as copy_bulk() does, and deletes the rows under `from`.
+  virtual void move_bulk(std::string_view from, std::string_view to) = 0;
+  // True: the changes under this prefix of a version are too many for one entry, and should move to a fresh one.
+  virtual bool outgrows_entry(std::string_view prefix) = 0;
+  // The limit counts the last write of each row that is not under a fresh version.
+  virtual bool leaves_at_most(RowView::Effects most) = 0;
+};
+
+// What a view owes if it fetches keys from the leaders of other ranges.
+class RemoteKeys {
+ public:
+  virtual ~RemoteKeys() = default;
+  // A page of meta rows, for a script that lists keys. The view may leave out the keys that do not match `pattern`.
+  // The page may end before it is full; then `end.reached` need not be the key of a row.
+  virtual RowState page_of_keys(const storage::RowPage& page, std::string_view pattern, const RowVisit& visit,
+                                RowView::PageEnd& end) = 0;
+  // A script has called use_key() for all keys of its next command. The view may fetch them together.
+  virtual void await_used_keys() = 0;
 };
 
 }  // namespace cairn::server

@@ -40,8 +40,11 @@ class KeyWalk {
       const uint64_t before = looked_at;
       page_.rows_max = looked_at > count ? kScanPageKeysMax : std::min(count - looked_at, kScanPageKeysMax - 1) + 1;
       end = {};
+      const RowState state = ctx_.rows.across_ranges ? ctx_.rows.remote->page_of_keys(
+                                                           page_, options_.pattern.value_or("*"), std::ref(visit), end)
+                                                     : ctx_.rows.page(page_, std::ref(visit), end);
       // On a leader, pages from the disk would grow old, for nobody holds their keys.
-      if (ctx_.rows.page_of_keys(page_, options_.pattern.value_or("*"), std::ref(visit), end) != RowState::kFound) {
+      if (state != RowState::kFound) {
         ctx_.rows.work.expect(WorkBudget::kBackground);
         return false;
       }

@@ -78,13 +78,14 @@ class ScriptRun final : private lua::Host {
     }
     if ((command.flags() & kDenyOom) != 0 && !take_room()) return false;
     if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
-    if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && !ctx_.rows.use_all_keys())
+    if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && ctx_.rows.leader != nullptr &&
+        !ctx_.rows.leader->use_all_keys())
       return ctx_.rows.work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // No budget is so large.
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
     inner.scripted = true;
     if (!use_keys(command, inner.slot)) return false;
-    ctx_.rows.await_used_keys();
+    if (ctx_.rows.across_ranges) ctx_.rows.remote->await_used_keys();
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;

@@ -9,8 +9,7 @@ namespace cairn::server {
 
 void read_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply) {
   const sharding::RangeDescriptor no_range;
-  ScratchRows rows(level, loop.wall_ms(), 0);
-  rows.range = &no_range;
+  ScratchRows rows(level, &no_range, loop.wall_ms(), 0);
   KeyLookups lookups;
   const size_t start = reply.size();
   if ((call.spec->flags & kWrite) == 0 &&

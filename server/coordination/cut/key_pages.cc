@@ -80,9 +80,7 @@ class PageReader {
         range_(range),
         page_request_(page_request),
         form_{dialect, page_request.bytes, true},
-        view_(rows, page_request.now_ms) {
-    view_.range = &range;
-    view_.set_retention({page_request.retention_ms});
+        view_(rows, range, {page_request.retention_ms}, page_request.now_ms) {
     Decoder in(page_request.place);
     if (page_request.place.empty()) return;
     database_ = in.u8();

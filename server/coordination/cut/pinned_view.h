@@ -10,7 +10,19 @@ namespace cairn::server {
 class PinnedView final : public ReadOnlyView {
  public:
   // The level limits what may be written and asked. This view reads whatever the build can.
-  PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : ReadOnlyView(kBuildLevel), rows_(rows), now_ms_(now_ms) {}
+  PinnedView(storage::PinnedRows& rows, const sharding::RangeDescriptor& of_range, const Retention& retention,
+             uint64_t now_ms)
+      : ReadOnlyView({.level = kBuildLevel,
+                      .range = &of_range,
+                      .limits = {},
+                      .retention = retention,
+                      .catalog = nullptr,
+                      .audience = nullptr,
+                      .leader = nullptr,
+                      .bulk = nullptr,
+                      .remote = nullptr}),
+        rows_(rows),
+        now_ms_(now_ms) {}
 
   // Saves the lookup of a row that the caller has already. Its bytes must stay valid until the next call.
   void know(std::string_view key, std::string_view value) { known_ = {key, value}; }
@@ -29,6 +41,9 @@ class PinnedView final : public ReadOnlyView {
   }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override { return 0; }
+  // No script runs on this view.
+  bool script_may_go_on() override { return true; }
+  uint64_t script_time_us() override { return now_ms() * 1000; }
 
  private:
   storage::PinnedRows& rows_;

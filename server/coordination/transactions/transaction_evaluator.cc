@@ -58,19 +58,21 @@ bool renames_across_ranges(const Notices& notices, TransactionReadCache& rows) {
 }  // namespace
 
 TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts)
-    : ReplicaView(facts.level),
+    : RowView({.level = facts.level,
+               .range = &facts_.keyspace,
+               .limits = facts.options,
+               .retention = facts.retention,
+               .catalog = facts.indexes.get(),
+               .audience = facts.audience.get(),
+               .leader = nullptr,
+               .bulk = nullptr,
+               .remote = this}),
       commands_(std::move(commands)),
       facts_(std::move(facts)),
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
       refusals_(commands_.size()),
       patience_(kFirstPatience) {
-  range = &facts_.keyspace;
-  across_ranges = true;
-  audience = facts_.audience.get();
-  set_limits(facts_.options);
-  set_retention(facts_.retention);
-  catalog = facts_.indexes.get();
   if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
 }
 

@@ -24,7 +24,7 @@ inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax =
 //
 // Invariant: a run that has guessed gives no effects and no replies, and after its first guess a run waits no more.
 // Thread safety: one thread at a time, but for cancel() and time_passed().
-class TransactionEvaluator final : private ReplicaView {
+class TransactionEvaluator final : private RowView, private RemoteKeys {
  public:
   // What the node knows of the keyspace when the attempt begins.
   struct Facts {
@@ -62,7 +62,7 @@ class TransactionEvaluator final : private ReplicaView {
   const indexing::Catalog* indexes() const { return catalog; }
   Effects part_max() const;                      // The most that the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // TransactionReadCache::Key::share is an index into the parts.
-  using ReplicaView::cache;
+  using RowView::cache;
   void note_changed_watch() { watch_changed_ = true; }
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().
@@ -110,6 +110,7 @@ class TransactionEvaluator final : private ReplicaView {
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   RowState page_of_keys(const storage::RowPage& page, std::string_view pattern, const RowVisit& visit,
                         PageEnd& end) override;
+  bool may_be_exploded(std::string_view /*meta_key*/) override { return true; }
   bool has_marks(std::string_view key_prefix) const override;
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;

@@ -7,6 +7,7 @@
 
 #include "base/lifetime.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/commands/rows/retention.h"
 #include "server/replica/commit/load_sample.h"
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
@@ -16,7 +17,6 @@
 #include "server/replica/evaluation/key_uses.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
-#include "server/replica/evaluation/retention.h"
 #include "server/replica/waiting/blocking_receipts.h"
 #include "server/replica/waiting/write_receipts.h"
 

@@ -12,13 +12,11 @@
 
 #include "base/checksum.h"
 #include "server/commands/rows/row_view.h"
-#include "server/replica/evaluation/retention.h"
 #include "server/replica/evaluation/traced_reads.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 
-using RowVisit = std::function<bool(std::string_view key, std::string_view value)>;
 using PageRows = std::vector<std::pair<std::string, std::string>>;
 
 // Of rows that are not in memory, for one command.
@@ -106,27 +104,10 @@ class CommittedRows {
   std::vector<std::shared_ptr<const void>> pins_;
 };
 
-// What the views of a replica have in common.
-class ReplicaView : public RowView {
+// A view for commands that only read. It drops every effect, and notes that the command has needed a leader.
+class ReadOnlyView : public RowView {
  public:
   using RowView::RowView;
-  RowState scan(std::string_view prefix, const RowVisit& visit) final {
-    PageEnd end;
-    return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
-  }
-  void set_retention(Retention retention) {
-    retention_ms = retention.ms;
-    import = retention.import;
-    cache = retention.cache;
-    block_period_ms = retention.block_period_ms();
-  }
-  void set_limits(const RowLimits& limits) { static_cast<RowLimits&>(*this) = limits; }
-};
-
-// A view for commands that only read. It drops every effect, and notes that the command has needed a leader.
-class ReadOnlyView : public ReplicaView {
- public:
-  using ReplicaView::ReplicaView;
   void put(std::string_view /*row_key*/, std::string_view /*value*/) final { needs_leader_ = true; }
   void remove(std::string_view /*row_key*/) final { needs_leader_ = true; }
   void remove_prefix(std::string_view /*prefix*/) final { needs_leader_ = true; }
@@ -145,11 +126,15 @@ class ReadOnlyView : public ReplicaView {
     return {};
   }
   bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) final { return needs_leader_ = true; }
-  std::optional<KeyUse> use_of(std::string_view /*key*/) final {
-    needs_leader_ = true;
-    return std::nullopt;
-  }
+  // These answers only shape effects, and the view drops those.
+  bool may_be_exploded(std::string_view /*meta_key*/) final { return true; }
+  bool has_marks(std::string_view /*key_prefix*/) const final { return false; }
+  uint64_t whole_bytes_max() const final { return UINT64_MAX; }
+  void skip_versions(std::string_view /*key_prefix*/, uint64_t /*last*/) final {}
   Effects written() const final { return {}; }
+  size_t held_bytes() const final { return 0; }
+  void end_command() final { drop_kept(); }
+  bool use_key(std::string_view /*key*/) final { return true; }  // No command holds a key against committed rows.
 
  protected:
   bool needs_leader_ = false;

@@ -64,7 +64,15 @@ storage::WriteBatch BulkRows::next_piece(storage::PinnedRows& rows) {
 
 DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                                  std::shared_ptr<storage::PinnedRows> rows, MemoryReservation turn)
-    : ReplicaView(facts.level),
+    : RowView({.level = facts.level,
+               .range = &facts_.range,
+               .limits = options,
+               .retention = facts.retention,
+               .catalog = facts.indexes.get(),
+               .audience = facts.audience.get(),
+               .leader = nullptr,
+               .bulk = this,
+               .remote = nullptr}),
       memory_(options.memory),
       command_(std::move(command)),
       facts_(facts),
@@ -73,11 +81,6 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       random_(facts.seed),
       last_version_(facts.version_counter),
       bulk_(options.bulk_piece_bytes) {
-  range = &facts_.range;
-  catalog = facts_.indexes.get();
-  set_retention(facts_.retention);
-  set_limits(options);
-  audience = facts_.audience.get();
   events = audience->events();
   memory_.turn() = std::move(turn);
   if (takes_memory_turn(*command_.spec())) work_memory = &memory_;

@@ -57,7 +57,7 @@ class BulkRows {
 };
 
 // Thread safety: one thread at a time, but for cancel() and time_passed().
-class DetachedCommand final : private ReplicaView {
+class DetachedCommand final : private RowView, private BulkWriter {
  public:
   // What the leader knows when the command begins.
   struct Facts {
@@ -97,7 +97,7 @@ class DetachedCommand final : private ReplicaView {
   const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
   std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
-  using ReplicaView::listed_keys;
+  using RowView::listed_keys;
   // Whether the command tells subscribers something, which has to come in the order of the writes.
   bool sends_messages() const;
   // The keys that the evaluation has declared with use_key().
@@ -128,7 +128,6 @@ class DetachedCommand final : private ReplicaView {
   void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override { own_->remove_prefix(noted(prefix, true)); }
   void clear_all() override { leader_wanted_ = true; }
-  bool writes_bulk() const override { return true; }
   void copy_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, true); }
   void move_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, false); }
   bool outgrows_entry(std::string_view prefix) override;

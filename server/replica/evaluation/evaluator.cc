@@ -59,7 +59,7 @@ std::string Evaluator::take_batch() {
   databases = {};
   notices.clear();
   events = audience->events();
-  set_limits(options_);
+  static_cast<RowLimits&>(*this) = options_;
   if (state == nullptr) return;
   seed_ = state->seed;
   if (!state->chunked.empty()) cache.full = false;  // It was admitted, and its own chunks may have filled the keyspace.

@@ -73,7 +73,7 @@ struct Evaluation {
 // Invariant: an evaluation that does not finish leaves nothing in the open batch or among the pending writes that later
 // commands see.
 // Thread safety: on the loop of the tablet.
-class Evaluator final : private ReplicaView {
+class Evaluator final : private RowView, private LeaderDuties {
  public:
   struct Setting {
     Term term;
@@ -86,20 +86,23 @@ class Evaluator final : private ReplicaView {
     const KeyUses* uses = nullptr;
   };
 
-  // The references outlive the evaluator.
+  // The references outlive the evaluator. Its owner calls set_level() and set_retention() before it evaluates.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
             const Loop& loop, Setting setting)
-      : ReplicaView(kFirstLevel),
+      : RowView({.level = kFirstLevel,
+                 .range = &bounds,
+                 .limits = options,
+                 .retention = {},
+                 .catalog = nullptr,
+                 .audience = setting.audience,
+                 .leader = this,
+                 .bulk = nullptr,
+                 .remote = nullptr}),
         bounds_(bounds),
         options_(options),
         loop_(loop),
         setting_(std::move(setting)),
-        committed_(tablet) {
-    range = &bounds;
-    audience = setting_.audience;
-    steps = setting_.steps;
-    vectors = &vector_cache_;
-  }
+        committed_(tablet) {}
 
   // `state` comes from the command's earlier evaluations, and is null in the first one. `now_ms` judges expiry.
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
@@ -125,7 +128,7 @@ class Evaluator final : private ReplicaView {
   KeyNames take_used_keys();
   // True: the last command, which had a reply, has used keys of several slots.
   bool has_crossed_slots() const { return crossed_slots; }
-  using ReplicaView::listed_keys;
+  using RowView::listed_keys;
   Notices take_notices() { return std::exchange(notices, {}); }
 
   // Adds effects that belong to no command. False: `effects` has written nothing.
@@ -149,8 +152,8 @@ class Evaluator final : private ReplicaView {
     if (position.end == SIZE_MAX) applied_batch_ = position.batch;
   }
 
-  using ReplicaView::set_retention;
-  using ReplicaView::vectors;
+  using RowView::set_retention;
+  indexing::VectorCache* vectors() override { return &vector_cache_; }
   void set_level(uint32_t of_cluster) { level = of_cluster; }  // It begins with the first level.
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
@@ -161,11 +164,11 @@ class Evaluator final : private ReplicaView {
   const DatabaseChangeTracker& epochs() const { return epochs_; }
 
  private:
-  // The functions of RowView follow. The longer ones are in evaluator_rows.cc.
+  // The functions of RowView and LeaderDuties follow. The longer ones are in evaluator_rows.cc.
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
-  bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
-    return committed_.read_together(pages, found, [&] { return RowView::keys_of_one_moment(pages, found); });
+  bool read_together(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
+    return committed_.read_together(pages, found, [&] { return keys_of_pages(pages, found); });
   }
   uint32_t slots_end() const override { return bounds_.last_slot + 1; }
   void put(std::string_view row_key, std::string_view value) override;
@@ -181,6 +184,9 @@ class Evaluator final : private ReplicaView {
     return true;
   }
   Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }
+  size_t held_bytes() const override { return 0; }  // Its effects go straight into the batch.
+  void end_command() override { drop_kept(); }
+  ConvergentRowSteps* steps() override { return setting_.steps; }
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                              std::string_view tail) override;

@@ -7,23 +7,31 @@
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/evaluation/replica_options.h"
+#include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 
 // Followers never write: an evaluation that wants to (it met a key that is due), or that asks what only the leader
 // knows, is void. For one evaluation. Not thread safe: on the loop of the tablet, which outlives it.
-class FollowerView final : public ReadOnlyView {
+class FollowerView final : public ReadOnlyView, private LeaderDuties {
  public:
   // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
   FollowerView(uint32_t cluster_level, storage::Tablet& tablet, const sharding::RangeDescriptor& shape,
                const Intents& intents, const FetchedRows* fetched, uint64_t leader_ms, std::function<uint64_t()> random)
-      : ReadOnlyView(cluster_level),
+      : ReadOnlyView({.level = cluster_level,
+                      .range = &shape,
+                      .limits = {},
+                      .retention = {},
+                      .catalog = nullptr,
+                      .audience = nullptr,
+                      .leader = this,
+                      .bulk = nullptr,
+                      .remote = nullptr}),
         rows_(tablet),
         intents_(intents),
         now_ms_(std::max(leader_ms, tablet.applied().time_ms)),
         random_(std::move(random)) {
-    range = &shape;
     rows_.begin(fetched);
     work = WorkBudget(ReplicaOptions().work_here_max);
   }
@@ -43,11 +51,28 @@ class FollowerView final : public ReadOnlyView {
     return rows_.visit(page, visit, end);
   }
 
-  bool defer_expiry(std::string_view) override { return needs_leader_ = true; }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override { return random_(); }
+  // The clock stands still for a script, which only its budget of work ends.
+  bool script_may_go_on() override { return true; }
+  uint64_t script_time_us() override { return now_ms() * 1000; }
 
  private:
+  bool defer_expiry(std::string_view) override { return needs_leader_ = true; }
+  std::optional<KeyUse> use_of(std::string_view /*key*/) override {
+    needs_leader_ = true;
+    return std::nullopt;
+  }
+  bool use_all_keys() override { return true; }
+  // Only internal commands and checks of watched keys use the next five functions, and a follower runs neither.
+  bool read_together(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
+    return keys_of_pages(pages, found);
+  }
+  uint32_t slots_end() const override { return sharding::kSlots; }
+  bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) override { return false; }
+  indexing::VectorCache* vectors() override { return nullptr; }
+  ConvergentRowSteps* steps() override { return nullptr; }
+
   CommittedRows rows_;
   const Intents& intents_;  // their transactions may be acknowledged already
   const uint64_t now_ms_;

@@ -105,7 +105,7 @@ class KeyCommand {
         state_(std::move(state)),
         context_(context),
         reply_(reply),
-        rows_(context.level, context.now_ms, context.seed),
+        rows_(context.level, nullptr, context.now_ms, context.seed),
         key_(key_of(spec, argv)),
         written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
