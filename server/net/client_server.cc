@@ -466,7 +466,7 @@ Counter* ClientServer::broken_limit(Connection& connection, Instant now) {
   ClientLimitMetrics& limits = router_.hub().limits;
   const auto over = [&](Duration limit, Instant since) { return limit != 0 && now > since && now - since >= limit; };
   if (over_output_limit(connection, now)) return &limits.output_buffer;
-  if (!session.authenticated() && over(options_.login_timeout, session.created())) return &limits.login;
+  if (!session.login().authenticated() && over(options_.login_timeout, session.created())) return &limits.login;
   if (session.outstanding_commands() == 0 && !session.postponed() && !session.client().listens() &&
       over(options_.idle_timeout, session.last_input())) {
     return &limits.idle;
@@ -487,7 +487,7 @@ bool ClientServer::over_output_limit(Connection& connection, Instant now) {
   const uint64_t held = connection.session.output().size();
   // The hard limits judge what the kernel has not taken. During a send that is unknown, and sent() applies them.
   if (!connection.sending) {
-    if (!connection.session.authenticated() && held > options_.unauthenticated_output) return true;
+    if (!connection.session.login().authenticated() && held > options_.unauthenticated_output) return true;
     if (options_.output_hard != 0 && held > options_.output_hard) return true;
   }
   const SharedSettings& shared = router_.hub().settings;

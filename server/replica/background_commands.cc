@@ -300,7 +300,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
-  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().batch_number());
+  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().pending().batch_number());
   runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {
@@ -309,7 +309,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
   }
   replica_.admission.wrote(replica_.self, size);
-  const uint64_t batch = runner_.evaluator().batch_number();
+  const uint64_t batch = runner_.evaluator().pending().batch_number();
   if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
     replica_.receipts.add(attempt->ticket, command.reply(), batch);
   ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);

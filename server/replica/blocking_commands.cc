@@ -66,7 +66,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
   }
-  if (has_taken(result, text)) replica_.receipts.add(ticket, text, runner.evaluator().batch_number());
+  if (has_taken(result, text)) replica_.receipts.add(ticket, text, runner.evaluator().pending().batch_number());
   return runner.conclude(call, reply, start, result, waiting);
 }
 
@@ -105,7 +105,7 @@ bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& c
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
     return false;
   }
-  if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().batch_number());
+  if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
   if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.replies.deliver(attempt.target(), text);

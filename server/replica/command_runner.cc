@@ -14,16 +14,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::string_view kTooMuchFetched =
-    "-ERR the command needs more than 536870912 bytes at once that are not in memory; ask for less\r\n";
-// For a command that cannot leave the loop, and asks for other rows each time.
-constexpr uint32_t kFetchRoundsMax = 10'000;
-constexpr std::string_view kTooManyFetches =
-    "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
-// Each may bring strings of 32 MiB, or a whole hash; the others wait.
-constexpr size_t kPageFetchesMax = 16;
-// The budget never refuses a command so much, so that every value can be read.
-constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 // Of waiting commands that can go on; then others have their turn.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
@@ -78,9 +68,9 @@ Replica::Backlog CommandRunner::backlog() const {
 std::string CommandRunner::waiting_text() const {
   const auto fetches = [](const auto& waiting) { return waiting.second.waits_for == WaitsFor::kRows; };
   const ReplyGate& gate = leadership_.gate();
-  return fmt::format("batch {} done {} rounds {} (asked {}, done {}) rows {} (fetching {})", evaluator_.batch_number(),
-                     batches_.done(), gate.rounds(), replica_.last_round, gate.done_round(), queues_.all().size(),
-                     std::ranges::count_if(queues_.all(), fetches));
+  return fmt::format("batch {} done {} rounds {} (asked {}, done {}) rows {} (fetching {})",
+                     evaluator_.pending().batch_number(), batches_.done(), gate.rounds(), replica_.last_round,
+                     gate.done_round(), queues_.all().size(), std::ranges::count_if(queues_.all(), fetches));
 }
 
 void CommandRunner::reassure_peers() {
@@ -174,69 +164,6 @@ void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
     admitted->state.turn = std::move(turn);
     start_again(*admitted);
   }));
-}
-
-void CommandRunner::start_fetch(WaitingCommand& waiting) {
-  waiting.waits_for = WaitsFor::kRows;
-  replica_.trace_wait(waiting.command.target(), "rows from its disk");
-  storage::FetchRequest request = evaluator_.take_missing(waiting.state);
-  // A prefix is read as of now: effects on it that are still pending would be neither in the overlay nor in what was
-  // read.
-  const uint64_t barrier = request.prefixes.empty() ? 0 : batches_.newest();
-  batches_.after(barrier,
-                 [this, id = waiting.id, request = std::move(request)]() mutable { fetch(id, std::move(request)); });
-}
-
-void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
-  const bool pages = !request.prefixes.empty();
-  if (pages && page_fetches_ == kPageFetchesMax) {
-    fetches_waiting_.emplace_back(id, std::move(request));
-    return;
-  }
-  if (!pages) return read_from_disk(id, std::move(request), {});
-  ++page_fetches_;
-  const uint64_t bytes = memory_for_pages(request);
-  MemoryBudget::or_unlimited(replica_.options.memory)
-      .admit(MemoryConsumer::kCommands, bytes,
-             life_.guard([this, id, request = std::move(request)](MemoryReservation memory) mutable {
-               read_from_disk(id, std::move(request), std::move(memory));
-             }));
-}
-
-void CommandRunner::read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory) {
-  replica_.metrics.row_fetches.add_owned();
-  storage::FetchRequest asked{request.rows, request.prefixes, nullptr};
-  auto done = life_.guard(
-      [this, id, asked = std::move(asked), memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
-        const bool pages = !asked.prefixes.empty();
-        memory = {};
-        if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
-        if (!pages || ended()) return;
-        CAIRN_ASSERT(page_fetches_ > 0 && page_fetches_ <= kPageFetchesMax);
-        --page_fetches_;
-        if (fetches_waiting_.empty()) return;
-        auto [next, wanted] = std::move(fetches_waiting_.front());
-        fetches_waiting_.pop_front();
-        fetch(next, std::move(wanted));
-      });
-  replica_.tablet.fetch(std::move(request), std::move(done));
-}
-
-void CommandRunner::fetch_done(WaitingCommand& waiting, storage::FetchRequest request,
-                               Result<storage::FetchResult> result) {
-  waiting.waits_for = WaitsFor::kNothing;
-  if (!result) return fetch_failed(waiting, result.error());
-  replica_.trace(waiting.command.target(), {TraceStepKind::kReadFromDisk});
-  waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
-  if (waiting.state.fetched.too_large()) return answer(waiting, kTooMuchFetched);
-  if (const uint64_t bytes = waiting.state.fetched.bytes(); bytes > kPageFetchBytes) {
-    MemoryBudget& budget = MemoryBudget::or_unlimited(replica_.options.memory);
-    budget.reserve(waiting.fetched_memory, MemoryConsumer::kCommands, std::min(bytes, kFetchedBytesGranted));
-    if (!budget.try_reserve(waiting.fetched_memory, MemoryConsumer::kCommands, bytes))
-      return answer(waiting, error_reply(budget.refuse(MemoryConsumer::kCommands)));
-  }
-  if (waiting.state.rounds > kFetchRoundsMax) return answer(waiting, kTooManyFetches);
-  start_again(waiting);
 }
 
 void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {

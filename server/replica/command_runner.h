@@ -6,6 +6,7 @@
 #include "server/replica/commit/proposal_batcher.h"
 #include "server/replica/large_write_stager.h"
 #include "server/replica/replica.h"
+#include "server/replica/row_fetcher.h"
 #include "server/replica/transaction_participant.h"
 
 namespace cairn::server {
@@ -106,13 +107,8 @@ class CommandRunner {
   void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
   bool bring_up_to_date(WaitingCommand& waiting);
-  void start_fetch(WaitingCommand& waiting);
-  void fetch(uint64_t id, storage::FetchRequest request);
-  void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
-  void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
   void run_ready();
   void run_one(WaitingCommand& waiting);
-  // Returns the error for a write that the disks cannot take, or an empty text.
   void tell_of_room();
   // True: the write has to wait for memory, because flushes lag or because it is large and memory is short.
   bool must_hold(const CommandCall& call);
@@ -126,6 +122,7 @@ class CommandRunner {
   CommandQueues queues_{replica_.options, replica_.metrics.waiting_bytes};
   BackgroundCommands long_commands_{replica_, *this, batches_, queues_};
   LargeWriteStager staged_rows_{replica_, *this, queues_, life_};
+  RowFetcher fetcher_{replica_, *this, queues_, life_};
   TransactionParticipant participant_;
   bool begun_ = false;
   std::array<uint64_t, 3>
@@ -136,10 +133,7 @@ class CommandRunner {
   std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;
   bool running_ready_ = false;
-  bool later_ = false;       // The ready commands go on in a later iteration of the event loop.
-  size_t page_fetches_ = 0;  // The number of fetches of pages that are under way.
-  // The fetches of pages that wait because too many are under way, with the ids of their commands.
-  LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;
+  bool later_ = false;  // The ready commands go on in a later iteration of the event loop.
 };
 
 bool counts_keys(const CommandCall& call);  // Whether the tablet answers the call with its number of keys.

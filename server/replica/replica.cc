@@ -126,12 +126,12 @@ void Replica::core_changed() {
   const bool leader = core().role() == consensus::Role::kLeader;
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
   if (leader && !leadership_ && !abandoned_) {
-    leadership_ = std::make_unique<Leadership>(state_, applier_, rule_);
+    leadership_ = std::make_unique<Leadership>(state_, applier_, log_.rule());
     if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportFenceUpdater
     state_.uses.begin_leading();
     state_.metrics.leader_changes.add_owned();
   }
-  choose_to_tell();
+  log_.choose_to_tell();
   state_.host.status_changed(*this);
 }
 
@@ -145,18 +145,8 @@ void Replica::abandon() {
 }
 
 void Replica::set_gate(const AckGate& gate) {
-  if (std::exchange(rule_, gate) != gate && leadership_) leadership_->gate().set_rule(gate);
-  log_.pace_replies(is_weak(gate.mode));
-  choose_to_tell();
-}
-
-// Only as many followers tell as are needed, those next to the leader. If one is away, the disk of another counts.
-void Replica::choose_to_tell() {
-  const std::vector<consensus::Member>& voters = core().configuration().voters;
-  const auto own = std::ranges::find(voters, id(), &consensus::Member::replica);
-  const auto leader = std::ranges::find(voters, core().leader(), &consensus::Member::node);
-  const auto distance = own - leader + (own < leader ? std::ssize(voters) : 0);
-  log_.tell_in_memory(rule_.mode == Durability::kSemiSync && std::cmp_less_equal(distance, rule_.followers));
+  if (log_.rule() != gate && leadership_) leadership_->gate().set_rule(gate);
+  log_.set_rule(gate);
 }
 
 void Replica::compact_log(bool force, uint64_t bytes_max) {

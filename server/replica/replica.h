@@ -132,7 +132,6 @@ class Replica final : private LogDriverOwner {
   void read_ready(const consensus::ReadReady& ready) override;
 
   void end_leadership();
-  void choose_to_tell();
 
   ReplicaState state_;
   LogDriver log_;
@@ -141,7 +140,6 @@ class Replica final : private LogDriverOwner {
   std::vector<std::unique_ptr<Leadership>> ended_;
   LogApplier applier_;
   storage::WritePacer pacer_{kMillisecond};
-  AckGate rule_;
   bool touched_ = false;
   bool keeps_log_ = false;
   bool abandoned_ = false;

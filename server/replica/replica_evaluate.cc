@@ -35,7 +35,8 @@ void CommandRunner::begin_turn() {
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
-    for (const auto& [version, prefix] : replica_.open_chunks.prefixes()) evaluator_.open_batch().remove_prefix(prefix);
+    for (const auto& [version, prefix] : replica_.open_chunks.prefixes())
+      evaluator_.pending().open_batch().remove_prefix(prefix);
     (void)replica_.tablet.has_due(batches_.turn_ms());  // from now on no compaction drops an expired key unannounced
     // The leader before may have committed writes without telling the caches.
     if (replica_.range.value != 0)
@@ -63,7 +64,7 @@ void CommandRunner::maintain_indexes_after(uint64_t batch) {
 
 storage::WriteBatch& CommandRunner::open_batch() {
   begin_turn();
-  return evaluator_.open_batch();
+  return evaluator_.pending().open_batch();
 }
 
 bool counts_keys(const CommandCall& call) {
@@ -117,7 +118,7 @@ bool CommandRunner::tell_read_index(const CommandCall& call, RespWriter& reply) 
   replica_.metrics.read_indexes.add_owned();
   LogIndex index = std::max(replica_.core().commit_index(), leadership_.gate().answered_index());
   if (participant_.shown_batch() > batches_.done()) {
-    const auto is_open = [this] { return participant_.shown_batch() == evaluator_.batch_number(); };
+    const auto is_open = [this] { return participant_.shown_batch() == evaluator_.pending().batch_number(); };
     if (is_open()) batches_.propose_open();
     if (!leads()) {
       replica_.replies.redispatch(call, replica_.range);
@@ -237,7 +238,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
     replica_.uses.note(call, result.effect_bytes > 0, evaluator_.take_used_keys());
   if (call.place.needs_all_keys && result.outcome == Evaluation::Outcome::kReplied && call.spec != &kWakeCommand)
     count_if_crossing(call, evaluator_.has_crossed_slots(), {result.effect_bytes, 0});
-  const std::string_view batch = evaluator_.batch().bytes();
+  const std::string_view batch = evaluator_.pending().batch.bytes();
   if (evaluator_.take_index_work()) replica_.host.maintain_indexes(replica_.range, false);
   if (result.effect_bytes > 0)
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
@@ -302,7 +303,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     replica_.trace_wait(call.target, "its long strings to enter the log");
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
-    start_fetch(*waiting);
+    fetcher_.start(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kWouldWrite) {
     participant_.await_release(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsMemory) {
@@ -352,7 +353,7 @@ void CommandRunner::write(const std::function<void(RowView&)>& effects, const Re
   begin_turn();
   if (!evaluator_.write(effects)) return replica_.replies.deliver(target, "+OK\r\n");
   participant_.note_write();
-  leadership_.gate().add({target, "+OK\r\n", batches_.next_order()}, evaluator_.batch_number());
+  leadership_.gate().add({target, "+OK\r\n", batches_.next_order()}, evaluator_.pending().batch_number());
 }
 
 // DBSIZE of this range, once everything pending is committed: the tablet knows the number.
@@ -425,7 +426,7 @@ void CommandRunner::expire_overdue(WaitingCommand& waiting, std::string_view met
   RespWriter reply(unused, 2);
   const Evaluation result = run_evaluator({&kExpireDueCommand, argv, {key.keyspace, 0}, 2, {}}, reply, &waiting);
   if (result.outcome == Evaluation::Outcome::kWouldWrite) return participant_.await_release(waiting);
-  if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return fetcher_.start(waiting);
   waiting.state.overdue.reset();
   waiting.state.forget_rows();
   waiting.waits_for = WaitsFor::kRows;

@@ -497,7 +497,7 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
   const Instant lease_end = replica_.loop.now() + cut_time_of(step);
   Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
   holder.of_cut = true;
-  holder.seen_batch = runner_.evaluator().batch_number();
+  holder.seen_batch = runner_.evaluator().pending().batch_number();
   MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
   for (const consensus::Member& member : replica_.core().configuration().members()) {
     if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);

@@ -92,7 +92,7 @@ void SessionHub::script_has_run(std::string_view calls) {
 
 void SessionHub::follow_users() {
   for (Session* session : in_order()) {
-    if (session->follow_users()) notify_owner(session->id());
+    if (session->login().follow_users()) notify_owner(session->id());
   }
 }
 

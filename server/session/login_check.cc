@@ -52,6 +52,26 @@ bool LoginCheck::follow_table() {
   return true;
 }
 
+bool LoginCheck::follow_users() {
+  if (client_.closing) return false;
+  const std::shared_ptr<const acl::User> before = client_.login.user;
+  const bool exists = follow_table();
+  const acl::User& user = *client_.login.user;
+  const bool same = user.encoded_selectors == before->encoded_selectors;
+  if (exists && !client_.login.restricted && same) return false;
+  if (!exists || (client_.login.restricted && !sink_.hub().listeners.allows(client_, user))) {
+    sink_.hub().listeners.forget(client_.id);
+    session_.on_close();
+    sender_.deny_blocked("NOPERM the user of this connection was deleted");
+    return true;
+  }
+  if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
+    const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
+    if (const std::string error = denial_of({barrier.spec, nullptr, argv}); !error.empty()) sender_.deny_blocked(error);
+  }
+  return true;
+}
+
 std::string_view LoginCheck::await_users(const Invocation& command, bool& postponed) {
   Users& users = sink_.hub().users;
   if (users.store == nullptr) return {};

@@ -9,6 +9,7 @@
 
 namespace cairn::server {
 
+class CommandSender;
 class CommandSink;
 class Session;
 
@@ -17,12 +18,15 @@ class Session;
 // Thread safety: none; part of its session.
 class LoginCheck {
  public:
-  LoginCheck(Session& session, ClientState& client, CommandSink& sink)
-      : session_(session), client_(client), sink_(sink) {}
+  LoginCheck(Session& session, ClientState& client, CommandSink& sink, CommandSender& sender)
+      : session_(session), client_(client), sink_(sink), sender_(sender) {}
 
   // New input may have been sent after a revocation, so the table must be checked again.
   void new_input() { checked_ = false; }
   bool default_is_open() const;
+  bool authenticated() const { return client_.authenticated || default_is_open(); }
+  // Applies a change of the table of users to the connection. True: the connection has output, or wants to close.
+  bool follow_users();
   // Looks up the connection's user in the newest table of users. Returns false if its user was deleted; commands that
   // are under way then get their replies, and the connection ends.
   bool follow_table();
@@ -37,6 +41,7 @@ class LoginCheck {
   Session& session_;
   ClientState& client_;
   CommandSink& sink_;
+  CommandSender& sender_;
   bool checked_ = false;
 };
 

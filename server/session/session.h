@@ -134,9 +134,8 @@ class Session {
   }
   // Returns how much of memory_bytes() the session has reserved itself, for large replies that have not left.
   size_t recount_replies();
-  bool authenticated() const { return client_.authenticated || login_.default_is_open(); }
-  // The table of users has changed. True: the connection has output, or wants to close.
-  bool follow_users();
+  LoginCheck& login() { return login_; }
+  const LoginCheck& login() const { return login_; }
   bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
   // The slot of the channel has gone to another node. A cluster client subscribes there, so it is unsubscribed here.
   void channel_moved(const std::string& channel);
@@ -170,7 +169,6 @@ class Session {
   bool admit(Argv argv);
   bool run_held();
   std::string_view await_keyspace(const Invocation& command, bool has_token);
-  std::string objection(const Invocation& command) const;
   void execute(const Invocation& sent, std::string_view refusal = {});
   void dispatch(const Invocation& command);
   void take_way(const Invocation& command);
@@ -189,7 +187,7 @@ class Session {
   TransactionCommands transactions_;
   LargeCommandUpload upload_;
   PipelinePrefetcher lookahead_{input_, sender_.places(), sink_};
-  LoginCheck login_{*this, client_, sink_};
+  LoginCheck login_{*this, client_, sink_, sender_};
   LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
 
   MemoryReservation reply_memory_;

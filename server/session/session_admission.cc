@@ -138,38 +138,19 @@ bool needs_shared_values(const ClientState& client, CommandSink& sink, const Inv
          client.transaction.open() || prefixed;
 }
 
-}  // namespace
-
 // This says why the client may not run the command, whatever the state of the node is. Empty: it may.
-[[gnu::always_inline]] inline std::string Session::objection(const Invocation& command) const {
+[[gnu::always_inline]] inline std::string objection(const Invocation& command, const ClientState& client,
+                                                    const LoginCheck& login) {
   if (!command.known()) return unknown_subcommand_text(*command.spec, command.argv[1]);
   if (!command.has_arity()) return wrong_arity_text(command);
-  if (!authenticated() && (command.spec->flags & kNoAuth) == 0) return "NOAUTH Authentication required.";
-  if (client_.sentinel_port && !sentinels_answer(*command.spec)) [[unlikely]]
+  if (!client.authenticated && !login.default_is_open() && (command.spec->flags & kNoAuth) == 0)
+    return "NOAUTH Authentication required.";
+  if (client.sentinel_port && !sentinels_answer(*command.spec)) [[unlikely]]
     return "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands";
   return {};
 }
 
-bool Session::follow_users() {
-  if (client_.closing) return false;
-  const std::shared_ptr<const acl::User> before = client_.login.user;
-  const bool exists = login_.follow_table();
-  const acl::User& user = *client_.login.user;
-  const bool same = user.encoded_selectors == before->encoded_selectors;
-  if (exists && !client_.login.restricted && same) return false;
-  if (!exists || (client_.login.restricted && !hub_.listeners.allows(client_, user))) {
-    hub_.listeners.forget(id());
-    on_close();
-    sender_.deny_blocked("NOPERM the user of this connection was deleted");
-    return true;
-  }
-  if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
-    const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
-    if (const std::string error = login_.denial_of({barrier.spec, nullptr, argv}); !error.empty())
-      sender_.deny_blocked(error);
-  }
-  return true;
-}
+}  // namespace
 
 // A command that has waited for earlier ones begins now, so it needs the present rules.
 bool Session::run_held() {
@@ -194,7 +175,7 @@ bool Session::run_held() {
 
 // Postpones the command while the system range is asked for its keyspace. Returns why it is refused, or nothing.
 std::string_view Session::await_keyspace(const Invocation& command, bool has_token) {
-  if (!objection(command).empty() || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return {};
+  if (!objection(command, client_, login_).empty() || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return {};
   if (client_.login.restricted && guard_of(client_, sink_).authorize(look_up(parser_.argv()))) return {};
   lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // It has had its QUEUED.
@@ -245,14 +226,14 @@ bool Session::admit(Argv argv) {
   if (postponed_) return false;
   if (!refusal.empty()) {
     spec = nullptr;  // It waits for nothing else.
-  } else if (spec != nullptr && hub_.paused() && objection(command).empty() &&
+  } else if (spec != nullptr && hub_.paused() && objection(command, client_, login_).empty() &&
              ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
   } else if (spec != nullptr &&
              (needs_shared_values(client_, sink_, command, sender_.prefixes().with.has_value()) ||
               (once && !hub_.keyspaces.known)) &&
-             spec->level <= sink_.level() && objection(command).empty() &&
+             spec->level <= sink_.level() && objection(command, client_, login_).empty() &&
              hub_.shared != nullptr) {  // null: the node loads
     const ClusterWideValues::Currency currency = hub_.shared->currency();
     postponed_ = currency == ClusterWideValues::Currency::kAsking;
@@ -304,7 +285,7 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
                    std::string(text.substr(text.starts_with("ERR ") ? 4 : 0)));
   };
   if (!refusal.empty()) return reject(refusal);
-  if (const std::string error = objection(command); !error.empty()) return reject(error);
+  if (const std::string error = objection(command, client_, login_); !error.empty()) return reject(error);
   if (client_.login.restricted) {
     const Invocation whole = sender_.prefixes().words != 0 ? look_up(parser_.argv()) : sent;
     if (const std::string error = login_.denial_of(whole); !error.empty()) return reject(error);

@@ -176,7 +176,7 @@ void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {
     if (client.login.user->name != request.user)
       return done(Error{ErrorCode::kUnavailable, "the user was changed meanwhile"});
     session.take_over(std::move(client), {});
-  } else if (!session.authenticated()) {
+  } else if (!session.login().authenticated()) {
     if (request.password.empty()) return done(Error{ErrorCode::kUnsupported, "clients need a password"});
     run->commands.push_back({"AUTH", request.password});
   }

@@ -319,7 +319,7 @@ size_t TransactionAttempt::release_share(size_t share) {
 
 // Returns the StepWords, as far as they say something.
 std::vector<std::string> TransactionAttempt::step_words() {
-  const indexing::Catalog* indexes = evaluation().indexes();
+  const indexing::Catalog* indexes = evaluation().facts().indexes.get();
   const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
   std::vector<std::string> words;
   if (indexes != nullptr || time_us != 0) put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);

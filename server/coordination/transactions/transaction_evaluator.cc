@@ -22,12 +22,6 @@ namespace {
 constexpr size_t kBudgetsOfGroup = 4;
 constexpr size_t kCostOfKeyHere = 4;  // A key costs an origin about so many times as much as it costs a leader.
 constexpr Duration kScriptTimeHere = 2 * kMillisecond;
-// A script that runs on with keys that only seem absent may never end.
-constexpr size_t kGuessedKeysMax = 4096;
-constexpr uint64_t kGuessesMax = 50'000;
-constexpr size_t kGuessedPerKnownKey = 3;
-constexpr uint64_t kFirstPatience = 8, kPatienceGrowth = 4, kPatienceMax = uint64_t{1} << 32;
-constexpr uint64_t kCommandsLikeTrip = 16;  // So many commands of a script cost about as much as one trip.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about so many units between two calls of script_may_go_on().
 
 // Of a keyspace notification.
@@ -71,8 +65,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       facts_(std::move(facts)),
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
-      refusals_(commands_.size()),
-      patience_(kFirstPatience) {
+      refusals_(commands_.size()) {
   if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
 }
 
@@ -102,7 +95,7 @@ void TransactionEvaluator::let_wait(Coroutines& coroutines) {
   CAIRN_ASSERT(!is_paused());
   coroutine_ = coroutines.make([this] {
     result_ = run_to_end();
-    if (result_ == Result::kNeedsRows) adapt_patience();
+    if (result_ == Result::kNeedsRows) guessing_.adapt_patience(rows_.misses(), read_time_);
   });
 }
 
@@ -144,8 +137,8 @@ void TransactionEvaluator::pause(Result reason) {
 }
 
 bool TransactionEvaluator::await_missed() {
-  if (rows_.misses() == 0 || waits_ >= patience_ || !await_fetch()) return false;
-  ++waits_;
+  if (rows_.misses() == 0 || !guessing_.may_wait() || !await_fetch()) return false;
+  ++guessing_.run.waits;
   return true;
 }
 
@@ -157,13 +150,6 @@ bool TransactionEvaluator::await_fetch() {
   for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
   outdated_ = rows_.has_new_key_due(expiry_stops_at_ms, now_ms());
   return true;
-}
-
-// Guesses pay if they name many rows for the work of running again. Otherwise the next run waits longer, so all runs
-// together cost a few times as much as the last one. Names that are made of the time are never guessed right.
-void TransactionEvaluator::adapt_patience() {
-  const bool guesses_paid = rows_.misses() > waits_ && rows_.misses() * kCommandsLikeTrip >= commands_run_;
-  if (!guesses_paid || read_time_) patience_ = std::min(patience_ * kPatienceGrowth, kPatienceMax);
 }
 
 TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
@@ -185,7 +171,8 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   rows_.begin_evaluation();
   notices.clear();
   lookups_ = {};
-  script_us_ = guesses_ = waits_ = commands_run_ = 0;
+  script_us_ = 0;
+  guessing_.run = {};
   outdated_ = read_time_ = false;
   expiry_stops_at_ms = now_ms();
   for (Part& part : parts_) part.last_version = part.version_counter;
@@ -261,15 +248,6 @@ TransactionReadCache::Key* TransactionEvaluator::key_of(std::string_view row_key
 TransactionEvaluator::Part* TransactionEvaluator::part_of(std::string_view row_key) {
   const TransactionReadCache::Key* key = key_of(row_key);
   return key != nullptr && key->locked ? &parts_[key->share] : nullptr;
-}
-
-// The limits grow with the keys that are known, so that all runs together cost a few times as much as the last one. But
-// wrong guesses never use up the keys that a transaction may have.
-bool TransactionEvaluator::guesses_too_long() const {
-  const size_t known =
-      std::min(rows_.keys().size() - std::min(rows_.misses(), rows_.keys().size()), kTransactionKeysMax);
-  const size_t keys_max = kGuessedKeysMax + std::min(kGuessedPerKnownKey * known, (kTransactionKeysMax - known) / 2);
-  return rows_.misses() > keys_max || guesses_ * kGuessedKeysMax > kGuessesMax * keys_max;
 }
 
 RowResult TransactionEvaluator::get(std::string_view row_key) {
@@ -354,7 +332,7 @@ ChunksWritten TransactionEvaluator::write_chunks(std::string_view key_prefix, ui
 // Another key of the range may get the same version meanwhile, which does no harm.
 uint64_t TransactionEvaluator::next_version(std::string_view key_prefix) {
   Part* part = part_of(key_prefix);
-  return part != nullptr ? ++part->last_version : ++guesses_;
+  return part != nullptr ? ++part->last_version : ++guessing_.run.guesses;
 }
 
 void TransactionEvaluator::skip_versions(std::string_view key_prefix, uint64_t last) {
@@ -362,7 +340,7 @@ void TransactionEvaluator::skip_versions(std::string_view key_prefix, uint64_t l
 }
 
 void TransactionEvaluator::end_command() {
-  ++commands_run_;
+  ++guessing_.run.commands;
   used_keys_.clear();
   drop_kept();
   own_->release_overwritten();
@@ -388,8 +366,9 @@ void TransactionEvaluator::await_used_keys() {
 // A run in a coroutine need not begin again when its time on the loop is up. It goes on in the background, until it
 // misses the next row.
 bool TransactionEvaluator::script_may_go_on() {
-  guesses_ += rows_.misses() > 0 ? 1 : 0;
-  if (cancelled_ || outdated_ || guesses_too_long()) return false;
+  guessing_.run.guesses += rows_.misses() > 0 ? 1 : 0;
+  if (cancelled_ || outdated_ || guessing_.is_spent(rows_.misses(), rows_.keys().size(), kTransactionKeysMax))
+    return false;
   if (loop_ == nullptr) return true;
   const Instant now = loop_->now();
   script_until_ = std::min(script_until_, now + kScriptTimeHere);

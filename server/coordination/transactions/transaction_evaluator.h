@@ -9,6 +9,7 @@
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
 #include "server/commands/index/index_updater.h"
+#include "server/coordination/transactions/guess_budget.h"
 #include "server/coordination/transactions/transaction_read_cache.h"
 #include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -58,8 +59,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::vector<std::string_view> named_keys() const;  // The views are valid as long as this object.
 
   TransactionReadCache& rows() { return rows_; }
-  void want(std::string_view key);  // Adds a key that is to be locked before the first run.
-  const indexing::Catalog* indexes() const { return catalog; }
+  void want(std::string_view key);               // Adds a key that is to be locked before the first run.
   Effects part_max() const;                      // The most that the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // TransactionReadCache::Key::share is an index into the parts.
   using RowView::cache;
@@ -99,11 +99,9 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   void pause(Result reason);
   bool await_missed();  // True: rows were missing, and have come.
   bool await_fetch();
-  void adapt_patience();
   // Calls TransactionReadCache::key_of(), and waits for the key if the run may wait.
   TransactionReadCache::Key* key_of(std::string_view row_key);
   Part* part_of(std::string_view row_key);  // Null: the key of the row is not locked yet.
-  bool guesses_too_long() const;
   bool takes_write(std::string_view row_key, bool is_prefix = false);
 
   RowResult get(std::string_view row_key) override;
@@ -147,22 +145,18 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
   bool fits_loop_ = true;
-  // A run of the commands pauses for missing rows at most so often. Then it takes unfetched keys for absent, in order
-  // to find out what else it needs.
-  uint64_t patience_;
+  GuessBudget guessing_;
   // This member and all below it belong to the present run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of run() was given.
-  uint64_t waits_ = 0, commands_run_ = 0;
-  uint64_t checks_ = 0;    // The calls of script_may_go_on() since the last pause.
-  bool outdated_ = false;  // A key that the run has waited for expired after the run had begun.
+  uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
+  bool outdated_ = false;          // A key that the run has waited for expired after the run had begun.
   bool read_time_ = false;
   std::vector<std::string> used_keys_;  // The keys that the next command of a script is about to use.
   const Loop* loop_ = nullptr;
   Instant script_until_ = kNever;
   uint64_t script_us_ = 0;
-  uint64_t guesses_ = 0;  // The steps that scripts have taken since they first needed a row that was not fetched yet.
   std::optional<SeededRandom> random_;
   std::optional<BackgroundWrites> own_;  // What the run has written so far.
   // Set only if the keyspace has a global index that is not ASYNC.

@@ -51,6 +51,20 @@ void LogDriver::snapshot_installed(const consensus::SnapshotInstalled& installed
   step(installed);
 }
 
+void LogDriver::set_rule(const AckGate& rule) {
+  rule_ = rule;
+  choose_to_tell();
+}
+
+// Only as many followers tell as are needed, those next to the leader. If one is away, the disk of another counts.
+void LogDriver::choose_to_tell() {
+  const std::vector<consensus::Member>& voters = core().configuration().voters;
+  const auto own = std::ranges::find(voters, replica_.id, &consensus::Member::replica);
+  const auto leader = std::ranges::find(voters, core().leader(), &consensus::Member::node);
+  const auto distance = own - leader + (own < leader ? std::ssize(voters) : 0);
+  tells_in_memory_ = rule_.mode == Durability::kSemiSync && std::cmp_less_equal(distance, rule_.followers);
+}
+
 void LogDriver::send(NodeId to, const consensus::Message& message) const {
   replica_.host.send(to, replica_.range, replica_.id, {}, message);
 }
@@ -79,7 +93,7 @@ void LogDriver::write(const consensus::Output& out) {
 }
 
 void LogDriver::send_durable(consensus::Envelope envelope) {
-  const auto* reply = paces_replies_ ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
+  const auto* reply = is_weak(rule_.mode) ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
   if (reply == nullptr || !reply->ok) {
     send_paused();
     return send(envelope.to, envelope.message);

@@ -13,6 +13,7 @@
 #include "base/types.h"
 #include "consensus/event_ring.h"
 #include "consensus/replicated_log.h"
+#include "server/replica/commit/ack_gate.h"
 
 namespace cairn::server {
 
@@ -53,11 +54,13 @@ class LogDriver {
   // Tells the core how far the tablet has applied the log. False: the core knew that already.
   bool report_applied();
   void snapshot_installed(const consensus::SnapshotInstalled& installed);
-  // With `tells`, this follower tells its leader of entries that it has in memory, before they are durable.
-  void tell_in_memory(bool tells) { tells_in_memory_ = tells; }
-  // With `paces`, this follower acknowledges appends at most every 10 ms, and sends only the newest acknowledgement.
-  // That is for keyspaces whose clients do not wait for the commit.
-  void pace_replies(bool paces) { paces_replies_ = paces; }
+  // The keyspace's durability says how a follower acknowledges. Where clients do not wait for the commit, it does so at
+  // most every 10 ms, and sends only the newest acknowledgement.
+  const AckGate& rule() const { return rule_; }
+  void set_rule(const AckGate& rule);
+  // Decides whether this follower tells its leader of entries that it has in memory, before they are durable. Call it
+  // when the leader or the configuration has changed.
+  void choose_to_tell();
   Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
  private:
@@ -74,7 +77,7 @@ class LogDriver {
   consensus::Output* out_ = &outputs_[0];  // The core writes into this output while the other one is being carried out.
   bool carrying_out_ = false;
   bool tells_in_memory_ = false;
-  bool paces_replies_ = false;
+  AckGate rule_;
   std::unique_ptr<consensus::Envelope> paused_reply_;
   Instant pause_until_ = 0;
   LogIndex applied_reported_;

@@ -78,7 +78,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
     replica_.write_receipts.add(call.target.node, call.target.id, text);
   gate_.add_write(call, text, order);
   if (!rewrites_all_it_reads(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
-    reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.batch_number();
+    reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]
     follow_entry(replica_, call.target.trace);
   reply.give_back(reply_start);
@@ -119,10 +119,10 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
   if (CAIRN_PLANTED("uncommitted-read")) return true;
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (round == 0) {
-    gate_.add_read(call, text, order, seen_batch, evaluator_.batch_number());
+    gate_.add_read(call, text, order, seen_batch, evaluator_.pending().batch_number());
   } else {  // It may outlast the batch.
     ReplyGate::Reply parked(call, text, order, round);
-    parked.batch = evaluator_.batch_number();
+    parked.batch = evaluator_.pending().batch_number();
     if (text.size() > WorkMemory::kUncountedBytes / 2) {
       parked.memory = std::make_unique<MemoryReservation>();
       evaluator_.memory().budget().reserve(*parked.memory, MemoryConsumer::kConnections, text.size());
@@ -145,7 +145,7 @@ uint64_t ProposalBatcher::note_idle_write(const CommandCall& call, std::string_v
   }
   replica_.write_receipts.add(call.target.node, call.target.id, reply);
   force_entry();
-  return evaluator_.batch_number();
+  return evaluator_.pending().batch_number();
 }
 
 void ProposalBatcher::force_entry() {
@@ -175,7 +175,7 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
   if (!notices.empty()) send_counts(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
-  if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
+  if (!notices.empty()) add_notices({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
 }
 
 // The counts of a script tell of no data. In the outbox they would make replies and messages wait for writes.
@@ -206,16 +206,16 @@ bool ProposalBatcher::awaits_commits(size_t bytes) const {
 
 // A batch that has to wait goes with what is evaluated next. Meanwhile writes wait.
 void ProposalBatcher::propose_open(Task when_applied) {
-  if (when_applied) after(evaluator_.batch_number(), std::move(when_applied));
+  if (when_applied) after(evaluator_.pending().batch_number(), std::move(when_applied));
   if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
-  if (!append(evaluator_.take_batch())) refused_();
+  if (!append(evaluator_.pending().take_batch())) refused_();
   replica_.log.carry_out();
 }
 
 void ProposalBatcher::propose_time() {
   if (newest() != 0 || life_.over() || !replica_.core().may_propose()) return;
-  evaluator_.open_batch();
-  if (!append(evaluator_.take_batch())) refused_();
+  evaluator_.pending().open_batch();
+  if (!append(evaluator_.pending().take_batch())) refused_();
   replica_.log.carry_out();
 }
 
@@ -247,7 +247,7 @@ bool ProposalBatcher::append(std::string payload) {
     traced.proposed(replica_.range, replica_.leaderships, term, *index);
   replica_.write_receipts.proposed(*index, std::move(receipts));
   closed_round_ = replica_.last_round;
-  pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});
+  pending_.push_back({evaluator_.pending().proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
   replica_.metrics.pending_bytes += bytes;
   gate_.proposed(pending_.back().number, *index, now, answerable ? term : Term());
@@ -286,7 +286,7 @@ void ProposalBatcher::applied(LogIndex index, size_t end) {
   if (!waited && !is_first(pending_, index)) return;
   const uint64_t batch = (waited ? unapplied_ : pending_).front().number;
   CAIRN_ASSERT(batch > applied_);
-  evaluator_.applied({batch, end});
+  evaluator_.pending().applied({batch, end});
   if (end != SIZE_MAX) return;
   waited ? unapplied_.pop_front() : commit_oldest();
   applied_ = batch;
@@ -303,7 +303,7 @@ void ProposalBatcher::round_done(uint64_t round) {
 }
 
 uint64_t ProposalBatcher::newest() const {
-  if (has_open()) return evaluator_.batch_number();
+  if (has_open()) return evaluator_.pending().batch_number();
   if (!pending_.empty()) return pending_.back().number;
   return unapplied_.empty() ? 0 : unapplied_.back().number;
 }

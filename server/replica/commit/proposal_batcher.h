@@ -48,9 +48,10 @@ class ProposalBatcher {
   // the next batch.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);
 
-  bool has_open() const { return !evaluator_.batch().empty(); }
+  bool has_open() const { return !evaluator_.pending().batch.empty(); }
   size_t open_bytes() const {
-    return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes() + replica_.write_receipts.open_bytes();
+    return evaluator_.pending().batch.bytes().size() + replica_.receipts.open_bytes() +
+           replica_.write_receipts.open_bytes();
   }
   void force_entry();  // Makes sure that the open batch becomes an entry, even if no command has effects in it.
   // True: a batch of this size must wait. The log has no room, or it would refuse the batch, as during a transfer of

@@ -18,8 +18,6 @@ constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
 // What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
 // evaluation gets beyond the one before.
 constexpr uint32_t kRoundsInMovingTime = 3;
-constexpr size_t kExpectedBatchBytesMax = 1U << 20U;
-constexpr size_t kEntryEndBytes = 64;   // what DataEntry::finish() usually appends
 constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
@@ -29,25 +27,9 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
 }
 }  // namespace
 
-storage::WriteBatch& Evaluator::open_batch() {
-  if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for DataEntry::finish()
-  return batch_;
-}
-
-std::string Evaluator::take_batch() {
-  batch_bytes_expected_ = std::min(batch_.bytes().size() * 3 / 2, kExpectedBatchBytesMax);
-  std::string payload = batch_.take();
-  overlay_.strike_overwritten(batch_number_, payload);
-  if (payload.capacity() <= 2 * payload.size() + kEntryEndBytes) return payload;
-  std::string tight;  // The log keeps it in memory, and counts only its size.
-  tight.reserve(payload.size() + kEntryEndBytes);
-  tight += payload;
-  return tight;
-}
-
 [[gnu::always_inline]] inline void Evaluator::begin(EvaluationState* state) {
   state_ = state;
-  overlay_.begin();
+  pending_.overlay.begin();
   committed_.begin(state != nullptr ? &state->fetched : nullptr);
   wanted_chunks_.clear();
   given_owners_.clear();
@@ -76,7 +58,7 @@ bool Evaluator::script_may_go_on() {
 
 Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                           bool may_write) {
-  const auto mark = open_batch().mark();
+  const auto mark = pending_.open_batch().mark();
   const uint64_t counter = version_counter_;
   const size_t reply_start = reply.size();
   now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
@@ -86,19 +68,21 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (bounds_.index_version != 0) {
     (void)indexes();
     const bool has_fetched = state != nullptr && state->rounds > 0;
-    vector_cache_.begin_evaluation({newest_batch(), has_fetched ? state->applied_batch : applied_batch_});
+    vector_cache_.begin_evaluation(
+        {pending_.newest_batch(), has_fetched ? state->applied_batch : pending_.applied_batch()});
   }
   memory_.begin();
   work_memory = takes_memory_turn(*call.spec) ? &memory_ : nullptr;
   if (state != nullptr && work_memory != nullptr) memory_.turn() = std::move(state->turn);
   reply.count_in(work_memory);
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
-  if (bounds_.has_indexes() && status == EvalStatus::kDone && may_write && batch_.count() != mark.count)
+  if (bounds_.has_indexes() && status == EvalStatus::kDone && may_write && pending_.batch.count() != mark.count)
     status = keep_indexes(*call.spec, reply, reply_start, mark.bytes);
   committed_.end();
   reply.count_in(nullptr);
   // The effects are in the batch and in the overlay.
-  const size_t reply_bytes = reply.size() - reply_start, effect_bytes = 2 * (batch_.bytes().size() - mark.bytes);
+  const size_t reply_bytes = reply.size() - reply_start,
+               effect_bytes = 2 * (pending_.batch.bytes().size() - mark.bytes);
   if (2 * reply_bytes + effect_bytes > WorkMemory::kUncountedBytes && work_memory != nullptr &&
       status == EvalStatus::kDone) [[unlikely]] {
     (void)(memory_.set_reply(reply_bytes) && memory_.set_effects(effect_bytes + chunked_bytes_));
@@ -119,7 +103,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   state_ = nullptr;
   result.seen_batch = seen_batch_;
   result.databases = databases.entered;
-  result.wrote = batch_.count() != mark.count;
+  result.wrote = pending_.batch.count() != mark.count;
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
   if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
@@ -127,19 +111,21 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))
     work.expect(WorkBudget::kBackground);
   if (status == EvalStatus::kDone && !chunks && (may_write || !result.wrote)) {
-    result.effect_bytes = batch_.bytes().size() - mark.bytes;
+    result.effect_bytes = pending_.batch.bytes().size() - mark.bytes;
     if (databases.mapped) {
       epochs_.changed(databases.changed, evaluation_);
       vector_cache_.clear();
     }
-    if (!watched_.empty() || !vector_cache_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
+    if (!watched_.empty() || !vector_cache_.empty())
+      note_changes(std::string_view(pending_.batch.bytes()).substr(mark.bytes));
     return result;
   }
-  batch_.rollback(mark);
-  if (batch_.empty()) batch_.mutable_bytes().shrink_to_fit();  // No entry may come that would take its memory.
-  overlay_.rollback();
+  pending_.batch.rollback(mark);
+  if (pending_.batch.empty())
+    pending_.batch.mutable_bytes().shrink_to_fit();  // No entry may come that would take its memory.
+  pending_.overlay.rollback();
   // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
-  if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, newest_batch());
+  if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, pending_.newest_batch());
   if (state != nullptr) {
     for (LongString& text : state->chunked) text.used = false;  // no row names it any more
   }
@@ -174,7 +160,7 @@ std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
 
 EvalStatus Evaluator::keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
                                    size_t effects_start) {
-  storage::BatchReader written(std::string_view(batch_.bytes()).substr(effects_start));
+  storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(effects_start));
   for (storage::Op op{}; written.next(op);) index_updater_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
   return index_updater_.finish_in_range(spec, reply, reply_start);
 }
@@ -199,7 +185,7 @@ KeyNames Evaluator::take_used_keys() {
 
 storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
   state.seed = seed_;
-  if (state.rounds == 0) state.applied_batch = applied_batch_;
+  if (state.rounds == 0) state.applied_batch = pending_.applied_batch();
   if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
   return committed_.take_missing();
 }
@@ -217,13 +203,14 @@ uint64_t Evaluator::take_chunks(EvaluationState& state) {
 }
 
 bool Evaluator::write(const std::function<void(RowView&)>& effects) {
-  const uint32_t before = open_batch().count();
-  const size_t start = batch_.bytes().size();
-  overlay_.begin();
+  const uint32_t before = pending_.open_batch().count();
+  const size_t start = pending_.batch.bytes().size();
+  pending_.overlay.begin();
   effects(*this);
-  storage::BatchReader written(std::string_view(batch_.bytes()).substr(start));
-  for (storage::Op op; !vector_cache_.empty() && written.next(op);) vector_cache_.note_write(op.key, batch_number_);
-  return batch_.count() != before;
+  storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(start));
+  for (storage::Op op; !vector_cache_.empty() && written.next(op);)
+    vector_cache_.note_write(op.key, pending_.batch_number());
+  return pending_.batch.count() != before;
 }
 
 void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
@@ -239,7 +226,7 @@ void Evaluator::note_detached(std::string_view operations, const DatabaseUse& us
   for (storage::Op op; reader.next(op);) {
     if (op.key == kDatabasesRow) row = op.value;
   }
-  overlay_.write({batch_number_, SIZE_MAX}, kDatabasesRow, row, false);
+  pending_.overlay.write({pending_.batch_number(), SIZE_MAX}, kDatabasesRow, row, false);
 }
 
 // Tells watches and packed vectors what this evaluation has written. It becomes part of the open batch.
@@ -251,7 +238,7 @@ void Evaluator::note_changes(std::string_view operations) {
       watched_.all_changed(evaluation_);
     } else {
       watched_.changed(sharding::changed_key_of(op.key), evaluation_);
-      vector_cache_.note_write(op.key, batch_number_);
+      vector_cache_.note_write(op.key, pending_.batch_number());
     }
   }
 }

@@ -20,11 +20,10 @@
 #include "server/replica/evaluation/database_change_tracker.h"
 #include "server/replica/evaluation/key_uses.h"
 #include "server/replica/evaluation/long_strings.h"
-#include "server/replica/evaluation/overlay.h"
+#include "server/replica/evaluation/pending_effects.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/watch_table.h"
 #include "sharding/range_descriptor.h"
-#include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 
@@ -69,7 +68,7 @@ struct Evaluation {
   KeyLookups lookups;
 };
 
-// Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
+// Pending effects and watches end with the evaluator.
 // Invariant: an evaluation that does not finish leaves nothing in the open batch or among the pending writes that later
 // commands see.
 // Thread safety: on the loop of the tablet.
@@ -137,20 +136,8 @@ class Evaluator final : private RowView, private LeaderDuties {
   void note_detached(std::string_view operations, const DatabaseUse& use);
   void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
-  const storage::WriteBatch& batch() const { return batch_; }
-  // Returns the batch for the next log entry. Commands do not see the operations that are added to it directly, so this
-  // is for rows that must stay invisible for now.
-  storage::WriteBatch& open_batch();
-  uint64_t batch_number() const { return batch_number_; }
-  std::string take_batch();  // Returns the payload of the open batch, with only the last write of each row.
-  // Reports that the log has taken a payload, and returns the number of its batch.
-  uint64_t proposed() { return batch_number_++; }
-  // Reports that the tablet has every operation up to `position`. The tablet has some later ones too if take_batch()
-  // has removed overwritten rows from the batch.
-  void applied(BatchPosition position) {
-    overlay_.applied(position);
-    if (position.end == SIZE_MAX) applied_batch_ = position.batch;
-  }
+  PendingEffects& pending() { return pending_; }
+  const PendingEffects& pending() const { return pending_; }
 
   using RowView::set_retention;
   indexing::VectorCache* vectors() override { return &vector_cache_; }
@@ -183,7 +170,7 @@ class Evaluator final : private RowView, private LeaderDuties {
     overdue_ = meta_key;
     return true;
   }
-  Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }
+  Effects written() const override { return {pending_.batch.bytes().size() + chunked_bytes_, pending_.batch.count()}; }
   size_t held_bytes() const override { return 0; }  // Its effects go straight into the batch.
   void end_command() override { drop_kept(); }
   ConvergentRowSteps* steps() override { return setting_.steps; }
@@ -212,23 +199,17 @@ class Evaluator final : private RowView, private LeaderDuties {
   void begin(EvaluationState* state);
   EvalStatus keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void note_changes(std::string_view operations);
-  BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
-  uint64_t newest_batch() const { return batch_.empty() ? batch_number_ - 1 : batch_number_; }
 
   const sharding::RangeDescriptor& bounds_;
   const ReplicaOptions& options_;
   const Loop& loop_;
   const Setting setting_;
   CommittedRows committed_;
-  Overlay overlay_;
+  PendingEffects pending_;
   WatchTable watched_;
   std::shared_ptr<const indexing::Catalog> indexes_;
   indexing::IndexUpdater index_updater_{*this};
   indexing::VectorCache vector_cache_{options_.memory};
-  storage::WriteBatch batch_;
-  size_t batch_bytes_expected_ = 0;
-  uint64_t batch_number_ = 1;   // The number of the open batch.
-  uint64_t applied_batch_ = 0;  // The tablet has all of this batch.
   uint64_t version_counter_ = 0;
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;

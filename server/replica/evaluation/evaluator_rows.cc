@@ -25,13 +25,13 @@ RowResult Evaluator::get(std::string_view row_key) {
     }
   }
   const uint64_t hash = hash64(row_key);
-  if (const Overlay::Row* row = overlay_.find(row_key, hash)) {
+  if (const Overlay::Row* row = pending_.overlay.find(row_key, hash)) {
     seen_batch_ = std::max(seen_batch_, row->written.batch);
     if (row->deleted) return {RowState::kAbsent, {}};
     return {RowState::kFound, row->value};
   }
-  if (overlay_.clear_batch() != 0) {
-    seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
+  if (pending_.overlay.clear_batch() != 0) {
+    seen_batch_ = std::max(seen_batch_, pending_.overlay.clear_batch());
     return {RowState::kAbsent, {}};
   }
   return committed_.get(row_key, hash);
@@ -39,10 +39,10 @@ RowResult Evaluator::get(std::string_view row_key) {
 
 // The reply depends only on the pending rows that the visit has reached.
 RowState Evaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
-  const bool cleared = overlay_.clear_batch() != 0;
-  if (!cleared && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
-  seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
-  return PendingRows(overlay_.sorted(), page, work).merge(visit, end, seen_batch_, [&](const RowVisit& see) {
+  const bool cleared = pending_.overlay.clear_batch() != 0;
+  if (!cleared && !pending_.overlay.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
+  seen_batch_ = std::max(seen_batch_, pending_.overlay.clear_batch());
+  return PendingRows(pending_.overlay.sorted(), page, work).merge(visit, end, seen_batch_, [&](const RowVisit& see) {
     end.complete = cleared;
     return cleared ? RowState::kFound : committed_.visit(page, see, end);
   });
@@ -59,7 +59,7 @@ bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment)
   const bool here = moment.range == bounds_.id.value && moment.term == setting_.term.value &&
                     moment.leadership == setting_.leadership;
   if (here && !watched_.changed_since(key_prefix, moment.number)) return false;
-  seen_batch_ = std::max(seen_batch_, newest_batch());  // the change may be pending
+  seen_batch_ = std::max(seen_batch_, pending_.newest_batch());  // the change may be pending
   return true;
 }
 
@@ -72,18 +72,18 @@ uint64_t Evaluator::random() {
 }
 
 void Evaluator::put(std::string_view row_key, std::string_view value) {
-  if (batch_.empty()) batch_.mutable_bytes().reserve(batch_bytes_expected_);
-  batch_.put(row_key, value);
-  overlay_.write(batch_end(), row_key, value, false);
+  if (pending_.batch.empty()) pending_.reserve_batch();
+  pending_.batch.put(row_key, value);
+  pending_.overlay.write(pending_.batch_end(), row_key, value, false);
 }
 void Evaluator::remove(std::string_view row_key) {
-  batch_.remove(row_key);
-  overlay_.write(batch_end(), row_key, {}, true);
+  pending_.batch.remove(row_key);
+  pending_.overlay.write(pending_.batch_end(), row_key, {}, true);
 }
-void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(prefix); }
+void Evaluator::remove_prefix(std::string_view prefix) { pending_.batch.remove_prefix(prefix); }
 void Evaluator::clear_all() {
-  batch_.clear_all();
-  overlay_.clear_all(batch_end());
+  pending_.batch.clear_all();
+  pending_.overlay.clear_all(pending_.batch_end());
   databases.changed = DatabaseChangeTracker::kAll;
   databases.mapped = true;
 }

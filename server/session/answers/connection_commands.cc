@@ -67,7 +67,7 @@ void hello(const ConnectionCall& call) {
     }
   }
   if (credentials && !log_in(call, credentials->first, credentials->second)) return;
-  if (!call.session.authenticated()) {
+  if (!call.session.login().authenticated()) {
     return call.reply.error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> "
         "<pass> "

@@ -63,7 +63,7 @@ LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOpti
 void LoadingSession::on_input(std::string_view bytes) {
   input_ += bytes;
   while (!waits_ && !session_.wants_close()) {
-    parser_.set_authenticated(session_.authenticated());
+    parser_.set_authenticated(session_.login().authenticated());
     const RequestParser::Step step = parser_.next(input_);
     if (step.status == ParseStatus::kNeedMore && step.consumed == 0) break;
     if (step.status == ParseStatus::kProtocolError) {
@@ -74,7 +74,7 @@ void LoadingSession::on_input(std::string_view bytes) {
       waits_ = true;  // what is left of it is skipped by whoever says so
       break;
     }
-    waits_ = step.status == ParseStatus::kCommand && session_.authenticated() &&
+    waits_ = step.status == ParseStatus::kCommand && session_.login().authenticated() &&
              waits_for_the_node(parser_.argv(), session_.client());
     if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
@@ -92,7 +92,7 @@ void LoadingSession::run(std::string_view command) {
   // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
-  const bool refused = valid && !as_it_is && session_.authenticated() && !answers_while_loading(asked);
+  const bool refused = valid && !as_it_is && session_.login().authenticated() && !answers_while_loading(asked);
   pass_on(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {
     queued_.emplace_back(argv.begin(), argv.end());

@@ -1,0 +1,22 @@
+#include "server/replica/evaluation/pending_effects.h"
+
+#include <algorithm>
+
+namespace cairn::server {
+namespace {
+constexpr size_t kExpectedBatchBytesMax = 1U << 20U;
+constexpr size_t kEntryEndBytes = 64;  // what DataEntry::finish() usually appends
+}  // namespace
+
+std::string PendingEffects::take_batch() {
+  batch_bytes_expected_ = std::min(batch.bytes().size() * 3 / 2, kExpectedBatchBytesMax);
+  std::string payload = batch.take();
+  overlay.strike_overwritten(batch_number_, payload);
+  if (payload.capacity() <= 2 * payload.size() + kEntryEndBytes) return payload;
+  std::string tight;  // The log keeps it in memory, and counts only its size.
+  tight.reserve(payload.size() + kEntryEndBytes);
+  tight += payload;
+  return tight;
+}
+
+}  // namespace cairn::server
