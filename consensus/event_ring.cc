@@ -4,6 +4,8 @@
 #include <ranges>
 #include <string_view>
 
+#include "base/assert.h"
+
 namespace cairn::consensus {
 
 EventRing::Record* EventRing::repeated(const ProtocolEvent& event, uint64_t time_ms) {
@@ -33,6 +35,8 @@ void EventRing::add(const ProtocolEvent& event, uint64_t time_ms, uint64_t count
   const uint64_t seq = records_->empty() ? 1 : records_->back().seq + 1;
   if (records_->size() == kCapacity) records_->erase(records_->begin());
   records_->push_back({event, seq, time_ms, time_ms, count});
+  CAIRN_ASSERT_MSG(records_->size() <= kCapacity && seq - records_->front().seq + 1 == records_->size(),
+                   "the ring has the newest records, without gaps");
 }
 
 }  // namespace cairn::consensus

@@ -11,6 +11,7 @@
 
 namespace cairn::consensus {
 
+// Invariant: the ring has at most kCapacity records, and their numbers follow each other.
 class EventRing {
  public:
   static constexpr size_t kCapacity = 64;

@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "base/assert.h"
+
 namespace cairn::consensus {
 
 class MerkleTree {
@@ -26,7 +28,10 @@ class MerkleTree {
 
   uint64_t root() const { return root_; }
   uint64_t branch(size_t number) const { return branches_.at(number); }
-  uint64_t leaf(size_t number) const { return leaves_.empty() ? 0 : leaves_[number]; }
+  uint64_t leaf(size_t number) const {
+    CAIRN_ASSERT(number < kLeaves);
+    return leaves_.empty() ? 0 : leaves_[number];
+  }
 
  private:
   uint64_t root_ = 0;

@@ -2,6 +2,7 @@
 // is safe is written in docs/internals/consensus.md, "Damage".
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "consensus/leader/leader_log.h"
 
@@ -34,6 +35,7 @@ bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
 }
 
 void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
+  CAIRN_ASSERT(as_leader());
   if (!peer.suspect) {
     const char* why = own_word ? "its log is damaged" : "entries are gone that it had acknowledged";
     event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match, why);
@@ -48,6 +50,7 @@ void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
 }
 
 void LeaderLog::trust(Progress& peer) {
+  CAIRN_ASSERT_MSG(as_leader() && peer.suspect, "a follower would be readmitted twice");
   peer.trust(++as_leader()->round);
   event(Event::Kind::kFollowerReadmitted, peer.member.node, peer.match);
   show({Step::kFollowerReadmitted, peer.member.node});
@@ -85,6 +88,7 @@ void LeaderLog::readmit_followers() {
 
 // Its former lives are over. What they had a part in is committed by now, or has another voter in a later term.
 void LeaderLog::begin_readmission(Progress& peer) {
+  CAIRN_ASSERT_MSG(peer.suspect && peer.says_so, "a follower is readmitted only when it knows of its loss");
   Leader& lead = *as_leader();
   peer.wanted = CAIRN_PLANTED("readmitted-at-once") ? LogIndex{} : commit_;
   peer.settled_round = ++lead.round;

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/multipaxos/slot_value.h"
@@ -70,6 +71,7 @@ void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
 // ---- phase 2 ----
 
 void MultiPaxos::accept(Entry slot) {
+  CAIRN_ASSERT_MSG(slot.term <= hard_.term, "a ballot is promised before its slots are accepted");
   write(PutSlotOp{slot});
   const LogIndex index = slot.index;
   accepted_[index] = std::move(slot);
@@ -88,6 +90,7 @@ LogIndex MultiPaxos::accepted_through() {
 }
 
 void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
+  CAIRN_ASSERT_MSG(request.term == hard_.term && !as_leader(), "only the proposer of the promised ballot is followed");
   LogIndex last = request.prev_index;  // that was taken
   for (const Entry& slot : request.entries) {
     if (slot.term != request.term || slot.index.value > accepted_through().value + kWindow) break;
@@ -121,6 +124,7 @@ void MultiPaxos::extend_log(const Entry& value) {
 // Requires: the log ends with what is chosen, and accepted_ has the chosen values up to there.
 void MultiPaxos::learn(LogIndex up_to) {
   if (up_to <= chosen_) return;
+  CAIRN_ASSERT_MSG(log_.last_index() == chosen_, "chosen values would follow proposals in the log");
   for (LogIndex i = chosen_.next(); i <= up_to; i = i.next()) extend_log(value_of(accepted_.at(i)));
   if (durable_ < issued_) {
     not_durable_.emplace_back(issued_, up_to);

@@ -14,6 +14,8 @@
 
 namespace cairn::consensus {
 
+// Invariant: no slot is accepted in a higher ballot than the promised one, and values are learnt only while the log has
+// no proposals.
 class MultiPaxos final : public LeaderLog {
  public:
   static constexpr uint64_t kWindow = 256;  // slots that an acceptor takes behind its first gap

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/multipaxos/slot_value.h"
@@ -14,6 +15,7 @@ namespace cairn::consensus {
 Term MultiPaxos::next_term() const { return ballot_after(hard_.term, self_); }
 
 void MultiPaxos::ask_for_term(const VoteRequest& claim) {
+  CAIRN_ASSERT(campaigns_in(claim.term));
   claim_ = claim;
   event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
   show({.kind = Step::kPrepare, .index = chosen_.next()});
@@ -66,6 +68,7 @@ bool MultiPaxos::outgoing_must_elect() const { return configuration_index() > ch
 
 // The slots behind a change of voters were chosen by the new ones. So it goes on only with the promises of these.
 void MultiPaxos::elected() {
+  CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends phase 1");
   drop_proposals();
   if (CAIRN_PLANTED("paxos-ignores-own-slots")) accepted_.clear();
   for (const auto& [index, slot] : accepted_) pick(slot);
@@ -144,7 +147,8 @@ LogIndex MultiPaxos::replicated_index() {
   return index;
 }
 
-void MultiPaxos::leader_committed(LogIndex /*before*/) {
+void MultiPaxos::leader_committed(LogIndex before) {
+  CAIRN_ASSERT(as_leader() && before < commit_);
   note_chosen(commit_);
   for (auto& [node, ahead] : ahead_) ahead.slots.erase(ahead.slots.begin(), ahead.slots.upper_bound(commit_));
   std::erase_if(ahead_, [](const auto& entry) { return entry.second.slots.empty(); });

@@ -2,12 +2,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "consensus/raft/raft.h"
 
 namespace cairn::consensus {
 
 // An entry goes to the end of the log, and counts for this replica once it is durable.
 void Raft::append_to_log(Entry entry) {
+  CAIRN_ASSERT_MSG(entry.term <= hard_.term, "an entry is of a term that this replica has not reached");
   const LogIndex index = entry.index;
   last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
   write(AppendOp{entry});
@@ -17,6 +19,7 @@ void Raft::append_to_log(Entry entry) {
 
 // A follower takes entries only behind one that it shares with the leader.
 void Raft::append_entries(NodeId from, const AppendRequest& request) {
+  CAIRN_ASSERT_MSG(request.term == hard_.term && !as_leader(), "only the leader of the present term is followed");
   // What is committed here equals the leader's log (leader completeness), so only what lies above is
   // compared.
   if (request.prev_index > commit_) {
@@ -31,6 +34,8 @@ void Raft::append_entries(NodeId from, const AppendRequest& request) {
     merge(entry);
   }
   const LogIndex last_new{request.prev_index.value + request.entries.size()};
+  CAIRN_ASSERT_MSG(last_new <= std::max(commit_, log_.last_index()),
+                   "entries would be acknowledged that the log lacks");
   follow_commit(std::min(request.commit, last_new));
   answer_append(from, request, std::max(last_new, commit_));
 }

@@ -21,6 +21,7 @@
 
 namespace cairn::consensus {
 
+// Invariant: the log takes no entry of a later term than the present one, and has every entry that it acknowledges.
 class Raft : public LeaderLog {
  public:
   using LeaderLog::LeaderLog;

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/plant.h"
 
 namespace cairn::consensus {
@@ -31,6 +32,7 @@ bool Zab::may_win(const VoteRequest& claim) const {
 }
 
 void Zab::ask_for_term(const VoteRequest& claim) {
+  CAIRN_ASSERT(campaigns_in(claim.term));
   left_out_ = discovery_.holder;
   discovery_ = {self_, {claim.term, claim.last_index, claim.last_term, configuration().encode()}, std::nullopt};
   event(Event::Kind::kPhase, {}, claim.last_index, "discovery");
@@ -59,6 +61,7 @@ void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
 }
 
 void Zab::elected() {
+  CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends discovery");
   if (discovery_.fetched) return;
   if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return synchronize();
   // The quorum that was asked says nothing of a history with other voters. Whoever has that history wins the next time.
@@ -89,6 +92,7 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
   }
   for (const Entry& entry : part.entries) merge(entry);
   const LogIndex fetched = part.entries.back().index;
+  CAIRN_ASSERT_MSG(fetched <= std::max(commit_, log_.last_index()), "the log lacks a part of the better history");
   discovery_.fetched = fetched;
   if (fetched >= discovery_.best.last_index) {
     show_with_zxid(Step::kBetterHistory, from, fetched);
@@ -109,6 +113,7 @@ void Zab::synchronize() {
 }
 
 void Zab::leader_committed(LogIndex before) {
+  CAIRN_ASSERT(as_leader() && before < commit_);
   const Leader& lead = *as_leader();
   if (before < lead.noop) {
     event(Event::Kind::kPhase, {}, commit_,

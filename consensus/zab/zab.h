@@ -14,6 +14,7 @@
 
 namespace cairn::consensus {
 
+// Invariant: only a candidate discovers, and its log has the better history as far as it has fetched that.
 class Zab final : public Raft {
  public:
   using Raft::Raft;

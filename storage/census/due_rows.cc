@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/codec.h"
 
 namespace cairn::storage {
@@ -57,6 +58,7 @@ void DueRows::drop(Slots::iterator slot) {
   for (const std::string& rows : slot->second.pieces) bytes_ -= rows.size();
   bytes_ -= kSlotBytes;
   slots_.erase(slot);
+  CAIRN_ASSERT_MSG(slots_.empty() == (bytes_ == 0), "the bytes are those of the slots");
 }
 
 // The latest slots go until there is some room again. No row of a slot expires earlier than one narrow slot before it

@@ -14,6 +14,7 @@ namespace cairn::storage {
 // What does not fit is forgotten, the latest first. Then the index is complete only up to complete_until_ms(), and has
 // to be filled again before that time comes. Rows of one time that do not fit are taken in several fills. Thread
 // safety: none.
+// Invariant: bytes() is the sum over the slots, so it is 0 exactly if the index is empty.
 class DueRows {
  public:
   static constexpr uint64_t kForEver = ~0ull;

@@ -17,7 +17,10 @@ RowCensus::Part* RowCensus::part(uint64_t memtable) {
   return found == parts_.end() ? nullptr : &*found;
 }
 
-void RowCensus::sealed(uint64_t next) { parts_.push_back({next, {}, 0}); }
+void RowCensus::sealed(uint64_t next) {
+  CAIRN_ASSERT_MSG(next > (parts_.empty() ? cleared_ : parts_.back().memtable), "the ids of memtables grow");
+  parts_.push_back({next, {}, 0});
+}
 
 void RowCensus::flushed(uint64_t memtable) {
   CAIRN_ASSERT_MSG(parts_.size() > 1 && parts_.front().memtable == memtable, "memtables are flushed in their order");
@@ -45,7 +48,9 @@ void RowCensus::lookup_begun(uint64_t memtable) {
 
 RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
   Part* const of = part(memtable);
-  --(of != nullptr ? of->lookups : table_lookups_);
+  uint32_t& lookups = of != nullptr ? of->lookups : table_lookups_;
+  CAIRN_ASSERT_MSG(lookups > 0, "a lookup ends that has not begun");
+  --lookups;
   if (memtable <= cleared_) return {};
   (of != nullptr ? of->sum : tables_) -= before;
   if (memtable <= covered_) {
@@ -64,6 +69,7 @@ void RowCensus::lost() {
 }
 
 void RowCensus::counted(const RowSum& rows) {
+  CAIRN_ASSERT_MSG(counting(), "a count ends that has not begun, or was given up");
   const Count count = *std::exchange(count_, std::nullopt);
   tables_ += rows + count.since - total();
   covered_ = count.first - 1;

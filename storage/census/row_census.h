@@ -16,6 +16,7 @@ namespace cairn::storage {
 // memtable says later what was there, and the total is corrected by it.
 //
 // Memtables are named by their ids, which grow. Thread safety: none.
+// Invariant: each lookup that has begun is counted once, with its memtable or, when that is gone, with the SSTables.
 class RowCensus {
  public:
   // `tables`: what the SSTables hold; nullopt: not known, somebody has to count. `memtable` takes the next writes.

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/assert.h"
+
 namespace cairn::storage {
 
 void TableCache::set_files_max(size_t files) {
@@ -19,6 +21,7 @@ size_t TableCache::open_files() const {
 std::vector<std::shared_ptr<const File>> TableCache::take_excess() {
   std::vector<std::shared_ptr<const File>> taken;
   for (auto at = open_.begin(); at != open_.end() && open_.size() > files_max_;) {
+    CAIRN_ASSERT_MSG((*at)->file_ != nullptr, "only open files are listed");
     if ((*at)->file_.use_count() > 1) {
       ++at;
       continue;

@@ -35,7 +35,7 @@ class TableCache {
   std::vector<std::shared_ptr<const File>> take_excess();
 
   mutable std::mutex mutex_;
-  Files open_;  // The least recently used file is first.
+  Files open_;  // It has exactly the open files. The least recently used one is first.
   size_t files_max_ = SIZE_MAX;
   std::atomic<uint64_t> closings_ = 0;
   std::atomic<int64_t> index_bytes_ = 0;

@@ -1,5 +1,7 @@
 #include "storage/tablet/background_jobs.h"
 
+#include "base/assert.h"
+
 namespace cairn::storage {
 
 void BackgroundJobs::submit(JobKind kind, PacedJob::Slice slice) {
@@ -16,7 +18,9 @@ void BackgroundJobs::start_waiting(JobKind kind) {
       if (done.more) return done;
       loop->post([this, kind, alive] {
         if (alive.expired()) return;
-        --queues_.at(static_cast<size_t>(kind)).running;
+        size_t& running = queues_.at(static_cast<size_t>(kind)).running;
+        CAIRN_ASSERT_MSG(running > 0, "a job has ended twice");
+        --running;
         start_waiting(kind);
       });
       return done;

@@ -16,6 +16,7 @@ enum class JobKind : uint8_t { kFlush, kCompaction, kLongCompaction, kScan };
 
 // A job holds buffers and files only from its first slice on. So their number is bounded by the jobs that run, however
 // many tablets there are. Jobs of one kind begin in the order of their submission. Thread safety: the loop.
+// Invariant: a job counts as running from its start until the loop has heard of its end, which happens once.
 class BackgroundJobs {
  public:
   explicit BackgroundJobs(PacedJob::Environment env) : env_(std::move(env)) {}

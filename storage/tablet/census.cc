@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
@@ -293,6 +294,7 @@ void TabletCensus::look_up(JobPriority priority) {
 }
 
 void TabletCensus::looked_up(const RowLookup& lookup) {
+  CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
   const RowSum change = counts_.looked_up(lookup.memtable, lookup.before);
   if (lookup.failed) counts_.lost();
@@ -302,6 +304,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   std::vector<Waiter> ready;
   for (Waiter& waiter : waiters_) {
     if (lookup.number > waiter.newest) continue;
+    CAIRN_ASSERT_MSG(waiter.left > 0, "a waiter was not answered after its last lookup");
     waiter.sum += change;
     waiter.left = spoiled ? 0 : waiter.left - 1;
     if (waiter.left == 0) ready.push_back(std::move(waiter));
@@ -371,6 +374,7 @@ void TabletCensus::scan() {
 }
 
 void TabletCensus::scanned(RowScan& scan) {
+  CAIRN_ASSERT_MSG(scanning_, "one scan runs at a time");
   const Instant now = reads_.store().env().clock->now();
   scanning_ = false;
   scan_again_ = now + kScanShare * (now - scan_began_);

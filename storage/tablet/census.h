@@ -34,6 +34,7 @@ struct UnweighedPrefix {
 
 // Thread safety: the loop. Ownership: the tablet's; it outlives the tablet's jobs only as far as they look whether it
 // is still there.
+// Invariant: at most one scan runs, and each waiter awaits at least one lookup that is under way.
 class TabletCensus {
  public:
   // `tables`: what the SSTables hold, nullopt if nobody knows.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "storage/tablet/store_impl.h"
 
 namespace cairn::storage {
@@ -73,6 +74,7 @@ bool FlushJob::step() {
 }
 
 Tables FlushJob::take(const Version& below) {
+  CAIRN_ASSERT_MSG(plan_.version == nullptr && !error(), "the tables of an unfinished flush would become a run");
   Tables tables = with_infos(plain_->take(), below.next_run(Family::kPlain, time_ms_), 0);
   if (!blocks_) return tables;
   for (auto& entry : with_infos(blocks_->take(), below.next_run(Family::kBlocks, time_ms_), 0))

@@ -17,7 +17,8 @@ class FlushJob {
 
   const std::optional<Error>& error() const { return (blocks_ ? blocks_ : plain_)->error(); }
   uint64_t bytes_written() const { return plain_->bytes_written() + (blocks_ ? blocks_->bytes_written() : 0); }
-  Tables take(const Version& below);  // as the runs above those of that version
+  // Returns the tables as the runs above those of `below`. Requires: step() has returned false, and there is no error.
+  Tables take(const Version& below);
 
  private:
   std::unique_ptr<OutputJob> job_for(Family family);

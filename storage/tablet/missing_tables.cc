@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "base/assert.h"
 #include "storage/tablet/tablet_impl.h"
 
 namespace cairn::storage {
@@ -82,6 +83,7 @@ void MissingTables::look() {
 }
 
 void MissingTables::compare(const std::vector<std::string>& names) {
+  CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
   std::set<uint64_t> listed;
   for (const std::string& name : names) {
@@ -113,6 +115,7 @@ void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table)
 }
 
 void MissingTables::rewritten(RangeId range, const Sstable& table, const Result<bool>& result) {
+  CAIRN_ASSERT(jobs_ > 0);
   --jobs_;
   TabletImpl* tablet = store_.find_impl(range);
   if (tablet == nullptr || !tablet->table(table.number()) || (result && !*result)) return;

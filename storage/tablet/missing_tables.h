@@ -18,6 +18,7 @@ class Sstable;
 class StoreImpl;
 
 // Thread safety: the loop. It lists and copies in the background.
+// Invariant: the directory is listed only while no table is being written again.
 class MissingTables {
  public:
   explicit MissingTables(StoreImpl& store) : store_(store) {}

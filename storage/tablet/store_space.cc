@@ -127,6 +127,7 @@ uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
 }
 
 void StoreSpace::reclaim_best(uint64_t share) {
+  CAIRN_ASSERT_MSG(!reclaims_, "one tablet at a time is compacted for room");
   look_at_ = store_.env().clock->now() + kReclaimLookEvery;
   TabletImpl* best = nullptr;
   std::pair<bool, uint64_t> best_rank;
@@ -151,6 +152,7 @@ void StoreSpace::reclaim_best(uint64_t share) {
 }
 
 void StoreSpace::reclaimed(RangeId range, bool succeeded) {
+  CAIRN_ASSERT(reclaims_);
   reclaims_ = false;
   failed_ = succeeded ? std::nullopt : std::optional(range);
   look_at_ = store_.env().clock->now() + (succeeded ? 0 : kReclaimPauseAfterFailure);

@@ -19,6 +19,7 @@ class StoreImpl;
 class TabletImpl;
 
 // Thread safety: the loop. Ownership: the store's.
+// Invariant: at most one compaction for room is under way, and reclaims() tells of it.
 class StoreSpace {
  public:
   using Tablets = std::map<RangeId, std::shared_ptr<TabletImpl>>;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/compaction/sweep.h"
 #include "storage/tablet/table_samples.h"
@@ -81,6 +82,7 @@ void Sweeper::add_doubts(const Recent& recent) {
 }
 
 void Sweeper::look() {
+  CAIRN_ASSERT_MSG(armed_, "one timer runs at a time");
   armed_ = false;
   const Recent recent = std::exchange(recent_, {});
   if (tablet_.unfit()) return;
@@ -116,6 +118,7 @@ void Sweeper::look() {
 }
 
 void Sweeper::sample(bool busy, uint64_t gain_min) {
+  CAIRN_ASSERT_MSG(!sampling_ && chosen_.empty(), "samples are drawn beside other samples or sweeps");
   sampling_ = true;
   StoreImpl& store = tablet_.store();
   auto step = [job = std::make_shared<SampleJob>(tablet_.version()), busy, gain_min, life = tablet_.life(),
@@ -155,6 +158,7 @@ bool Sweeper::judge_by_memtables(TableSample& sample) const {
 }
 
 void Sweeper::sampled(SampleJob& job, bool busy, uint64_t gain_min) {
+  CAIRN_ASSERT_MSG(chosen_.empty(), "tables were chosen while samples were drawn");
   if (tablet_.unfit()) return;
   if (job.error) return tablet_.report_corruption(*job.error);
   bool needs_flush = false;

@@ -18,6 +18,7 @@ class TabletImpl;
 struct TableSample;
 
 // It stores nothing: after a start it samples once. Thread safety: the loop. Ownership: the tablet's.
+// Invariant: at most one timer and one job of samples are under way, and no table is chosen while that job runs.
 class Sweeper {
  public:
   explicit Sweeper(TabletImpl& tablet) : tablet_(tablet) {}

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/compaction/output_job.h"
 
@@ -45,6 +46,7 @@ PacedSlice SampleJob::step() {
 }
 
 Result<uint64_t> SampleJob::draw(const Run& run, size_t index) {
+  CAIRN_ASSERT_MSG(index < run.tables.size() && index < run.infos.size(), "a run has a table, and an info for each");
   const Sstable& table = *run.tables[index];
   const SstableInfo& info = run.infos[index];
   const uint32_t first = table.block_for(info.smallest);

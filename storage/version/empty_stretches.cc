@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/assert.h"
 #include "storage/memtable/prefix_tombstones.h"
 
 namespace cairn::storage {
@@ -41,6 +42,7 @@ void EmptyStretches::add(Stretch stretch) {
     if (at->first < stretch.begin) stretch.begin = at->first;
     if (at->second.end > stretch.end) stretch.end = at->second.end;
   }
+  CAIRN_ASSERT_MSG(at == by_begin_.begin() || std::prev(at)->second.end <= stretch.begin, "stretches are disjoint");
   rows_ += stretch.rows;
   unused_writes_ = 0;
   insert(std::move(stretch.begin), {std::move(stretch.end), ++uses_});
@@ -85,6 +87,7 @@ void EmptyStretches::shrink() {
     return std::tuple(at->second.used, ~common_prefix(at->first, at->second.end));
   });
   for (size_t i = 0; bytes_ > kBytesMax / 2; ++i) erase(order[i]);
+  CAIRN_ASSERT_MSG(by_begin_.empty() == (bytes_ == 0), "the bytes are those of the stretches");
 }
 
 StretchFinder::StretchFinder(const EmptyStretches& known, Sees sees, uint64_t passed_max)

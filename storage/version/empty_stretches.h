@@ -19,6 +19,7 @@ struct Stretch {
 
 // The stretches say nothing about files, so flushes and compactions leave them true. Any of them may be forgotten.
 // Thread safety: one thread at a time.
+// Invariant: the stretches are disjoint, and bytes() is their sum.
 class EmptyStretches {
  public:
   static constexpr size_t kBytesMax = 128U << 10;
