@@ -120,7 +120,7 @@ void FollowerReads::ask() {
 
 void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, std::string_view reply) {
   const auto index = decode_bulk<ReadIndex>(reply);
-  if (outcome_of(reply) == Outcome::kRangeChanged) {
+  if (outcome_of(reply) == Outcome::kRangeChanged || (index && index->index == ReadIndex::kUnreachable)) {
     for (const auto& read : reads) pass_on(*read);
     return;
   }

@@ -48,6 +48,7 @@ inline std::vector<std::string_view> plants() {
           "timeout-trusts-earlier-leader",
           "one-command-handed-back",
           "follower-misses-shown-rows",
+          "follower-misses-weak-read",
           "script-ignores-queues",
           "long-script-unchecked",
           "serve-after-split-proposed",

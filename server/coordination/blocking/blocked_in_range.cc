@@ -5,12 +5,10 @@
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
-#include "server/commands/key_access.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/blocking/blocked_across.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
-#include "server/resp/messages.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -157,9 +155,6 @@ void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
 }
 
 void BlockedInRange::conclude() {
-  // A key that has become another type is no error for a client that waits.
-  if (ticket_.waited && verdict_ == verdict_text(Verdict::kReply) + error_reply(kWrongType) && end_)
-    return finish_without_element();
   if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
   if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
   if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();

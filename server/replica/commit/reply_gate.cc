@@ -177,8 +177,10 @@ void ReplyGate::open() {
     if (std::exchange(batch.modes_reached, modes) == modes) return;
     const size_t before = leaving.size();
     take_out(batch, leaving, [&](const Reply& reply) { return has_reached(mode_of(reply), batch.index); });
-    if (leaving.size() > before) answered_index_ = std::max(answered_index_, batch.index);
-    if (has_reached(rule_.mode, batch.index)) passed_batch_ = std::max(passed_batch_, batch.number);
+    const bool passed = has_reached(rule_.mode, batch.index);
+    if (passed) passed_batch_ = std::max(passed_batch_, batch.number);
+    if ((passed && !CAIRN_PLANTED("follower-misses-weak-read")) || leaving.size() > before)
+      answered_index_ = std::max(answered_index_, batch.index);
   };
   for (Batch& batch : short_) look_at(batch);
   while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();

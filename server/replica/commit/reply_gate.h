@@ -174,7 +174,7 @@ class ReplyGate {
   void expire();  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
   bool awaits_copies() const;  // True: some write needs more copies than its commit proves.
-  // The newest entry for which open() has let a reply leave. With a weak durability it may not be committed yet.
+  // The newest entry that a reply or a read may have shown. With a weak durability it may not be committed yet.
   LogIndex answered_index() const { return answered_index_; }
   size_t rounds() const { return rounds_.size(); }
 

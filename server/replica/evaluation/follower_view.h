@@ -53,7 +53,7 @@ class FollowerView final : public ReadOnlyView, private LeaderDuties {
 
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override { return random_(); }
-  // The clock stands still for a script, which only its budget of work ends.
+  // No script runs on a follower.
   bool script_may_go_on() override { return true; }
   uint64_t script_time_us() override { return now_ms() * 1000; }
 

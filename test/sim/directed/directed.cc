@@ -171,6 +171,31 @@ void concurrent_sets_with_and_without_expiry(SpreadCluster& nodes) {
   }
 }
 
+// Under the durability `memory` the leader shows a write whose own reply waits for a majority. A follower must show it
+// from then on.
+void follower_reads_what_a_weak_read_has_shown(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  server::KeyspaceRecord record{.strategy = {}, .replication_factor = 4, .ranges = 1};
+  record.replication.gate = server::AckGate{.mode = server::Durability::kMemory};
+  const KeyspaceId keyspace = create_keyspace(cluster, record);
+  cluster.settle();
+  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({keyspace, 0}));
+  SimMachine& follower = &leader == nodes.bystander ? *nodes.system_leader : *nodes.bystander;
+  Connection writer(cluster, leader), near(cluster, leader), far(cluster, follower);
+  for (Connection* connection : {&writer, &near, &far}) connection->require({"SELECT", std::to_string(kOwnNumber)});
+  far.require({"READONLY"});
+  writer.require({"SET", "k", "old"});
+  cluster.settle();
+
+  for (const auto& machine : cluster.machines()) machine->hang_disk(100 * kMillisecond);
+  writer.send({{"CAIRN.WITH", "QUORUM", "SET", "k", "new"}});
+  cluster.run_for(10 * kMillisecond);
+  require_situation(near.require({"GET", "k"}).text == "new" && !writer.has_reply(), "an uncommitted write is shown");
+  if (const Reply got = far.require({"GET", "k"}); got.text != "new")
+    throw Violation("after the leader has shown a new value, a follower answers " + to_text(got));
+  (void)writer.receive();
+}
+
 // No command of the transaction names a key, so its script runs where the SELECT before the script says.
 void script_without_keys_behind_select(SpreadCluster& nodes) {
   create_keyspace(nodes.cluster, {.strategy = {}, .replication_factor = 3, .ranges = 2});
@@ -358,6 +383,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a pipeline waits through a failed transfer", &pipeline_waits_through_a_failed_transfer},
     {"a pop times out at a deposed leader", &pop_times_out_at_a_deposed_leader},
     {"a follower reads what a transaction has seen", &follower_reads_what_a_transaction_has_seen},
+    {"a follower reads what a weak read has shown", &follower_reads_what_a_weak_read_has_shown},
 });
 }  // namespace
 
