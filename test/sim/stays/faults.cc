@@ -209,7 +209,11 @@ Faults::Faults(Random& random, size_t nodes, std::string_view pinned) {
   while (faults_.size() < nodes / 2) {
     Fault& fault = faults_.emplace_back();
     fault.kind = &kKinds[random.below(std::size(kKinds))];
-    if (!pinned.empty()) fault.kind = std::ranges::find(kKinds, pinned, &FaultKind::name);
+    if (!pinned.empty()) {
+      const size_t comma = pinned.find(',');
+      fault.kind = std::ranges::find(kKinds, pinned.substr(0, comma), &FaultKind::name);
+      if (comma != std::string_view::npos) pinned.remove_prefix(comma + 1);
+    }
     fault.node = take_node();
     if (fault.kind->scope == kLink || (fault.kind->scope == kEither && random.chance(0.5)))
       fault.other_end = take_node();

@@ -48,7 +48,8 @@ struct Fault {
 class Faults {
  public:
   Faults() = default;
-  // Draws one fault for three nodes, and two for five. If `pinned` is not empty, it names their kind.
+  // Draws one fault for three nodes, and two for five. If `pinned` is not empty, it names their kind, or two kinds
+  // with a comma between them.
   Faults(Random& random, size_t nodes, std::string_view pinned);
 
   void begin(Cluster& cluster);

@@ -33,6 +33,7 @@ struct Plan {
 
   Plan(Random& random, const LifeOptions& options) {
     shape.nodes = random.chance(0.3) ? 5 : 3;
+    if (options.fault.contains(',')) shape.nodes = 5;  // Only five nodes can bear two faults.
     shape.ranges = static_cast<uint32_t>(random.between(shape.nodes, shape.nodes + 1));
     shape.protocol = kProtocols[random.below(std::size(kProtocols))];
     shape.resting = options.resting;
@@ -186,7 +187,12 @@ class Life {
 LifeReport run_life(uint64_t seed, const LifeOptions& options) { return Life(seed, options).run(); }
 
 bool is_fault_name(std::string_view name) {
-  return name == kNoFault || std::ranges::count(all_fault_kinds(), name, &FaultKind::name) != 0;
+  const auto is_kind = [](std::string_view kind) {
+    return std::ranges::count(all_fault_kinds(), kind, &FaultKind::name) != 0;
+  };
+  const size_t comma = name.find(',');
+  if (comma == std::string_view::npos) return name == kNoFault || is_kind(name);
+  return is_kind(name.substr(0, comma)) && is_kind(name.substr(comma + 1));
 }
 
 std::string fault_names() {
