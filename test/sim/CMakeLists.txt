@@ -42,6 +42,8 @@ cairn_lives(backups 13 100 20 REST)
 cairn_lives(stays 1 6 3 QUICK)
 cairn_lives(stays 7 66 30 REST)
 cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.
+cairn_lives(stays 321400185 321400185 2 REST)  # A lossy node hears of only one of the blocked connections of another.
+cairn_lives(stays 321400719 321400719 2 REST)  # Each life of a node in a crash loop meets a node that is slow already.
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses)
@@ -56,6 +58,11 @@ endforeach()
 cairn_add_test(lives_resting sim 10 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
 cairn_add_test(lives_stays_resting sim 6 REST NEEDS cairn-sim
   COMMAND $<TARGET_FILE:cairn-sim> --mode stays --resting --seeds 67..76)
+# Each life of a node in a crash loop has to judge an ill node anew.
+cairn_add_test(lives_stays_new_life_clocks sim 2 REST NEEDS cairn-sim
+  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,data-delay --seeds 19..19)
+cairn_add_test(lives_stays_new_life_blame sim 3 REST NEEDS cairn-sim
+  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,lossy --seeds 1042..1043)
 cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
 set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)

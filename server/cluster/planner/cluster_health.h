@@ -58,6 +58,7 @@ struct HealthView {
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges are sorted by id.
   std::map<NetworkDiagnosis::Link, Ailment> ill_links = {};
+  bool briefed = true;  // See NetworkDiagnosis::briefed().
 
   const Node* find(NodeId id) const;  // Null: the node is no member.
   // These name nodes in messages.

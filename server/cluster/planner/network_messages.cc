@@ -109,11 +109,21 @@ void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages)
   }
 }
 
-// A node that is at one end of several blocked connections is blamed alone.
+bool is_well(const HealthView::Node* node) {
+  return node != nullptr && node->reachable && node->ailment == Ailment::kNone;
+}
+
+// A node that is ill, has just started, or reaches few others has the findings of only some nodes.
+bool has_overview(const HealthView& view) {
+  const auto members = std::ranges::count(view.nodes, false, &HealthView::Node::given_up);
+  const auto well = std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_well(&node); });
+  return view.briefed && is_well(view.find(view.self)) && 2 * well > members;
+}
+
+// A node that is at one end of several blocked connections is blamed alone. A node without an overview may know only
+// one of them, and would blame its healthy end too.
 void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>& messages) {
-  const auto is_well = [](const HealthView::Node* end) {
-    return end != nullptr && end->reachable && end->ailment == Ailment::kNone;
-  };
+  if (!has_overview(view)) return;
   std::set<NetworkDiagnosis::Link> links;
   std::map<NodeId, size_t> ends;
   for (const HealthView::Node& node : view.nodes) {

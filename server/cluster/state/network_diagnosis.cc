@@ -1,8 +1,11 @@
 #include "server/cluster/state/network_diagnosis.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <ranges>
+
+#include "base/assert.h"
 
 namespace cairn::server {
 namespace {
@@ -16,6 +19,8 @@ constexpr Duration kSlowProbationMin = 30 * kSecond;
 constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
 constexpr Duration kShortLife = 5 * kSecond;
 constexpr uint32_t kShortLivesOfCrashLoop = 2;
+constexpr Duration kBriefingMax = 500 * kMillisecond;  // A member that runs has dialled a new process by then.
+constexpr Duration kNewcomerFor = kBrokenConfirmedAfter + kBriefingMax;
 
 using LinkViews = std::map<NodeId, LinkView>;
 
@@ -61,9 +66,9 @@ struct Found {
 };
 
 // Only a link with a load looks slow, so those of a narrow node do so one after the other. A link that is `known` as
-// slow therefore still counts against its ends, and a slow link of a `suspect` is blamed on that node.
+// slow therefore still counts against its ends, and a slow link is blamed on an end for which `is_to_blame` holds.
 Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
-              const std::set<NodeId>& suspects) {
+              const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
   if (all_reach_all(views)) return {views.size(), {}, {}};
   const std::set<NodeId> living = living_nodes(views);
   Found found{living.size(), {}, {}};
@@ -88,9 +93,8 @@ Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ail
   for (const auto& link : found.links) {
     const auto [a, b] = link.first;
     const bool stays_minority = 2 * (found.nodes.size() + 1) < living.size();
-    if (link.second == Ailment::kSlow && !has_ill_end(link) && suspects.contains(a) != suspects.contains(b) &&
-        stays_minority)
-      found.nodes[suspects.contains(a) ? a : b] = Ailment::kSlow;
+    if (link.second == Ailment::kSlow && !has_ill_end(link) && is_to_blame(a, b) != is_to_blame(b, a) && stays_minority)
+      found.nodes[is_to_blame(a, b) ? a : b] = Ailment::kSlow;
   }
   std::erase_if(found.links, has_ill_end);
   return found;
@@ -116,7 +120,9 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
 }
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
-  Found found = examine(views, links_.confirmed, suspects());
+  follow_older_probations(views);
+  Found found =
+      examine(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
   // A slow node that reaches no majority has no news that it is well.
   for (const auto& [node, view] : views) {
     const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
@@ -152,12 +158,33 @@ bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const 
   return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
 }
 
-std::set<NodeId> NetworkDiagnosis::suspects() const {
-  std::set<NodeId> nodes;
-  for (const auto& [node, probation] : probations_) {
-    if (probation.was_slow && on_probation(node)) nodes.insert(node);
+void NetworkDiagnosis::follow_briefing(Instant now, NodeId self, bool all_have_told) {
+  CAIRN_ASSERT(self.value != 0);
+  self_ = self;
+  if (!briefing_since_) briefing_since_ = now;
+  if (!briefed_at_ && (all_have_told || now >= *briefing_since_ + kBriefingMax)) briefed_at_ = now;
+  is_newcomer_ = briefed_at_ && now < *briefed_at_ + kNewcomerFor;
+}
+
+void NetworkDiagnosis::follow_older_probations(const std::map<NodeId, LinkView>& views) {
+  for (const auto& [node, view] : views) {
+    if (!view.on_probation) {
+      older_probations_.erase(node);
+    } else if (!briefed() || is_newcomer_) {
+      older_probations_.insert(node);
+    }
   }
-  return nodes;
+}
+
+// A node on probation for slowness is to blame for its slow links. This life has not seen the cause of an older
+// probation, but an ill link would have put its other end on probation too, unless that end has restarted since.
+bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const {
+  if (older_probations_.contains(end) && end != self_ && other != self_) {
+    const auto view = views.find(other);
+    return view != views.end() && !view->second.on_probation;
+  }
+  const auto probation = probations_.find(end);
+  return probation != probations_.end() && probation->second.was_slow && on_probation(end);
 }
 
 // A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some

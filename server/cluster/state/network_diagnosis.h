@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -24,6 +25,7 @@ enum class Ailment : uint8_t {
 struct LinkView {
   Incarnation life;
   std::vector<NodeId> reaches, slow;  // Both lists are ascending.
+  bool on_probation = false;          // The node says so of itself.
 };
 
 class NetworkDiagnosis {
@@ -46,6 +48,22 @@ class NetworkDiagnosis {
   bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
   // Also true while no update() has judged this new life of the node.
   bool may_keep_restarting(NodeId node, Incarnation life) const;
+
+  // A node that has just started knows nothing of the faults that are older than its life, and its first views are
+  // those of the few peers that it happens to hear first. It is *briefed* once every member has told it of its links,
+  // or has had the time to. The owner calls this after each update(), from the time at which it knows the members.
+  void follow_briefing(Instant now, NodeId self, bool all_have_told);
+  bool briefed() const { return briefed_at_.has_value(); }
+  // Whether a node that was briefed just now has signs that this other node, or this link between two others, is ill.
+  // The fault may have lasted for long, although this node has not yet had the time to confirm it.
+  bool doubts(NodeId node) const {
+    return is_newcomer_ && node != self_ && (nodes_.seen.contains(node) || older_probations_.contains(node));
+  }
+  bool doubts(NodeId a, NodeId b) const {
+    return is_newcomer_ && a != self_ && b != self_ && links_.seen.contains(link(a, b));
+  }
+  // Whether of() can be taken at its word for this other node.
+  bool has_judged(NodeId node) const { return briefed() && !doubts(node); }
 
  private:
   // Nodes notice a change one after the other. So a finding counts only when it has lasted, and a slow one for a while
@@ -77,7 +95,8 @@ class NetworkDiagnosis {
     uint64_t short_ones = 0;  // So many lives in a row before this one were short.
   };
 
-  std::set<NodeId> suspects() const;
+  void follow_older_probations(const std::map<NodeId, LinkView>& views);
+  bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
   std::map<NodeId, Ailment> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::map<NodeId, Ailment>& unfit, const std::map<NodeId, LinkView>& views);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
@@ -87,6 +106,11 @@ class NetworkDiagnosis {
   std::map<NodeId, Probation> probations_;
   std::map<NodeId, Life> lives_;
   std::set<NodeId> on_probation_, restarting_;
+  NodeId self_;
+  std::optional<Instant> briefing_since_, briefed_at_;
+  bool is_newcomer_ = false;  // The findings of the briefing may still lack their confirmation.
+  // These nodes were on probation when this life began, by their own word, and still are. They do not say why.
+  std::set<NodeId> older_probations_;
 };
 
 }  // namespace cairn::server

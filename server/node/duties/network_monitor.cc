@@ -21,10 +21,20 @@ std::vector<NodeId> members_among(std::vector<NodeId> nodes, const NodeState& st
   return nodes;
 }
 
+bool is_peer(const NodeRecord& record, const NodeState& state) {
+  return record.id != state.identity.node && !state.given_up(record.id) && record.membership != Membership::kLost;
+}
+
 bool has_peers(const NodeState& state) {
-  return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) {
-    return node.first != state.identity.node && !state.given_up(node.first) &&
-           node.second.membership != Membership::kLost;
+  return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) { return is_peer(node.second, state); });
+}
+
+// A peer counts as heard from its first frame on, which may be an answer that says nothing of its links.
+bool all_peers_have_told(const NodeState& state) {
+  return std::ranges::all_of(state.directory.nodes(), [&](const auto& node) {
+    if (!is_peer(node.second, state)) return true;
+    const auto report = state.liveness.find(node.first);
+    return report != state.liveness.end() && report->second.findings && !report->second.reachable.empty();
   });
 }
 }  // namespace
@@ -34,6 +44,8 @@ void NetworkMonitor::tick(Instant now) {
   // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
   if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views());
+  if (!state_.directory.ranges().empty())
+    state_.network.follow_briefing(now, state_.identity.node, state_.network.briefed() || all_peers_have_told(state_));
   follow_nodes(now);
   follow_links();
 }
@@ -48,7 +60,8 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
     // A node that stands still has a message of its own, and counts as dead here.
     if (!report.heard() || report.stands_still || members_among({node}, state_).empty()) continue;
     views[node] = {report.liveness.incarnation, members_among(report.reachable, state_),
-                   members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_)};
+                   members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_),
+                   report.findings && report.findings->on_probation};
   }
   views[self] = {own.life, members_among(std::move(own.reaches), state_), members_among(std::move(own.slow), state_)};
   return views;

@@ -255,7 +255,9 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   peer.reported_at = loop_.now();
   if (!delayed) {
     state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-    peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
+    // A node that has just started gets the reports that have waited on a slow way before it knows the way as slow.
+    if (state_.network.has_judged(from.node))
+      peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
   }
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
@@ -420,6 +422,7 @@ HealthView NodeHealthMonitor::view() const {
   view.now = loop_.now();
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
+  view.briefed = state_.network.briefed();
   // A node that is cut off has only old news of the links between the others.
   if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.ill_links();
   const Directory& directory = state_.directory;

@@ -57,6 +57,8 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
     return other == id || std::ranges::count(state_.liveness.at(id).reachable, other) != 0;
   };
   if (!is_with_majority(hears)) return State::kDown;
+  // A node that has just started may have heard an ill node first.
+  if (!is_self && !state_.network.has_judged(id)) return State::kUnseen;
   return record.membership == Membership::kUp ? State::kUp : State::kDrained;
 }
 

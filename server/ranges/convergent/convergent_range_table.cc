@@ -217,7 +217,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   for (const NodeId node : range.replicas.all) {
     // If all disks are slow, no node is well, and the other ranks decide as usual.
     const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
-                      node_.is_slow(self, node) ||
+                      node_.is_slow(self, node) || node_.network.doubts(node) ||
                       node_.network.may_keep_restarting(node, node_.peer(node).incarnation);
     well |= ails ? 0 : heard & bit_of(range.replicas, node);
   }
@@ -233,6 +233,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     for (const NodeId other : range.replicas.all) {
       const Ailment link = node_.network.of(node, other);
       if (link != Ailment::kNone) (link == Ailment::kBroken ? lost : late) |= bit_of(range.replicas, other);
+      if (node_.network.doubts(node, other)) late |= bit_of(range.replicas, other);
     }
     const auto has_quorum_among = [&](Quorum::Nodes nodes) {
       return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
@@ -244,7 +245,9 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     best = node;
     best_rank = rank;
   }
-  return best;
+  // A write has no receipt, so one that has gone to an ill node or site cannot be taken back.
+  const bool depends_on_choice = best != self || range.has_sites();
+  return depends_on_choice && !node_.network.briefed() ? NodeId{} : best;
 }
 
 NodeId ConvergentRangeTable::origin(ConvergentRange& range) {

@@ -338,6 +338,36 @@ TEST_CASE("a slow node names the others once it has long reached none of them") 
   CHECK((find(cluster.look(), "node_unreachable") != nullptr) == (silence > 10 * kSecond));
 }
 
+TEST_CASE("a blocked connection is blamed on the end that has several, or else on both") {
+  ReportedCluster cluster(5);
+  const auto blamed = [&] {
+    const HealthSummary summary = cluster.look();
+    REQUIRE(find(summary, "connection_blocked") != nullptr);
+    return find(summary, "connection_blocked")->nodes;
+  };
+  cluster.view.nodes[2].bypasses = {{2}};
+  CHECK(blamed() == std::vector<NodeId>{{2}, {3}});
+  cluster.view.nodes[3].bypasses = {{2}};
+  CHECK(blamed() == std::vector<NodeId>{{2}});
+}
+
+TEST_CASE("a node with the findings of only some others blames nobody for a blocked connection") {
+  ReportedCluster cluster(5);
+  cluster.view.nodes[2].bypasses = {{2}};
+  for (const uint64_t id : {4, 5}) cluster.lose(id, kSecond);
+  REQUIRE(find(cluster.look(), "connection_blocked") != nullptr);
+  SECTION("it is slow") {
+    cluster.view.nodes[0].ailment = Ailment::kSlow;
+    cluster.view.nodes[3].reachable = true;
+  }
+  SECTION("it has just started") { cluster.view.briefed = false; }
+  SECTION("it reaches no majority") {
+    cluster.view.nodes[0].bypasses = {{2}};
+    cluster.lose(3, kSecond);
+  }
+  CHECK(find(cluster.look(), "connection_blocked") == nullptr);
+}
+
 TEST_CASE("failing commands and stalled commits are told although no cause is known") {
   ReportedCluster cluster;
   cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true};

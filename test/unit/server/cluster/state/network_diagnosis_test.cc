@@ -25,7 +25,10 @@ struct DiagnosedCluster {
     }
   }
   void run(Duration time) {
-    for (const Instant end = now + time; now < end; now += 50 * kMillisecond) diagnosis.update(now, views);
+    for (const Instant end = now + time; now < end; now += 50 * kMillisecond) {
+      diagnosis.update(now, views);
+      diagnosis.follow_briefing(now, {1}, views.size() == count);
+    }
   }
   bool blames_nobody() const { return diagnosis.ill_nodes().empty() && diagnosis.ill_links().empty(); }
   Duration rest_of_probation(NodeId node) {
@@ -165,4 +168,77 @@ TEST_CASE("lives that were too short to be heard count for a crash loop") {
   cluster.views[{3}].life = next;
   cluster.run(kSecond);
   CHECK(cluster.diagnosis.may_keep_restarting({3}, next) == (next.value == 5));
+}
+
+TEST_CASE("a new life is briefed when all members have told of their links, or have had the time to") {
+  DiagnosedCluster cluster(3);
+  cluster.views.erase({3});
+  cluster.run(400 * kMillisecond);
+  CHECK_FALSE(cluster.diagnosis.briefed());
+  SECTION("the last member tells") {
+    cluster.heal();
+    cluster.run(50 * kMillisecond);
+    cluster.views.erase({3});
+    cluster.run(50 * kMillisecond);
+  }
+  SECTION("it stays silent") { cluster.run(150 * kMillisecond); }
+  CHECK(cluster.diagnosis.briefed());
+}
+
+TEST_CASE("a new life doubts what the others find ill, until it has confirmed that") {
+  DiagnosedCluster cluster(5);
+  cluster.slow_node(5);
+  std::erase(cluster.views[{2}].reaches, NodeId{3});
+  cluster.run(50 * kMillisecond);
+  CHECK(cluster.blames_nobody());
+  CHECK_FALSE(cluster.diagnosis.doubts({4}));
+  CHECK_FALSE(cluster.diagnosis.doubts({2}, {4}));
+  while (cluster.diagnosis.of({2}, {3}) == Ailment::kNone) {
+    REQUIRE(cluster.diagnosis.doubts({5}));
+    REQUIRE(cluster.diagnosis.doubts({3}, {2}));
+    cluster.run(50 * kMillisecond);
+  }
+  CHECK(cluster.diagnosis.of({5}) == Ailment::kSlow);
+}
+
+TEST_CASE("a new life does not doubt itself, and an old one waits until a finding has lasted") {
+  DiagnosedCluster young(3), old(3);
+  for (const uint64_t id : {2, 3}) std::erase(young.views[{id}].reaches, NodeId{1});
+  young.run(50 * kMillisecond);
+  CHECK_FALSE(young.diagnosis.doubts({1}));
+  old.run(3 * kSecond);
+  old.slow_node(3);
+  old.run(50 * kMillisecond);
+  CHECK_FALSE(old.diagnosis.doubts({3}));
+}
+
+TEST_CASE("a new life blames a slow link on the only end that was on probation before") {
+  DiagnosedCluster cluster(5);
+  cluster.views[{3}].on_probation = true;
+  CHECK_FALSE(cluster.diagnosis.has_judged({2}));
+  cluster.run(100 * kMillisecond);
+  CHECK(cluster.diagnosis.has_judged({2}));
+  CHECK_FALSE(cluster.diagnosis.has_judged({3}));
+  cluster.run(3 * kSecond);
+  CHECK(cluster.diagnosis.has_judged({3}));
+  SECTION("the other end is well") {
+    cluster.views[{3}].slow = {{2}};
+    cluster.run(kSecond);
+    CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
+    CHECK(cluster.diagnosis.ill_links().empty());
+  }
+  SECTION("the other end had restarted, and comes on probation again") {
+    cluster.views[{3}].slow = {{2}};
+    cluster.run(4 * kSecond);
+    cluster.views[{2}].on_probation = true;
+    cluster.run(4 * kSecond);
+    CHECK(cluster.diagnosis.ill_nodes().empty());
+    CHECK(cluster.diagnosis.of({2}, {3}) == Ailment::kSlow);
+  }
+  SECTION("the other end is the new life itself") {
+    cluster.views[{3}].slow = {{1}};
+    cluster.run(kSecond);
+    CHECK(cluster.diagnosis.ill_nodes().empty());
+    CHECK(cluster.diagnosis.of({1}, {3}) == Ailment::kSlow);
+  }
 }
