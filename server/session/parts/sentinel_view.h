@@ -17,7 +17,7 @@ struct SentinelNode {
   enum class State : uint8_t {
     kUp,
     kDrained,  // The node serves, but the operator wants its clients elsewhere.
-    kUnseen,   // This node does not reach it, but another node does.
+    kUnseen,   // Only other nodes reach it, or this node has just started and cannot judge it yet.
     kDown,     // The node is dead, shuts down, or is cut off from the majority.
   };
   NodeId id;
