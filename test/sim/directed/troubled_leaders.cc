@@ -85,7 +85,7 @@ void follower_reads_what_a_transaction_has_seen(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   SimMachine& leader = *nodes.low.leader;
   const auto [follower, distant] = followers_of_low(nodes);
-  Connection writer(cluster, leader), snapshot(cluster, leader), rival(cluster, *nodes.high.leader);
+  Connection writer(cluster, leader), snapshot(cluster, *follower), rival(cluster, *nodes.high.leader);
   Connection reader(cluster, *follower);
   writer.require({"MSET", nodes.low.key, "old", nodes.high.key, "old"});
   reader.require({"READONLY"});
