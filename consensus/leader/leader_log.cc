@@ -354,7 +354,7 @@ void LeaderLog::finish_step() {
     leave_joint_if_due();
     release_reads();
     readmit_followers();
-    if (!self_is_voter() && configuration_index() <= commit_) {
+    if (!self_is_voter() && configuration_index() <= commit_ && lead->noop <= commit_) {
       send_notices();  // the others must learn that the change is complete
       hand_over();
       step_down("removed from the group");

@@ -31,6 +31,7 @@ class Raft : public LeaderLog {
   void ask_for_term(const VoteRequest& claim) override;
   void on_own_message(NodeId from, const Message& message) override;
   bool may_win(const VoteRequest& claim) const override;
+  void lags(NodeId candidate) override;
 
   // log_matching.cc
   void append_to_log(Entry entry) final;

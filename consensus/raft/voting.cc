@@ -33,4 +33,13 @@ bool Raft::may_win(const VoteRequest& claim) const {
          CAIRN_PLANTED("stale-log-elected");
 }
 
+// A candidate that asks a learner has a change of voters in its log that a later leader has overwritten here. If that
+// leader died before it reached a voter, the candidate needs this vote, and its log is too good for the other voters.
+// So the learner campaigns, without counting itself. It hands over as soon as its first entry is committed.
+void Raft::lags(NodeId /*candidate*/) {
+  const bool is_learner = !self_is_voter() && configuration().find(self_) != nullptr;
+  const bool campaigns = election_deadline_ != kNever;
+  if (is_learner && !campaigns && !damaged_ && !CAIRN_PLANTED("learner-never-campaigns")) start_ballot(true, false);
+}
+
 }  // namespace cairn::consensus

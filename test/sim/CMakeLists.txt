@@ -44,6 +44,7 @@ cairn_lives(stays 7 66 30 REST)
 cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.
 cairn_lives(stays 321400185 321400185 2 REST)  # A lossy node hears of only one of the blocked connections of another.
 cairn_lives(stays 321400719 321400719 2 REST)  # Each life of a node in a crash loop meets a node that is slow already.
+cairn_lives(transactions 341200155 341200155 4 REST)  # Only a learner has the newest entry of a range.
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses)

@@ -120,6 +120,7 @@ inline std::vector<std::string_view> plants() {
           "late-answers-ignored",
           "commit-old-term",
           "joint-one-majority",
+          "learner-never-campaigns",
           "readindex-without-round",
           "reroute-without-drain",
           "torn-batch-accepted",

@@ -133,6 +133,31 @@ TEST_CASE_METHOD(Conformance, "while the voters change, the old and the new majo
   CHECK(g.data(1).empty());
 }
 
+TEST_CASE_METHOD(Conformance, "two of three voters go on when only a learner knows that a change was given up",
+                 "[learner-never-campaigns]") {
+  g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
+  g.settle();
+  g.cut = {2, 3};
+  g.step({1}, ChangeConfig{group_of({1, 2, 4}).voters, {}});
+  REQUIRE(g.proposed.accepted);
+  g.settle();
+  g.restart(1);
+  g.cut = {1};
+  g.campaign(2);
+  g.settle([](const Packet& packet) { return packet.to.value == 3 && is<AppendRequest>(packet); });
+  REQUIRE(g.core(2).role() == Role::kLeader);
+  g.stop({2});
+  g.cut = {};
+  const auto serves = [&](uint64_t id) { return g.core(id).may_propose(); };
+  for (const uint64_t id : {3, 1, 3, 1}) {
+    if (serves(1) || serves(3)) break;
+    g.campaign(id);
+    g.settle();
+  }
+  CHECK((serves(1) || serves(3)));
+  CHECK(g.core(4).role() == Role::kFollower);
+}
+
 TEST_CASE_METHOD(Conformance, "the new voters go on though none of them has heard that the change is complete") {
   g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
   g.settle();
