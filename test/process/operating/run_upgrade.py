@@ -215,9 +215,12 @@ def one_range(workspace):
 
 def frozen_ranges(workspace):
     """The released build stops between the freeze of two ranges and their merge, and this build goes on."""
-    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False}, binary=RELEASED).start()
-    if level_of(cluster.nodes[0]) < 4:  # That release merges no ranges.
+    os.mkdir(folder := os.path.join(workspace.path, "plain"))
+    plain = Cluster(folder, binary=RELEASED).start()
+    plain.kill()
+    if level_of(plain.nodes[0]) < 4:  # That release merges no ranges, and may not know `cluster.balance`.
         return
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False}, binary=RELEASED).start()
     keys = ["key%d" % i for i in range(100)]
     for key in keys:
         ask(cluster.nodes[0], "INCR", key)
