@@ -29,7 +29,7 @@ std::chrono::steady_clock::time_point time_point(Instant at) {
 }  // namespace
 
 BackgroundPool::BackgroundPool(size_t threads, double headroom, double processors)
-    : pace_({.processors = processors, .headroom = headroom}) {
+    : idle_high_(threads > 0 ? threads - 1 : 0), pace_({.processors = processors, .headroom = headroom}) {
   for (size_t i = 0; i < threads; ++i) threads_.emplace_back([this, high_only = i > 0] { work(high_only); });
 }
 
@@ -77,7 +77,6 @@ Instant BackgroundPool::next_due(bool high_only, Instant now) {
 
 // Until there is something for such a thread. False: the end.
 bool BackgroundPool::wait(std::unique_lock<std::mutex>& lock, bool high_only) {
-  if (high_only) ++idle_high_;
   while (!stopped_) {
     const Instant now = nanoseconds(CLOCK_MONOTONIC), due = next_due(high_only, now);
     if (takes_high(high_only) || due <= now) break;
@@ -87,7 +86,6 @@ bool BackgroundPool::wait(std::unique_lock<std::mutex>& lock, bool high_only) {
       changed_.wait_until(lock, time_point(due));
     }
   }
-  if (high_only) --idle_high_;
   return !stopped_;
 }
 
@@ -134,7 +132,9 @@ void BackgroundPool::work(bool high_only) {
   while (wait(lock, high_only)) {
     const bool high = takes_high(high_only);
     CAIRN_ASSERT(high || !high_only);
+    if (high_only) --idle_high_;
     run_one(lock, high);
+    if (high_only) ++idle_high_;
   }
 }
 

@@ -41,7 +41,7 @@ class BackgroundPool final : public BackgroundExecutor {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Slice> high_, low_;                    // guarded by mutex_
-  size_t idle_high_ = 0;                            // threads for high jobs that wait for one; guarded by mutex_
+  size_t idle_high_ = 0;                            // threads for high jobs that run no slice; guarded by mutex_
   bool stopped_ = false;                            // guarded by mutex_
   Duration used_ = 0;                               // processor time of all slices so far; guarded by mutex_
   CpuPace pace_;                                    // guarded by mutex_

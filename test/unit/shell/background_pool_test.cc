@@ -68,7 +68,7 @@ TEST_CASE("a high job of many slices is left to the thread for high jobs while t
   stop = true;
   pool.stop();
   CHECK(slices == 1000);
-  CHECK(on_first < 1000);  // it may have begun before the other thread was there
+  CHECK(on_first == 0);
 }
 
 TEST_CASE("one thread does all jobs, high ones first") {
