@@ -151,8 +151,8 @@ void KeyspaceEvictor::step() {
   } else if (ranking_.survey_due && balance_.own_evictable_bytes() > 0) {
     walk_on();
   }
-  // Deletions may keep a full keyspace unweighed for ever. Its writes are refused after one weighing.
-  resume_writes((balance_.full() && just_weighed_) || loop_.now() >= held_since_ + kHeldForSizeMax);
+  // Deletions may keep a keyspace without victims unweighed for ever. Its writes run or are refused after one weighing.
+  resume_writes((balance_.lacks_victims() && just_weighed_) || loop_.now() >= held_since_ + kHeldForSizeMax);
   ticked_ = just_weighed_ = false;
 }
 
@@ -213,7 +213,8 @@ void KeyspaceEvictor::tell_peers() {
   }
   const uint64_t bytes = bytes_in(frame), told = bytes_in(told_);
   const uint64_t change = std::max(bytes, told) - std::min(bytes, told);
-  const bool urgent = ticked_ || change > limit_.max_bytes / kSizeNewsShare || balance_.full() || told_full_;
+  const bool urgent =
+      ticked_ || change > limit_.max_bytes / kSizeNewsShare || balance_.lacks_victims() || told_no_victims_;
   const bool due = loop_.now() >= told_at_ + kSizesToldEvery || (urgent && frame.ranges != told_.ranges) ||
                    (ranking_.untold && ticked_);
   if (frame.ranges.empty() || !due) return;
@@ -229,7 +230,7 @@ void KeyspaceEvictor::tell_peers() {
   ranking_.untold = false;
   told_ = std::move(frame);
   told_at_ = loop_.now();
-  told_full_ = balance_.full();
+  told_no_victims_ = balance_.lacks_victims();
 }
 
 // With `all` the writes run whatever the balance says.

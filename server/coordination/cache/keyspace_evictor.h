@@ -128,7 +128,7 @@ class KeyspaceEvictor : DataPlanePart {
   std::vector<Victim> victims_;         // The one to go first is the last.
   RangeSizesFrame told_;
   Instant told_at_ = 0;
-  bool told_full_ = false;
+  bool told_no_victims_ = false;
   bool evaluating_own_ = false;  // The next write is an eviction, which adds nothing to the size.
   Instant paused_until_ = 0;     // The last eviction has achieved nothing.
   Instant held_since_ = 0;

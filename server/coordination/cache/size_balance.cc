@@ -35,7 +35,9 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
     if (leader == Range::Leader::kPeer) of_peers += evictable_bytes(size, limit.policy);
   }
   const uint64_t excess = size_ - std::min(size_, limit_);
-  full_ = excess > 0 && own + of_peers == 0;
+  lacks_victims_ = excess > 0 && own + of_peers == 0;
+  // Where every key may go, such an excess consists of the pieces of unfinished writes, which end as victims too.
+  full_ = lacks_victims_ && (limit.policy == EvictionPolicy::kNoEviction || is_volatile(limit.policy));
   own_bytes_ = static_cast<uint64_t>(own);
   peers_can_evict_ = of_peers > 0;
   own_excess_ = own > 0 ? excess : 0;
@@ -59,12 +61,12 @@ void SizeBalance::wrote(uint64_t bytes) {
 void SizeBalance::let_one_write_pass() { credit_ = std::max<int64_t>(credit_, 1); }
 
 bool SizeBalance::admits() const {
-  if (full_) return unweighed_ == 0;
+  if (lacks_victims_) return unweighed_ == 0;
   return size_ > ceiling() ? credit_ > 0 : size_ + unweighed_ <= ceiling();
 }
 
 uint64_t SizeBalance::weighing_step() const {
-  if (full_) return 1;
+  if (lacks_victims_) return 1;
   const uint64_t room = limit_ - std::min(limit_, size_);
   return std::max(std::min(limit_ / kWeighingShare, kWeighingBytesMax), room / 4);
 }

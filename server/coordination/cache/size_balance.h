@@ -42,9 +42,10 @@ class SizeBalance {
   uint64_t own_evictable_bytes() const { return own_bytes_; }
   bool peers_can_evict() const { return peers_can_evict_; }
   bool is_near_limit() const { return size_ >= limit_ - limit_ / 8; }
-  bool full() const { return full_; }
+  bool lacks_victims() const { return lacks_victims_; }  // It is above its limit, and no key can be evicted.
+  bool full() const { return full_; }  // It lacks victims and will get none, so writes that add data are refused.
   uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
-  // False: writes wait. A full keyspace admits them, to be refused, once no deletion can have been overlooked.
+  // False: writes wait. A keyspace that lacks victims admits them once no deletion can have been overlooked.
   bool admits() const;
   uint64_t weighing_step() const;  // When so many bytes are written, the ranges are weighed before the next tick.
 
@@ -53,7 +54,7 @@ class SizeBalance {
 
   uint64_t limit_ = 0, size_ = 0, own_excess_ = 0;
   uint64_t unweighed_ = 0, keys_ = 0, own_bytes_ = 0;
-  bool full_ = false, peers_can_evict_ = false;
+  bool lacks_victims_ = false, full_ = false, peers_can_evict_ = false;
   Fractions fractions_;
   // Until the other nodes tell how they have evicted their shares, the rest of the excess is theirs.
   uint64_t evicted_since_news_ = 0;

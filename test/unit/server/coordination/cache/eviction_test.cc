@@ -81,6 +81,18 @@ TEST_CASE("a keyspace is full only if no range has a key that the policy may evi
   CHECK_FALSE(balance.admits());
 }
 
+TEST_CASE("the pieces of unfinished writes fill no keyspace that may evict all keys") {
+  SizeBalance balance;
+  const EvictionPolicy policy = GENERATE(EvictionPolicy::kAllKeysLru, EvictionPolicy::kVolatileLru);
+  SizeBalance::Range pieces = sized_range(4000);
+  pieces.size.keys = 0;
+  set_ranges(balance, {3200, policy}, {pieces});
+  CHECK(balance.full() == is_volatile(policy));
+  CHECK(balance.admits());  // The next piece runs, although nothing was evicted.
+  balance.wrote(20);
+  CHECK_FALSE(balance.admits());
+}
+
 TEST_CASE("the table of uses keeps its entries when it grows, and the newest ones when it shrinks") {
   constexpr uint64_t kKeys = 40'000;
   KeyUseTable table;
