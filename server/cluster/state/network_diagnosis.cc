@@ -135,6 +135,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
+  for (const Link& link : relieved_links(now, views)) found.links.try_emplace(link, Ailment::kSlow);
   // A narrow link looks well as soon as other ways have its load. So it counts as slow while both its ends are on the
   // probation that it has caused, and commands keep away from it.
   const auto is_spared = [&](const auto& link) {
@@ -151,6 +152,21 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   }
   update_probations(now, unfit_to_lead(now, found.living), views);
   add_crash_loops(now, views);
+}
+
+// Returns the slow links that would be forgotten now, and have caused no probation. Such a link may look well only
+// because a relay has its load. So it is found slow once more, which puts its ends on probation.
+std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::relieved_links(Instant now,
+                                                                     const std::map<NodeId, LinkView>& views) const {
+  std::vector<Link> relieved;
+  for (const auto& [link, seen] : links_.seen) {
+    if (links_.of(link) != Ailment::kSlow || now < seen.last + kSlowHolds ||
+        seen.last >= seen.first + kLinkMovesLeadersAfter)
+      continue;
+    const std::set<NodeId> living = living_nodes(views);
+    if (living.contains(link.first) && living.contains(link.second)) relieved.push_back(link);
+  }
+  return relieved;
 }
 
 bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const {

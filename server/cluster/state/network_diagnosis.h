@@ -97,6 +97,7 @@ class NetworkDiagnosis {
 
   void follow_older_probations(const std::map<NodeId, LinkView>& views);
   bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
+  std::vector<Link> relieved_links(Instant now, const std::map<NodeId, LinkView>& views) const;
   std::map<NodeId, Ailment> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::map<NodeId, Ailment>& unfit, const std::map<NodeId, LinkView>& views);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);

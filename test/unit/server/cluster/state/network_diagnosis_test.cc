@@ -113,6 +113,33 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
   CHECK(cluster.diagnosis.ill_links().empty());
 }
 
+TEST_CASE("a slow link stays so for a probation of its ends, however soon a relay relieves it") {
+  DiagnosedCluster cluster(5);
+  cluster.views[{2}].slow = {{5}};
+  cluster.run(GENERATE(600, 2500, 3900, 6000) * kMillisecond);
+  cluster.heal();
+  for (int second = 0; second < 29; ++second) {
+    cluster.run(kSecond);
+    REQUIRE(cluster.diagnosis.of({2}, {5}) == Ailment::kSlow);
+  }
+  for (uint64_t id = 1; id <= 5; ++id) CHECK(cluster.diagnosis.on_probation({id}) == (id == 2 || id == 5));
+  cluster.run(8 * kSecond);
+  CHECK(cluster.blames_nobody());
+  CHECK_FALSE(cluster.diagnosis.on_probation({2}));
+}
+
+TEST_CASE("a link that was slow just before one end died puts nobody on probation") {
+  DiagnosedCluster cluster(3);
+  cluster.views[{2}].slow = {{3}};
+  cluster.run(kSecond);
+  cluster.heal();
+  cluster.views.erase({3});
+  for (auto& [id, view] : cluster.views) std::erase(view.reaches, NodeId{3});
+  cluster.run(7 * kSecond);
+  CHECK(cluster.blames_nobody());
+  CHECK_FALSE(cluster.diagnosis.on_probation({2}));
+}
+
 TEST_CASE("a slow node that hears nobody stays slow until it has other news") {
   DiagnosedCluster cluster(3);
   cluster.slow_node(3);
