@@ -32,7 +32,7 @@ BlockCache::BlockCache(uint64_t bytes_max)
 
 BlockCache::~BlockCache() {
   for (Queue* queue : {&small_, &main_}) {
-    for (CachedBlock& cached : *queue) cached.table->slots_[cached.ordinal].pass(0);
+    for (CachedBlock& cached : *queue) cached.table->remove(cached.ordinal);
   }
   for (PackedQueue* queue : {&small_packed_, &main_packed_}) {
     while (PackedBlock* block = queue->front()) drop(block);
@@ -60,33 +60,31 @@ void BlockCache::offer(const std::shared_ptr<TableBlocks>& table, uint32_t ordin
 
 void BlockCache::insert(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal, std::shared_ptr<const Block> block,
                         BlockUse use) {
-  const TableBlocks::Slot& slot = table->slots_[ordinal];
-  if (slot.present() || block->bytes() > bytes_max_) return;
-  hold(table, ordinal, std::move(block), use == BlockUse::kPoint && returns(slot), use == BlockUse::kScan);
+  if (table->find(ordinal) != nullptr || block->bytes() > bytes_max_) return;
+  hold(table, ordinal, std::move(block), use == BlockUse::kPoint && returns(*table, ordinal), use == BlockUse::kScan);
   make_room();
 }
 
 void BlockCache::insert(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal, const StoredBlock& block,
                         BlockUse use) {
-  const TableBlocks::Slot& slot = table->slots_[ordinal];
-  if (slot.present() || PackedQueue::bytes_of(block.payload.size()) > bytes_max_) return;
+  if (table->find(ordinal) != nullptr || PackedQueue::bytes_of(block.payload.size()) > bytes_max_) return;
   if (table->packed_ == 0) table->self_ = table;
-  hold(*table, ordinal, block, use == BlockUse::kPoint && returns(slot));
+  hold(*table, ordinal, block, use == BlockUse::kPoint && returns(*table, ordinal));
   make_room();
 }
 
 void BlockCache::unpacked(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal,
                           std::shared_ptr<const Block> block) {
-  PackedBlock* const packed = table->slots_[ordinal].packed();
-  if (packed == nullptr) return;
-  drop(packed);
+  const TableBlocks::Slot* const slot = table->find(ordinal);
+  if (slot == nullptr || slot->packed() == nullptr) return;
+  drop(slot->packed());
   hold(table, ordinal, std::move(block), true, false);
   make_room();
 }
 
 bool BlockCache::unpacks(const TableBlocks& table, uint32_t ordinal) {
   if (!full_) return true;
-  TableBlocks::Slot& slot = slot_of(table, ordinal);
+  TableBlocks::Slot& slot = own(table).slot(ordinal);
   if (!worth_.is_hot(slot.uses())) return false;
   if (idle_at_end()) return slot.packed() != nullptr;
   slot.set_uses(1);  // everything is used: let the others have their turn before it is asked again
@@ -97,7 +95,7 @@ bool BlockCache::unpacks(const TableBlocks& table, uint32_t ordinal) {
 bool BlockCache::idle_at_end() {
   for (int looks = 0; looks < kLooksForIdle; ++looks) {
     PackedBlock* const oldest = main_packed_.front();
-    if (oldest == nullptr || oldest->table->slots_[oldest->ordinal].uses() == 0) return true;
+    if (oldest == nullptr || oldest->table->slot(oldest->ordinal).uses() == 0) return true;
     again_to_main(oldest);
   }
   return false;
@@ -105,28 +103,53 @@ bool BlockCache::idle_at_end() {
 
 bool BlockCache::forget_some(TableBlocks& table, uint32_t& from, uint32_t looks, uint32_t blocks) {
   const auto keep = table.self_;
-  for (; from < table.slots_.size() && looks > 0 && blocks > 0; ++from, --looks) {
-    if (!table.slots_[from].present()) continue;
+  for (; from < table.blocks_ && table.cached_ > 0 && looks > 0 && blocks > 0; ++from, --looks) {
+    if (table.find(from) == nullptr) continue;
     forget(table, from);
     --blocks;
   }
   if (bytes() < bytes_max_ / 8 * 7) full_ = false;
-  return from == table.slots_.size();
+  return from == table.blocks_ || table.cached_ == 0;
 }
 
 void BlockCache::forget(TableBlocks& table, uint32_t ordinal) {
-  TableBlocks::Slot& slot = table.slots_[ordinal];
-  if (PackedBlock* packed = slot.packed()) return drop(packed);
-  if (slot.block() == nullptr) return;
-  const Queue::iterator place = table.places_[ordinal];
-  drop(place->in_main ? main_ : small_, place);
+  const TableBlocks::Slot* const slot = table.find(ordinal);
+  if (slot == nullptr) return;
+  if (PackedBlock* packed = slot->packed()) {
+    drop(packed);
+  } else {
+    const Queue::iterator place = table.place(ordinal);
+    drop(place->in_main ? main_ : small_, place);
+  }
+  if (blocks() == 0) ghosts_.fit(0);
+}
+
+TableBlocks::Slot& BlockCache::add_slot(TableBlocks& table, uint32_t ordinal) {
+  if (table.number_ != 0) ghosts_.remove(ghost_of(table, ordinal));
+  slot_bytes_ -= table.memory_bytes();
+  TableBlocks::Slot& slot = table.add(ordinal);
+  slot_bytes_ += table.memory_bytes();
+  return slot;
+}
+
+void BlockCache::remove_slot(TableBlocks& table, uint32_t ordinal, bool leaves_ghost) {
+  slot_bytes_ -= table.memory_bytes();
+  table.remove(ordinal);
+  slot_bytes_ += table.memory_bytes();
+  if (leaves_ghost) add_ghost(table, ordinal);
+}
+
+// A table gets a number, because its address would make two runs of one seed differ.
+void BlockCache::add_ghost(TableBlocks& table, uint32_t ordinal) {
+  while (table.number_ == 0) table.number_ = ++tables_numbered_;
+  ghosts_.add(ghost_of(table, ordinal));
 }
 
 BlockCache::Queue* BlockCache::give_way() const {
   for (const Queue* queue : {&small_, &main_}) {
     if (queue->empty() || order_ - queue->front().order < blocks() / 8 * 7) continue;
     const CachedBlock& oldest = queue->front();
-    if (!worth_.is_hot(oldest.table->slots_[oldest.ordinal].uses())) return const_cast<Queue*>(queue);
+    if (!worth_.is_hot(oldest.table->slot(oldest.ordinal).uses())) return const_cast<Queue*>(queue);
   }
   return nullptr;
 }
@@ -135,6 +158,8 @@ void BlockCache::make_room() {
   int repacks = 0;
   for (int looks = 0; bytes() > bytes_kept_; ++looks) {
     full_ = true;
+    ghosts_.fit(blocks());
+    if (blocks() == 0) return;  // Only the ghosts took memory.
     const bool hurry = looks >= kLooksMax;
     if (Queue* const queue = give_way()) {
       evict_unpacked(*queue, repacks, hurry);
@@ -156,7 +181,7 @@ void BlockCache::make_room() {
 // The oldest one stays, is packed, or goes.
 void BlockCache::evict_unpacked(Queue& queue, int& repacks, bool hurry) {
   const CachedBlock& oldest = queue.front();
-  const uint32_t uses = oldest.table->slots_[oldest.ordinal].uses();
+  const uint32_t uses = oldest.table->slot(oldest.ordinal).uses();
   if (worth_.is_hot(uses) && !hurry) return to_main_end(queue);
   const bool unwanted = oldest.scanned && uses == 0;
   if (!unwanted && oldest.block->raw().size() <= kRepackBytes && repacks < kRepacksMax) {
@@ -165,15 +190,15 @@ void BlockCache::evict_unpacked(Queue& queue, int& repacks, bool hurry) {
   }
   if (uses > 0 && !hurry) return to_main_end(queue);
   ++evictions_;
-  drop(queue, queue.begin(), ++passings_);
+  drop(queue, queue.begin(), true);
 }
 
 void BlockCache::evict_packed(PackedQueue& queue, bool hurry) {
   PackedBlock* const oldest = queue.front();
-  const bool used = oldest->table->slots_[oldest->ordinal].uses() > 0;
+  const bool used = oldest->table->slot(oldest->ordinal).uses() > 0;
   if (used && !hurry) return again_to_main(oldest);
   ++evictions_;
-  drop(oldest, used || !oldest->in_main ? ++passings_ : 0);
+  drop(oldest, used || !oldest->in_main);
 }
 
 void BlockCache::hold(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal, std::shared_ptr<const Block> block,
@@ -182,8 +207,8 @@ void BlockCache::hold(const std::shared_ptr<TableBlocks>& table, uint32_t ordina
   Queue& queue = to_main ? main_ : small_;
   const uint64_t bytes = block->bytes() + sizeof(CachedBlock) + kListLinks;
   bytes_of(queue) += bytes;
-  table->slots_[ordinal].hold(block.get());
-  table->places_[ordinal] =
+  add_slot(*table, ordinal).hold(block.get());
+  table->place(ordinal) =
       queue.insert(queue.end(), {table, ordinal, ++order_, to_main, scanned, bytes, std::move(block)});
 }
 
@@ -193,7 +218,9 @@ void BlockCache::hold(TableBlocks& table, uint32_t ordinal, const StoredBlock& b
   like.ordinal = ordinal;
   like.order = ++order_;
   like.in_main = to_main;
-  table.slots_[ordinal].hold((to_main ? main_packed_ : small_packed_).push(like, block));
+  const PackedBlock* const packed = (to_main ? main_packed_ : small_packed_).push(like, block);
+  TableBlocks::Slot* const moved = table.find(ordinal);  // again_to_main() keeps the slot.
+  (moved != nullptr ? *moved : add_slot(table, ordinal)).hold(packed);
   ++table.packed_;
 }
 
@@ -202,7 +229,7 @@ void BlockCache::to_main_end(Queue& queue) {
   oldest.in_main = true;
   oldest.order = ++order_;
   oldest.block = oldest.block->copy(memory_);  // those beside it go
-  oldest.table->slots_[oldest.ordinal].hold(oldest.block.get());
+  oldest.table->slot(oldest.ordinal).hold(oldest.block.get());
   bytes_of(queue) -= oldest.bytes;
   main_bytes_ += oldest.bytes;
   main_.splice(main_.end(), queue, queue.begin());
@@ -232,15 +259,15 @@ void BlockCache::repack(Queue& queue) {
        true);
 }
 
-void BlockCache::drop(Queue& queue, Queue::iterator place, uint32_t passed) {
+void BlockCache::drop(Queue& queue, Queue::iterator place, bool leaves_ghost) {
   bytes_of(queue) -= place->bytes;
-  place->table->slots_[place->ordinal].pass(passed);
+  remove_slot(*place->table, place->ordinal, leaves_ghost);
   queue.erase(place);
 }
 
-void BlockCache::drop(PackedBlock* block, uint32_t passed) {
+void BlockCache::drop(PackedBlock* block, bool leaves_ghost) {
   TableBlocks& table = *block->table;
-  table.slots_[block->ordinal].pass(passed);
+  remove_slot(table, block->ordinal, leaves_ghost);
   (block->in_main ? main_packed_ : small_packed_).remove(block);
   if (--table.packed_ == 0) table.self_.reset();  // the table may end with that
 }

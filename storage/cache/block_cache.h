@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "storage/cache/ghost_queue.h"
 #include "storage/cache/table_blocks.h"
 
 namespace cairn::storage {
@@ -40,16 +41,16 @@ class BlockCache {
 
   // An unpacked block; null: it is not there in this form. Valid until the next insert() or forget().
   const Block* find(const TableBlocks& table, uint32_t ordinal, BlockUse use) {
-    TableBlocks::Slot& slot = slot_of(table, ordinal);
-    const Block* const block = slot.block();
-    if (block != nullptr && use == BlockUse::kPoint) count_use(slot);
+    TableBlocks::Slot* const slot = own(table).find(ordinal);
+    const Block* const block = slot != nullptr ? slot->block() : nullptr;
+    if (block != nullptr && use == BlockUse::kPoint) count_use(*slot);
     return block;
   }
   // A packed one, likewise.
   const PackedBlock* find_packed(const TableBlocks& table, uint32_t ordinal, BlockUse use) {
-    TableBlocks::Slot& slot = slot_of(table, ordinal);
-    const PackedBlock* const block = slot.packed();
-    if (block != nullptr && use == BlockUse::kPoint) count_use(slot);
+    TableBlocks::Slot* const slot = own(table).find(ordinal);
+    const PackedBlock* const block = slot != nullptr ? slot->packed() : nullptr;
+    if (block != nullptr && use == BlockUse::kPoint) count_use(*slot);
     return block;
   }
   // Of a block that was found packed: shall it be unpacked for good, by unpacked()?
@@ -58,7 +59,7 @@ class BlockCache {
   // it passed by not long ago.
   BlockForm wants(const TableBlocks& table, uint32_t ordinal) const {
     if (!full_) return BlockForm::kUnpacked;
-    return returns(table.slots_[ordinal]) || give_way() != nullptr ? BlockForm::kPacked : BlockForm::kNone;
+    return returns(table, ordinal) || give_way() != nullptr ? BlockForm::kPacked : BlockForm::kNone;
   }
   bool full() const { return full_; }  // else it takes whatever comes, unpacked
   // A block that was not found was read.
@@ -69,8 +70,7 @@ class BlockCache {
              const StoredBlock& stored);
   // It was read and not inserted.
   void passed_by(const TableBlocks& table, uint32_t ordinal) {
-    TableBlocks::Slot& slot = slot_of(table, ordinal);
-    if (!slot.present()) slot.pass(++passings_);
+    if (own(table).find(ordinal) == nullptr) add_ghost(own(table), ordinal);
   }
   void insert(const std::shared_ptr<TableBlocks>& table, uint32_t ordinal, std::shared_ptr<const Block> block,
               BlockUse use);
@@ -83,7 +83,7 @@ class BlockCache {
   void forget(TableBlocks& table, uint32_t ordinal);  // of one, if it is there
   // Where to unpack blocks that it will be given.
   BlockMemory& memory() { return memory_; }
-  uint64_t bytes() const { return packed_bytes() + unpacked_bytes(); }
+  uint64_t bytes() const { return packed_bytes() + unpacked_bytes() + slot_bytes_ + ghosts_.memory_bytes(); }
   uint64_t packed_bytes() const { return small_packed_.bytes() + main_packed_.bytes(); }
   uint64_t unpacked_bytes() const { return small_bytes_ + main_bytes_; }
   uint64_t room() const { return full_ || bytes() > bytes_kept_ ? 0 : bytes_kept_ - bytes(); }
@@ -98,19 +98,22 @@ class BlockCache {
   static constexpr int kLooksForIdle = 4;
 
   // Whether a block is in memory is no part of what a table is.
-  static TableBlocks::Slot& slot_of(const TableBlocks& table, uint32_t ordinal) {
-    return const_cast<TableBlocks::Slot&>(table.slots_[ordinal]);
-  }
+  static TableBlocks& own(const TableBlocks& table) { return const_cast<TableBlocks&>(table); }
+  TableBlocks::Slot& add_slot(TableBlocks& table, uint32_t ordinal);
+  void remove_slot(TableBlocks& table, uint32_t ordinal, bool leaves_ghost);
   void count_use(TableBlocks::Slot& slot) {
     const uint32_t uses = slot.uses(), counted = worth_.counted(uses);
     if (counted != uses) slot.set_uses(counted);
   }
   size_t blocks() const { return small_.size() + main_.size() + small_packed_.size() + main_packed_.size(); }
   // As many others passed by since as the cache holds: it would have been used there.
-  bool returns(const TableBlocks::Slot& slot) const {
-    const uint32_t passed = slot.passed();
-    return passed != 0 && passings_ - passed < blocks();
+  bool returns(const TableBlocks& table, uint32_t ordinal) const {
+    return table.number_ != 0 && ghosts_.has(ghost_of(table, ordinal), blocks());
   }
+  static uint64_t ghost_of(const TableBlocks& table, uint32_t ordinal) {
+    return uint64_t{table.number_} << 32 | ordinal;
+  }
+  void add_ghost(TableBlocks& table, uint32_t ordinal);
   // The queue whose oldest unpacked block had its time and is not worth its form; null: there is none.
   Queue* give_way() const;
   bool idle_at_end();
@@ -123,8 +126,8 @@ class BlockCache {
   void to_main_end(Queue& queue);
   void again_to_main(PackedBlock* block);
   void repack(Queue& queue);
-  void drop(Queue& queue, Queue::iterator place, uint32_t passed = 0);
-  void drop(PackedBlock* block, uint32_t passed = 0);
+  void drop(Queue& queue, Queue::iterator place, bool leaves_ghost = false);
+  void drop(PackedBlock* block, bool leaves_ghost = false);
   uint64_t& bytes_of(const Queue& queue) { return &queue == &main_ ? main_bytes_ : small_bytes_; }
 
   uint64_t bytes_max_, bytes_kept_;
@@ -134,8 +137,10 @@ class BlockCache {
   uint64_t small_bytes_ = 0, main_bytes_ = 0;
   PackedQueue small_packed_, main_packed_;
   bool full_ = false;
-  uint32_t order_ = 0;     // of what came last, or was looked at and stayed
-  uint32_t passings_ = 0;  // blocks that were not inserted, or left the small queue unused
+  uint32_t order_ = 0;  // of what came last, or was looked at and stayed
+  GhostQueue ghosts_;   // blocks that were not inserted, or left the small queue unused
+  uint32_t tables_numbered_ = 0;
+  uint64_t slot_bytes_ = 0;  // The memory of all TableBlocks.
   uint64_t evictions_ = 0;
   std::string scratch_;
 };

@@ -9,6 +9,8 @@
 
 #include "storage/rows/key_head.h"
 
+#include "storage/rows/key_head.h"
+
 namespace cairn::storage {
 
 struct PrefixTombstone {
@@ -17,12 +19,6 @@ struct PrefixTombstone {
   uint64_t time_ms = 0;
   friend bool operator==(const PrefixTombstone&, const PrefixTombstone&) = default;
 };
-
-inline size_t common_prefix(std::string_view a, std::string_view b) {
-  const size_t n = std::min(a.size(), b.size());
-  return static_cast<size_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(n), b.begin()).first -
-                             a.begin());
-}
 
 // Sorted. Adding a prefix swallows the older ones below it, so the longest match of a key is also the newest.
 class PrefixTombstones {

@@ -2,128 +2,118 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/codec.h"
 #include "storage/rows/key_head.h"
 
 namespace cairn::storage {
 namespace {
-constexpr uint32_t kStretchMin = 16;  // separators
-constexpr int kStretchLevels = 3;
-}  // namespace
 
-// Whole ones, one behind the other.
-struct TableIndex::Separators {
-  std::string bytes;
-  std::vector<uint32_t> ends;
-  std::string_view operator[](size_t i) const {
-    const size_t start = i == 0 ? 0 : ends[i - 1];
-    return std::string_view(bytes).substr(start, ends[i] - start);
+// Decodes a varint that TableIndex::parse() has written itself, so it needs no checks.
+[[gnu::always_inline]] inline size_t take_own_varint(const char*& at) {
+  size_t value = static_cast<uint8_t>(*at++);
+  if (value < 0x80) [[likely]]
+    return value;
+  value &= 0x7F;
+  for (int shift = 7;; shift += 7) {
+    const size_t byte = static_cast<uint8_t>(*at++);
+    value |= (byte & 0x7F) << shift;
+    if (byte < 0x80) return value;
   }
-  bool add(std::string_view next) {
-    if (!ends.empty() && next <= (*this)[ends.size() - 1]) return false;
-    if (bytes.size() + next.size() > ~0u) return false;
-    bytes.append(next);
-    ends.push_back(static_cast<uint32_t>(bytes.size()));
-    return true;
-  }
-};
+}
+
+}  // namespace
 
 Result<TableIndex> TableIndex::parse(std::string_view bytes, bool last_keys, uint32_t blocks, uint64_t data_bytes,
                                      const std::string& path) {
   Decoder in(bytes);
   if (in.varint() != blocks || blocks > bytes.size()) return corrupt(path, "index does not fit the properties");
   TableIndex index;
-  Separators separators;
-  index.offsets_.reserve(size_t{blocks} + 1);
-  separators.ends.reserve(blocks);
-  std::string separator;
+  index.blocks_ = blocks;
+  index.groups_.reserve((size_t{blocks} + kGroupBlocks - 1) / kGroupBlocks);
+  std::string separator, firsts;
+  std::vector<uint32_t> first_ends;
   for (uint32_t i = 0; i < blocks; ++i) {
-    const uint64_t offset = index.offsets_.back();
-    const uint64_t shared = last_keys ? 0 : in.varint();
-    const std::string_view rest = in.bytes();
+    const uint64_t offset = index.data_bytes_;
+    uint64_t shared = last_keys ? 0 : in.varint();
+    std::string_view rest = in.bytes();
     const bool in_place = !last_keys || in.varint() == offset;
     const uint64_t size = in.varint();
     if (!in.ok() || !in_place || shared > separator.size() || size > ~0u || size > data_bytes - offset)
       return corrupt(path, "malformed index");
+    const std::string_view replaced = std::string_view(separator).substr(shared);
+    if (i > 0 && rest <= replaced) return corrupt(path, "malformed index");
+    const size_t also_shared = common_prefix(replaced, rest);  // A file need not name the longest prefix.
+    shared += also_shared;
+    rest.remove_prefix(also_shared);
     separator.resize(shared);
     separator.append(rest);
-    if (!separators.add(separator)) return corrupt(path, "malformed index");
-    index.offsets_.push_back(offset + size);
+    if (i % kGroupBlocks == 0) {
+      if (std::max({firsts.size() + separator.size(), index.separators_.size(), index.sizes_.size()}) > ~0u)
+        return corrupt(path, "malformed index");
+      index.groups_.push_back(
+          {offset, static_cast<uint32_t>(index.separators_.size()), static_cast<uint32_t>(index.sizes_.size())});
+      firsts.append(separator);
+      first_ends.push_back(static_cast<uint32_t>(firsts.size()));
+    } else {
+      put_varint(index.separators_, shared);
+      put_bytes(index.separators_, rest);
+    }
+    put_varint(index.sizes_, size);
+    index.data_bytes_ += size;
   }
   if (!in.at_end()) return corrupt(path, "malformed index");
-  index.keep(separators);
+  index.firsts_ = SortedKeys(firsts, first_ends);
+  index.separators_.shrink_to_fit();
+  index.sizes_.shrink_to_fit();
   return index;
 }
 
-void TableIndex::keep(const Separators& separators) {
-  const size_t blocks = separators.ends.size();
-  if (blocks == 0) return;
-  shared_ = separators[0].substr(0, common_prefix(separators[0], separators[blocks - 1]));
-  rests_.reserve(separators.bytes.size() - blocks * shared_.size());
-  heads_.reserve(blocks);
-  ends_.reserve(blocks);
-  for (size_t i = 0; i < blocks; ++i) {
-    const std::string_view rest = separators[i].substr(shared_.size());
-    rests_.append(rest);
-    ends_.push_back(static_cast<uint32_t>(rests_.size()));
-    heads_.push_back(key_head(rest));
-    if (i % kHeadsPerTop == 0) tops_.push_back(heads_.back());
+BlockHandle TableIndex::handle(uint32_t block) const {
+  CAIRN_ASSERT(block < blocks_);
+  const Group& group = groups_[block / kGroupBlocks];
+  const char* at = sizes_.data() + group.sizes;
+  uint64_t offset = group.offset;
+  for (uint32_t before = block % kGroupBlocks; before > 0; --before) offset += take_own_varint(at);
+  return {offset, static_cast<uint32_t>(take_own_varint(at))};
+}
+
+std::string TableIndex::separator(uint32_t block) const {
+  CAIRN_ASSERT(block < blocks_);
+  std::string separator = firsts_.key(block / kGroupBlocks);
+  const char* at = separators_.data() + groups_[block / kGroupBlocks].separators;
+  for (uint32_t before = block % kGroupBlocks; before > 0; --before) {
+    separator.resize(take_own_varint(at));
+    const size_t length = take_own_varint(at);
+    separator.append(at, length);
+    at += length;
   }
-  add_stretches(0, heads_, kStretchLevels);
+  return separator;
 }
 
-// `heads` are those of the blocks from `first` on.
-void TableIndex::add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels) {
-  for (uint32_t at = 0, end = 0; at < heads.size() && levels > 0; at = end) {
-    while (end < heads.size() && heads[end] == heads[at]) ++end;
-    if (end - at < kStretchMin) continue;
-    Stretch made{first + at, first + end, 0, {}};
-    made.shared = static_cast<uint32_t>(common_prefix(rest(made.low), rest(made.high - 1)));
-    made.heads.reserve(end - at);
-    for (uint32_t i = made.low; i < made.high; ++i) made.heads.push_back(key_head(rest(i).substr(made.shared)));
-    if (made.heads.front() == made.heads.back()) continue;  // They differ in how many zeros they end with.
-    stretches_.push_back(made);
-    add_stretches(made.low, made.heads, levels - 1);
-  }
-}
-
-const TableIndex::Stretch* TableIndex::stretch(uint32_t low, uint32_t high) const {
-  if (high - low < kStretchMin) return nullptr;
-  const auto found = std::ranges::partition_point(
-      stretches_, [&](const Stretch& other) { return other.low < low || (other.low == low && other.high > high); });
-  return found != stretches_.end() && found->low == low && found->high == high ? &*found : nullptr;
-}
-
-// The heads between two tops are asked for together, not one after the other as a search finds its way.
-uint32_t TableIndex::heads_below(uint64_t head) const {
-  const uint32_t tops = storage::heads_below(tops_.data(), static_cast<uint32_t>(tops_.size()), head);
-  if (tops == 0) return 0;
-  const uint32_t low = (tops - 1) * kHeadsPerTop + 1;
-  const uint32_t high = std::min(tops * kHeadsPerTop, size());
-  constexpr uint32_t kHeadsPerLine = 8;
-  for (uint32_t i = low; i < high; i += kHeadsPerLine) __builtin_prefetch(&heads_[i]);
-  return low + storage::heads_below(heads_.data() + low, high - low, head);
-}
-
+// The search builds no separator. Invariant of its loop: the separator before `block` is below the key, and shares
+// exactly `matched` bytes with it. A separator that keeps more of that one is below the key too, and one that keeps
+// less is above it.
 uint32_t TableIndex::find(std::string_view key) const {
-  if (ends_.empty()) return 0;
-  const int order = key.substr(0, shared_.size()).compare(shared_);
-  if (order != 0) return order < 0 ? 0 : size();
-  key.remove_prefix(shared_.size());
-  const uint64_t head = key_head(key);
-  uint32_t low = heads_below(head);
-  if (low == size() || heads_[low] != head) return low;
-  uint32_t high = head == ~0ull ? size() : heads_below(head + 1);
-  while (const Stretch* inner = stretch(low, high)) {
-    const int side = compare_keys(key.substr(0, inner->shared), rest(low).substr(0, inner->shared));
-    if (side != 0) return side < 0 ? low : high;
-    const uint64_t next = key_head(key.substr(inner->shared));
-    const uint32_t count = high - low;
-    low += storage::heads_below(inner->heads.data(), count, next);
-    if (low == high || inner->heads[low - inner->low] != next) return low;
-    if (next != ~0ull) high = inner->low + storage::heads_below(inner->heads.data(), count, next + 1);
+  auto [groups_below, matched] = firsts_.below(key);
+  if (groups_below == 0) return 0;
+  const uint32_t group = groups_below - 1, first = group * kGroupBlocks;
+  const uint32_t end = first + std::min(kGroupBlocks, blocks_ - first);
+  const char* at = separators_.data() + groups_[group].separators;
+  const char* const wanted = key.data();
+  for (uint32_t block = first + 1; block < end; ++block) {
+    const size_t shared = take_own_varint(at), length = take_own_varint(at);
+    const char* rest = at;
+    at += length;
+    if (shared > matched) continue;
+    if (shared < matched) return block;
+    while (rest != at && *rest == wanted[matched]) {
+      ++rest;
+      if (++matched == key.size()) return block;
+    }
+    if (rest != at && static_cast<uint8_t>(*rest) > static_cast<uint8_t>(wanted[matched])) return block;
   }
-  return first_not_below(low, high, [&](uint32_t i) { return compare_keys(rest(i), key) < 0; });
+  return end;
 }
 
 std::string separator_between(std::string_view last, std::string_view next) {

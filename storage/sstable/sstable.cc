@@ -76,7 +76,7 @@ Result<void> Sstable::load() {
     CAIRN_TRY(const std::string list, read_meta(properties_.prefix_tombstones));
     CAIRN_TRY(prefixes_, parse_prefix_tombstones(list, path_));
   }
-  index_bytes_ = static_cast<int64_t>(index_.memory_bytes() + cached_->memory_bytes() + properties_.filter.size);
+  index_bytes_ = static_cast<int64_t>(index_.memory_bytes() + properties_.filter.size);
   cache_->add_index_bytes(index_bytes_);
   return {};
 }
@@ -172,12 +172,6 @@ Result<std::shared_ptr<const Block>> Sstable::read_block(uint32_t ordinal, bool 
 uint64_t Sstable::bytes_before(std::string_view key) const {
   const uint32_t block = index_.find(key);
   return block < index_.size() ? index_.handle(block).offset : data_bytes();
-}
-
-uint64_t Sstable::data_bytes() const {
-  if (index_.size() == 0) return 0;
-  const BlockHandle last = index_.handle(index_.size() - 1);
-  return last.offset + last.size;
 }
 
 Result<std::optional<StoredBlock>> Sstable::read_stored_cached(uint32_t ordinal, CachedReader& cached,

@@ -30,9 +30,7 @@ Result<void> TableScrub::open() {
     return corrupt(table_->path(), "is not the table that was written");
   }
   copy_ = std::move(*opened);
-  uint64_t rows_bytes = 0;
-  for (uint32_t i = 0; i < copy_->blocks(); ++i) rows_bytes += copy_->stored_bytes(i);
-  bytes_read_ = copy_->file_bytes() - std::min(rows_bytes, copy_->file_bytes());
+  bytes_read_ = copy_->file_bytes() - std::min(copy_->data_bytes(), copy_->file_bytes());
   return {};
 }
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "storage/io/memory_file_system.h"
@@ -29,7 +30,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   (void)filter.may_contain(hash64(input));
   for (const bool last_keys : {false, true}) {
     const auto index = TableIndex::parse(input, last_keys, size > 0 ? data[0] : 0, ~0ull, "fuzz");  // up to 127 blocks
-    if (index) (void)index->find(input);
+    if (!index) continue;
+    (void)index->find(input);
+    for (uint32_t i = 0; i < index->size(); ++i) {
+      CAIRN_ASSERT(index->find(index->separator(i)) == i);
+      CAIRN_ASSERT(index->handle(i).offset + index->handle(i).size <= index->data_bytes());
+    }
   }
   (void)parse_properties(input, "fuzz");
   (void)parse_prefix_tombstones(input, "fuzz");

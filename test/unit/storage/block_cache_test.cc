@@ -249,6 +249,67 @@ TEST_CASE("packed blocks give back what was put in, compressed or not, after any
   }
 }
 
+TEST_CASE("a table's slots find exactly the cached blocks while they grow to an array and shrink again") {
+  constexpr uint32_t kBlocks = 600;
+  BlockCache cache(64 << 20);
+  const auto table = std::make_shared<TableBlocks>(kBlocks);
+  std::vector<size_t> value_bytes(kBlocks);  // 0: the block is not cached.
+  SeededRandom random(8);
+  size_t cached = 0;
+  for (const double share : {0.02, 0.2, 0.9, 0.05, 0.5, 0.0}) {
+    for (int i = 0; i < 6000; ++i) {
+      const auto ordinal = static_cast<uint32_t>(random.below(kBlocks));
+      const Block* const found = cache.find(*table, ordinal, BlockUse::kScan);
+      REQUIRE((found != nullptr ? found->value(0).size() : 0) == value_bytes[ordinal]);
+      cached -= found != nullptr;
+      cache.forget(*table, ordinal);
+      value_bytes[ordinal] = random.chance(share) ? random.between(2, 200) : 0;
+      if (value_bytes[ordinal] != 0) cache.insert(table, ordinal, block_of(value_bytes[ordinal]), BlockUse::kPoint);
+      cached += value_bytes[ordinal] != 0;
+      REQUIRE(table->memory_bytes() <= 160 * cached);
+      REQUIRE(cache.bytes() == cache.unpacked_bytes() + table->memory_bytes());
+    }
+    if (share > 0.4) CHECK(table->memory_bytes() == 16 * kBlocks);
+  }
+}
+
+TEST_CASE("scans and cold reads of many tables leave no memory behind, and take no room from blocks") {
+  CacheFixture f(200);
+  SeededRandom random(9);
+  std::vector<std::shared_ptr<TableBlocks>> tables;
+  for (int i = 0; i < 50; ++i) {
+    f.table = tables.emplace_back(std::make_shared<TableBlocks>(500));
+    for (uint32_t ordinal = 0; ordinal < 500; ++ordinal) f.use(ordinal, BlockUse::kScan);
+  }
+  for (int i = 0; i < 50'000; ++i) {
+    f.table = tables[random.below(tables.size())];
+    f.use(static_cast<uint32_t>(random.below(500)));
+  }
+  const uint64_t blocks = f.cache.packed_bytes() + f.cache.unpacked_bytes();
+  uint64_t slots = 0;
+  for (const auto& table : tables) slots += table->memory_bytes();
+  CHECK(blocks + slots < f.cache.bytes());
+  CHECK(f.cache.bytes() <= 200 * CacheFixture::kBlock);
+  CHECK(blocks > 160 * CacheFixture::kBlock);
+  f.cache.set_capacity(0);
+  CHECK(f.cache.bytes() == 0);
+}
+
+TEST_CASE("the ghost queue remembers nearly all of its window, and nothing before or beside it") {
+  GhostQueue ghosts;
+  ghosts.fit(1000);
+  for (uint64_t block = 0; block < 20'000; ++block) ghosts.add(block);
+  int within = 0, outside = 0;
+  for (uint64_t block = 0; block < 40'000; ++block)
+    (block >= 19'000 && block < 20'000 ? within : outside) += ghosts.has(block, 1000);
+  CHECK(within >= 985);
+  CHECK(outside == 0);
+  ghosts.fit(1900);  // The size still suits.
+  CHECK(ghosts.has(19'999, 1));
+  ghosts.remove(19'999);
+  CHECK(!ghosts.has(19'999, 1000));
+}
+
 TEST_CASE("the worth of an unpacked block follows what a read costs") {
   UseWorth worth;
   CHECK(!worth.is_hot(2));

@@ -45,6 +45,8 @@ uint64_t rows_found(FileSystem& fs, const std::string& path) {
   test::for_each_row(**table, [&](const std::string& key, const Block& block, uint32_t number, uint32_t row) {
     REQUIRE((*table)->filter().may_contain(hash64(key)));
     REQUIRE((*table)->block_for(key) == number);
+    REQUIRE(key <= (*table)->separator(number));
+    REQUIRE((number == 0 || key > (*table)->separator(number - 1)));
     REQUIRE(block.lower_bound(key) == row);
     REQUIRE(block.find(key, hash64(key)) == row);
     REQUIRE(block.find(key + "x", hash64(key)) == block.rows());

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/checksum.h"
+#include "base/codec.h"
 #include "base/random.h"
 #include "storage/io/faulty_file_system.h"
 #include "storage/io/memory_file_system.h"
@@ -189,6 +190,67 @@ TEST_CASE("an index finds any key among separators that are alike for many bytes
         REQUIRE(index->find(wanted) == std::ranges::lower_bound(separators, wanted) - separators.begin());
     }
   }
+}
+
+TEST_CASE("an index answers like a plain list of its separators and sizes, however the file encodes them") {
+  enum class Encoding : uint8_t { kLongestPrefix, kAnyPrefix, kVersion1 };
+  SeededRandom random(12);
+  for (int round = 0; round < 300; ++round) {
+    const auto encoding = static_cast<Encoding>(round % 3);
+    const std::string stem(random.chance(0.2) ? 200 : 0, 's');  // Such lengths take two bytes.
+    const auto key = [&] {
+      return (random.chance(0.9) ? stem : "") + random_key(random) + (random.chance(0.1) ? stem : "");
+    };
+    std::set<std::string> keys;
+    for (uint64_t n = random.below(random.chance(0.7) ? 50 : 1000); n > 0; --n) keys.insert(key());
+    const std::vector<std::string> separators(keys.begin(), keys.end());
+    const auto blocks = static_cast<uint32_t>(separators.size());
+    std::vector<uint64_t> offsets{0};
+    std::string bytes;
+    put_varint(bytes, blocks);
+    for (uint32_t i = 0; i < blocks; ++i) {
+      size_t shared = i == 0 || encoding == Encoding::kVersion1 ? 0 : common_prefix(separators[i - 1], separators[i]);
+      if (encoding == Encoding::kAnyPrefix) shared = random.below(shared + 1);
+      if (encoding != Encoding::kVersion1) put_varint(bytes, shared);
+      put_bytes(bytes, separators[i].substr(shared));
+      if (encoding == Encoding::kVersion1) put_varint(bytes, offsets.back());
+      const uint64_t size = random.below(uint64_t{1} << random.between(1, 32));
+      put_varint(bytes, size);
+      offsets.push_back(offsets.back() + size);
+    }
+    const auto index = TableIndex::parse(bytes, encoding == Encoding::kVersion1, blocks, offsets.back(), "test");
+    REQUIRE(index);
+    REQUIRE(index->data_bytes() == offsets.back());
+    REQUIRE((index->find("") == 0 && index->size() == blocks));
+    for (uint32_t i = 0; i < blocks; ++i) {
+      const std::string& near = separators[i];
+      REQUIRE(index->separator(i) == near);
+      REQUIRE((index->handle(i).offset == offsets[i] && index->handle(i).size == offsets[i + 1] - offsets[i]));
+      for (const std::string& wanted :
+           {key(), near, near + '\0', near + '\xff', near.substr(0, random.below(near.size() + 1))})
+        REQUIRE(index->find(wanted) == std::ranges::lower_bound(separators, wanted) - separators.begin());
+    }
+  }
+}
+
+TEST_CASE("a damaged index is refused, or its separators still ascend and are found") {
+  SeededRandom random(13);
+  std::set<std::string> keys;
+  while (keys.size() < 50) keys.insert(random_key(random));
+  IndexBuilder builder;
+  for (const std::string& last : keys) builder.add(last, {}, 300);
+  const std::string whole = builder.finish(50);
+  int refused = 0, accepted = 0;
+  for (int round = 0; round < 3000; ++round) {
+    std::string bytes = whole;
+    bytes[random.below(bytes.size())] = static_cast<char>(random.below(random.chance(0.5) ? 4 : 256));
+    const auto index = TableIndex::parse(bytes, false, 50, 50 * 300, "test");
+    ++(index ? accepted : refused);
+    if (!index) continue;
+    for (uint32_t i = 0; i < 50; ++i) REQUIRE(index->find(index->separator(i)) == i);
+    REQUIRE(index->data_bytes() <= 50 * 300);
+  }
+  CHECK(std::min(refused, accepted) > 300);
 }
 
 TEST_CASE("a block finds its keys by tag and by head, whatever they look like") {
