@@ -127,6 +127,9 @@ struct SstableWriterOptions {
   Compression compression = kDefaultCompression;
   RowExpiry expiry = nullptr;
   FilterKind filter = FilterKind::kBloom;
+  // Unless this is 0, it replaces `block_bytes`: a block is closed when it will take about so much in the file, judged
+  // by the blocks before it. Its raw size stays within four times that.
+  uint32_t stored_block_bytes = 0;
 };
 
 // Writes one file, rows in key order. Thread safety: one thread at a time. After an error the file is
@@ -147,9 +150,13 @@ class SstableWriter {
 
  private:
   SstableWriter(std::unique_ptr<File> file, uint64_t number, const SstableWriterOptions& options)
-      : file_(std::move(file)), number_(number), options_(options) {}
+      : file_(std::move(file)),
+        number_(number),
+        options_(options),
+        close_at_(options.stored_block_bytes != 0 ? options.stored_block_bytes : options.block_bytes) {}
   Result<BlockHandle> write_block(std::string_view raw, Compression compression);
   Result<void> close_block();
+  void follow_compression(uint64_t raw_bytes, uint64_t stored_bytes);
   void add_to_index(std::string_view next_key);
   Result<void> drain(size_t keep_below);
   void cover(const SequenceRange& sequences, uint64_t time_ms);
@@ -157,6 +164,9 @@ class SstableWriter {
   std::unique_ptr<File> file_;
   uint64_t number_;
   SstableWriterOptions options_;
+  uint64_t close_at_;  // The raw size at which `block_` is closed.
+  // The raw and the stored sizes of the blocks so far. Earlier blocks count less, because the kind of rows may change.
+  uint64_t recent_raw_ = 0, recent_stored_ = 0;
   uint32_t features_ = kFeatureSearchColumns | kFeatureSeparators;
   TableProperties properties_;
   BlockBuilder block_;

@@ -47,19 +47,29 @@ Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences) 
   ++block_rows_;
   hashes_.push_back(hash64(row.key));
   block_.add(row, hashes_.back());
-  if (block_.raw_bytes() >= options_.block_bytes) return close_block();
+  if (block_.raw_bytes() >= close_at_) return close_block();
   return {};
 }
 
 Result<void> SstableWriter::close_block() {
   properties_.info.largest = block_.last_key();
+  const uint64_t raw_bytes = block_.raw_bytes();
   CAIRN_TRY(const BlockHandle handle, write_block(block_.finish(), options_.compression));
+  if (options_.stored_block_bytes != 0) follow_compression(raw_bytes, handle.size);
   unindexed_ = handle.size;
   ++properties_.blocks;
   if (is_dense(std::exchange(block_rows_, 0), block_tombstones_))
     properties_.info.dense_tombstones += block_tombstones_;
   block_tombstones_ = 0;
   return {};
+}
+
+void SstableWriter::follow_compression(uint64_t raw_bytes, uint64_t stored_bytes) {
+  constexpr uint64_t kRawTimesMax = 4, kFadingShare = 4;
+  recent_raw_ += raw_bytes - recent_raw_ / kFadingShare;
+  recent_stored_ += stored_bytes - recent_stored_ / kFadingShare;
+  const uint64_t wanted = options_.stored_block_bytes;
+  close_at_ = std::clamp(wanted * recent_raw_ / recent_stored_, wanted, kRawTimesMax * wanted);
 }
 
 void SstableWriter::add_to_index(std::string_view next_key) {

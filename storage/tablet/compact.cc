@@ -390,14 +390,6 @@ bool TabletImpl::install_compaction(const CompactionPlan& plan, const TabletEdit
   return true;
 }
 
-uint64_t TabletImpl::table_bytes() const {
-  uint64_t bytes = 0;
-  for (const Run& run : version_->runs) {
-    for (const SstableInfo& info : run.infos) bytes += own_bytes(info);
-  }
-  return bytes;
-}
-
 double TabletImpl::stored_share() const {
   uint64_t stored = 0, raw = 0;
   for (const Run& run : version_->runs) {

@@ -37,6 +37,9 @@ struct TabletStoreOptions {
   uint64_t machine_memory_bytes = UINT64_MAX;  // Bounds what the kernel's page cache can hold.
   size_t open_tables_max = SIZE_MAX;           // The store closes further SSTable files, and opens them when needed.
   RowFilter has_weight = nullptr;              // For Tablet::weigh(). It needs `classify`. Null: no row has a weight.
+  // Once the SSTables take more than this, new blocks are closed at twice `block_bytes` as they are stored. That makes
+  // their indexes several times smaller.
+  uint64_t large_blocks_from_bytes = UINT64_MAX;
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

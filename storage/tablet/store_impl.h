@@ -128,9 +128,7 @@ class StoreImpl final : public TabletStore {
   const TabletStoreOptions& options() const { return options_; }
   const std::shared_ptr<StoreShared>& shared() const { return shared_; }
   const CompactionStrategy& strategy(StrategyKind kind) const { return *strategies_[static_cast<size_t>(kind)]; }
-  SstableWriterOptions writer_options(Compression compression) const {
-    return {options_.block_bytes, options_.filter_bits_per_key, compression, options_.expiry, FilterKind::kBloom};
-  }
+  SstableWriterOptions writer_options(Compression compression) const;
   BlockCache& cache() { return cache_; }
   // A little at a time, in turns of the loop to come.
   void bring_to_cache(std::shared_ptr<TableBlocks> table, uint32_t ordinal, std::shared_ptr<const Block> block) {

@@ -105,7 +105,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   // For its sweeper.
   StoreImpl& store() override { return store_; }
   std::optional<Error> unfit() const override;
-  uint64_t table_bytes() const override;
+  uint64_t table_bytes() const override { return version_->own_bytes; }
   ReadView view() const;  // with the mutable memtable: for the loop only
 
  private:

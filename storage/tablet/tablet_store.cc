@@ -41,6 +41,12 @@ std::vector<std::string> unnamed_tables(const StoreShared& shared, uint64_t shar
   return paths;
 }
 
+uint64_t sum_table_bytes(const std::map<RangeId, std::shared_ptr<TabletImpl>>& tablets) {
+  uint64_t bytes = 0;
+  for (const auto& [range, tablet] : tablets) bytes += tablet->table_bytes();
+  return bytes;
+}
+
 }  // namespace
 
 std::optional<uint64_t> parse_sstable_name(std::string_view name) {
@@ -404,8 +410,18 @@ Amplification StoreImpl::amplification() const {
 }
 
 uint64_t StoreImpl::table_bytes() const {
-  if (!table_bytes_) table_bytes_ = amplification().total_bytes;
+  if (!table_bytes_) table_bytes_ = sum_table_bytes(tablets_);
   return *table_bytes_;
+}
+
+// A tablet may ask while it is being made or replaced, so the sum is not kept for table_bytes().
+SstableWriterOptions StoreImpl::writer_options(Compression compression) const {
+  const bool is_large = (table_bytes_ ? *table_bytes_ : sum_table_bytes(tablets_)) > options_.large_blocks_from_bytes;
+  return {.block_bytes = options_.block_bytes,
+          .filter_bits_per_key = options_.filter_bits_per_key,
+          .compression = compression,
+          .expiry = options_.expiry,
+          .stored_block_bytes = is_large ? 2 * options_.block_bytes : 0};
 }
 
 StoreResources StoreImpl::resources() const {

@@ -94,6 +94,7 @@ std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& fa
     run.max_sequence = std::max(run.max_sequence, info.max_sequence.value);
     run.max_time_ms = std::max(run.max_time_ms, info.max_time_ms);
     complete(info, *table);
+    version->own_bytes += own_bytes(info);
     run.infos.push_back(std::move(info));
     run.tables.push_back(std::move(table));
   }

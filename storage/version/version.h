@@ -49,6 +49,7 @@ struct Version {
   std::vector<Run> runs;  // those of block rows, then the plain ones; each newest first
   size_t block_runs = 0;
   RowFamilies families = {};
+  uint64_t own_bytes = 0;  // The sum of own_bytes() of all tables.
 
   std::span<const Run> runs_of(Family family) const {
     if (family == Family::kBlocks) return std::span(runs).first(block_runs);
