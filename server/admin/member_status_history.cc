@@ -79,6 +79,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
   own_.disk = node.disk_facts();
+  own_.table_indexes = node.table_index_facts();
   node.watch_intents();
   own_.transactions = node.transactions();
   own_.load = own_load();

@@ -143,6 +143,13 @@ bool NodeAdmin::has_memory() const { return data_plane_.store().has_memory(); }
 // ---- requests ----
 
 DiskFacts NodeAdmin::disk_facts() const { return node_.disk().facts(); }
+
+std::optional<TableIndexFacts> NodeAdmin::table_index_facts() const {
+  const storage::StoreResources store = data_plane_.store().resources();
+  if (store.all_index_bytes == 0) return std::nullopt;
+  return TableIndexFacts{store.all_index_bytes, store.least_index_bytes, state_.options.store.index_bytes_max};
+}
+
 void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
 

@@ -126,8 +126,9 @@ class NodeAdmin : NodePart {
   Footprint footprint() const;
   uint64_t disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
   DiskFacts disk_facts() const;
-  bool has_room() const;    // false: writes are refused because the disk is full
-  bool has_memory() const;  // false: writes wait because flushes lag
+  std::optional<TableIndexFacts> table_index_facts() const;  // None: all indexes and filters fit.
+  bool has_room() const;                                     // false: writes are refused because the disk is full
+  bool has_memory() const;                                   // false: writes wait because flushes lag
 
   // ---- transactions across ranges ----
   TransactionFacts transactions() const;

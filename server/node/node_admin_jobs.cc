@@ -126,6 +126,11 @@ Advice NodeAdmin::advice() const {
           told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_store().facts().stale;
     }
     if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
+    if (id == identity().node) {
+      facts.nodes.back().table_indexes = table_index_facts();
+    } else if (const NodeFacts* told = health_.facts(id); told != nullptr && state_.reaches(id)) {
+      facts.nodes.back().table_indexes = told->table_indexes;
+    }
   }
   if (const Replica* system = data_plane_.system_replica(); located && system != nullptr) {
     facts.ranges.push_back({kSystemRange, {}});

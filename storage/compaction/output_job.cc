@@ -26,8 +26,7 @@ OlderRuns::OlderRuns(std::shared_ptr<const Version> version, uint64_t run)
 bool OlderRuns::may_hold(std::string_view key) const {
   const uint64_t hash = hash64(key);
   for (const Run& run : runs_) {
-    const Sstable* table = table_for(run, key);
-    if (table != nullptr && table->filter().may_contain(hash)) return true;
+    if (table_for(run, key).may_contain(hash)) return true;
   }
   return false;
 }

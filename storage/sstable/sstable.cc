@@ -5,11 +5,27 @@
 #include "base/bytes.h"
 
 namespace cairn::storage {
+namespace {
+struct CountedFilter {
+  CountedFilter(std::string bytes, int64_t counted_bytes, std::shared_ptr<TableCache> counting)
+      : filter(std::move(bytes)), counted(counted_bytes), cache(std::move(counting)) {
+    cache->add_index_bytes(counted);
+  }
+  CountedFilter(const CountedFilter&) = delete;
+  CountedFilter& operator=(const CountedFilter&) = delete;
+  ~CountedFilter() { cache->add_index_bytes(-counted); }
+
+  const Filter filter;
+  const int64_t counted;
+  const std::shared_ptr<TableCache> cache;
+};
+}  // namespace
+
 Result<std::shared_ptr<Sstable>> Sstable::open(FileSystem& fs, const std::string& path, uint64_t number, OpenMode mode,
-                                               std::shared_ptr<TableCache> cache) {
+                                               std::shared_ptr<TableCache> cache, FilterAtOpen filter) {
   if (!cache) cache = std::make_shared<TableCache>();
   auto table = std::shared_ptr<Sstable>(new Sstable(fs, path, number, mode, std::move(cache)));
-  CAIRN_TRY_VOID(table->load());
+  CAIRN_TRY_VOID(table->load(filter));
   return table;
 }
 
@@ -53,7 +69,20 @@ Result<std::optional<size_t>> Sstable::read_cached(CachedReader& cached, uint64_
   return cached.read(*opened, offset, out);
 }
 
-Result<void> Sstable::load() {
+const std::shared_ptr<const Filter>& Sstable::no_filter() {
+  static const Filter none;
+  static const std::shared_ptr<const Filter> unowned(std::shared_ptr<void>(), &none);
+  return unowned;
+}
+
+Result<std::shared_ptr<const Filter>> Sstable::read_filter() const {
+  if (filter_bytes() == 0) return no_filter();
+  CAIRN_TRY(std::string bytes, read_meta(properties_.filter));
+  const auto counted = std::make_shared<CountedFilter>(std::move(bytes), filter_bytes(), cache_);
+  return std::shared_ptr<const Filter>(counted, &counted->filter);
+}
+
+Result<void> Sstable::load(FilterAtOpen filter) {
   CAIRN_TRY(const auto opened, file_.open());
   CAIRN_TRY(file_bytes_, opened->size());
   if (file_bytes_ < kFooterBytes) return corrupt(path_, "shorter than a footer");
@@ -68,15 +97,14 @@ Result<void> Sstable::load() {
   const bool last_keys = (footer.features & kFeatureSeparators) == 0;
   CAIRN_TRY(index_, TableIndex::parse(index, last_keys, properties_.blocks, file_bytes_, path_));
   cached_ = std::make_shared<TableBlocks>(blocks());
-  if (properties_.filter.size != 0) {
-    CAIRN_TRY(std::string filter, read_meta(properties_.filter));
-    filter_ = Filter(std::move(filter));
+  if (filter == FilterAtOpen::kRead) {
+    CAIRN_TRY(filter_, read_filter());
   }
   if (properties_.prefix_tombstones.size != 0) {
     CAIRN_TRY(const std::string list, read_meta(properties_.prefix_tombstones));
     CAIRN_TRY(prefixes_, parse_prefix_tombstones(list, path_));
   }
-  index_bytes_ = static_cast<int64_t>(index_.memory_bytes() + properties_.filter.size);
+  index_bytes_ = static_cast<int64_t>(index_.memory_bytes());
   cache_->add_index_bytes(index_bytes_);
   return {};
 }

@@ -28,6 +28,8 @@ struct ReadAhead {
   std::string bytes;
 };
 
+enum class FilterAtOpen : uint8_t { kRead, kLeftOnDisk };
+
 // Thread safety: any thread. Ownership: shared; once retire() was called the file goes with the last owner.
 class Sstable {
  public:
@@ -35,7 +37,8 @@ class Sstable {
   // file stays open.
   static Result<std::shared_ptr<Sstable>> open(FileSystem& fs, const std::string& path, uint64_t number,
                                                OpenMode mode = OpenMode::kRead,
-                                               std::shared_ptr<TableCache> cache = nullptr);
+                                               std::shared_ptr<TableCache> cache = nullptr,
+                                               FilterAtOpen filter = FilterAtOpen::kRead);
   ~Sstable();
   // `deleter`: who unlinks the file then; null: whoever was the last owner.
   void retire(std::shared_ptr<PacedDeleter> deleter);
@@ -49,8 +52,18 @@ class Sstable {
   const TableProperties& properties() const { return properties_; }
   const SstableInfo& info() const { return properties_.info; }
   const PrefixTombstones& prefixes() const { return prefixes_; }
-  const Filter& filter() const { return filter_; }
   uint64_t file_bytes() const { return file_bytes_; }
+  uint64_t index_bytes() const { return static_cast<uint64_t>(index_bytes_); }  // The memory without the filter.
+
+  // The filter that a new Version gets; readers ask that of their version. It lets all keys pass while the real one
+  // stays on disk. These four are for the owner's loop, once the table is shared.
+  const std::shared_ptr<const Filter>& filter() const { return filter_; }
+  bool lacks_filter() const { return filter_bytes() != 0 && filter_ == no_filter(); }
+  void set_filter(std::shared_ptr<const Filter> filter) { filter_ = std::move(filter); }
+  void drop_filter() { filter_ = no_filter(); }
+  // Reads the filter from the file. Its memory counts in the TableCache for as long as it has an owner.
+  Result<std::shared_ptr<const Filter>> read_filter() const;
+  uint64_t filter_bytes() const { return properties_.filter.size; }
 
   uint32_t blocks() const { return index_.size(); }
   uint32_t block_for(std::string_view key) const {
@@ -89,7 +102,8 @@ class Sstable {
  private:
   Sstable(FileSystem& fs, std::string path, uint64_t number, OpenMode mode, std::shared_ptr<TableCache> cache)
       : fs_(fs), path_(std::move(path)), number_(number), cache_(std::move(cache)), file_(fs, path_, mode, *cache_) {}
-  Result<void> load();
+  static const std::shared_ptr<const Filter>& no_filter();
+  Result<void> load(FilterAtOpen filter);
   Result<size_t> read_at(uint64_t offset, std::span<char> out) const;
   Result<std::optional<size_t>> read_cached(CachedReader& cached, uint64_t offset, std::span<char> out) const;
   Error cut_off(const BlockHandle& handle) const;
@@ -102,13 +116,13 @@ class Sstable {
   uint64_t number_;
   std::shared_ptr<TableCache> cache_;
   CachedFile file_, direct_file_{fs_, path_, OpenMode::kReadDirect, *cache_};
-  int64_t index_bytes_ = 0;  // The memory that `cache_` counts for this table.
+  int64_t index_bytes_ = 0;  // The memory that `cache_` counts for the index.
   uint64_t file_bytes_ = 0;
   uint64_t seed_ = 0;
   std::optional<RowStamp> stamp_;
   TableProperties properties_;
   PrefixTombstones prefixes_;
-  Filter filter_;
+  std::shared_ptr<const Filter> filter_ = no_filter();
   TableIndex index_;
   std::shared_ptr<TableBlocks> cached_;
   std::atomic<bool> retired_{false};

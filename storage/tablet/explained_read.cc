@@ -56,10 +56,10 @@ void explain_runs(StoreImpl& store, const ReadView& view, std::string_view row_k
   const bool answered = probed.runs > probed.false_positives;
   for (const Run& run : version.runs_of(version.block_runs == 0 ? Family::kPlain : version.families.of_key(row_key))) {
     if (run.max_sequence < view.clear_sequence) continue;
-    const Sstable* table = table_for(run, row_key);
+    const auto [table, filter] = table_for(run, row_key);
     ReadStep& step = steps.emplace_back(ReadStep{.place = ReadStep::Place::kRun, .level = run.infos.front().level});
     if (table != nullptr) {
-      step.place = table->filter().may_contain(hash) ? ReadStep::Place::kTable : ReadStep::Place::kFilter;
+      step.place = filter->may_contain(hash) ? ReadStep::Place::kTable : ReadStep::Place::kFilter;
       step.table = table->number();
     }
     if (answered && table == source.last()) {

@@ -40,6 +40,8 @@ struct TabletStoreOptions {
   // Once the SSTables take more than this, new blocks are closed at twice `block_bytes` as they are stored. That makes
   // their indexes several times smaller.
   uint64_t large_blocks_from_bytes = UINT64_MAX;
+  // If the indexes and filters of all SSTables would take more memory, the filters of the oldest runs stay on disk.
+  uint64_t index_bytes_max = UINT64_MAX;
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

@@ -12,7 +12,7 @@ constexpr uint64_t kRowsPerRun = 2;         // that a search in a run takes as l
 // A sampled scan tells about its runs too.
 bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t in_vain) {
   if (++scans_ % kScansPerSample == 0) {
-    const auto has_key = [&](const Run& run) { return table_for(run, from) != nullptr; };
+    const auto has_key = [&](const Run& run) { return table_for(run, from).table != nullptr; };
     const auto runs = static_cast<uint64_t>(std::ranges::count_if(version.runs_of(Family::kPlain), has_key));
     in_vain += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;
   }

@@ -73,6 +73,9 @@ struct StoreResources {
   uint64_t job_bytes = 0;    // An estimate for the flushes, compactions and scans that run.
   uint64_t open_tables = 0;
   uint64_t closed_tables = 0;  // So often a file was closed to keep the limit of open files.
+  // These two are 0 while all indexes and filters fit into TabletStoreOptions::index_bytes_max.
+  uint64_t all_index_bytes = 0;    // What they would take with all filters.
+  uint64_t least_index_bytes = 0;  // What they take without the filters that may stay on disk.
 };
 
 // What a store is like at the moment.

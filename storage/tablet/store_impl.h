@@ -21,6 +21,7 @@
 #include "storage/tablet/background_jobs.h"
 #include "storage/tablet/block_reads.h"
 #include "storage/tablet/checkpoint.h"
+#include "storage/tablet/filter_keeper.h"
 #include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
@@ -62,7 +63,8 @@ std::optional<uint64_t> parse_sstable_name(std::string_view name);  // the numbe
 
 // As the manifest knows it: its number is info.id.
 Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info,
-                                            std::shared_ptr<TableCache> cache = nullptr);
+                                            std::shared_ptr<TableCache> cache = nullptr,
+                                            FilterAtOpen filter = FilterAtOpen::kRead);
 
 struct SnapshotTable {
   SnapshotFile file;
@@ -148,6 +150,7 @@ class StoreImpl final : public TabletStore {
   void tables_changed() {
     table_bytes_.reset();
     space_.tables_changed();
+    filters_.tables_changed();
   }
   void fatal(const Error& error);
   // What goes with its last owner goes in the background: unlinking a large file or freeing a memtable takes the loop
@@ -204,6 +207,7 @@ class StoreImpl final : public TabletStore {
   bool failed_ = false;
   std::vector<std::string> leftovers_;
   MissingTables missing_tables_{*this};
+  FilterKeeper filters_{*this};
   StoreSpace space_;
   Scrubber scrubber_;
 };

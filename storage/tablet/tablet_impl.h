@@ -99,6 +99,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void condemn(const AppliedPosition& position, const Error& damage);
   void maybe_compact();
   const std::shared_ptr<const Version>& version() const override { return version_; }
+  // `dead`: retired tables, and whatever else ends with the version before.
+  void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
@@ -177,8 +179,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
   uint64_t estimate_live() const;
-  // `dead`: retired tables, and whatever else ends with the version before.
-  void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
   void serve_images();
   void end_pending(const Error& error);
   void end_life(std::vector<std::shared_ptr<const void>> dead);

@@ -6,6 +6,7 @@
 #include "storage/census/row_sums.h"
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/install.h"
+#include "storage/tablet/opened_tables.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/dump.h"
@@ -58,8 +59,8 @@ std::optional<uint64_t> parse_sstable_name(std::string_view name) {
 }
 
 Result<std::shared_ptr<Sstable>> open_table(FileSystem& fs, const std::string& path, const SstableInfo& info,
-                                            std::shared_ptr<TableCache> cache) {
-  auto table = Sstable::open(fs, path, info.id, OpenMode::kRead, std::move(cache));
+                                            std::shared_ptr<TableCache> cache, FilterAtOpen filter) {
+  auto table = Sstable::open(fs, path, info.id, OpenMode::kRead, std::move(cache), filter);
   if (table && info.ingested) (*table)->stamp({info.max_sequence.value, info.max_time_ms});
   return table;
 }
@@ -135,25 +136,9 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
   if (options_.classify != nullptr) {
     if (const auto bytes = read_file(fs, row_sums_path_)) sums = decode_row_sums(*bytes);
   }
-  for (const auto& [life, tablet] : state.tablets) {
-    Tables tables;
-    std::optional<Error> damage;
-    for (const auto& [id, info] : tablet.tables) {
-      if (is_block_run(info.run) && options_.families.is_block == nullptr)
-        return Error{ErrorCode::kUnsupported, "a tablet has runs of block rows, and nobody tells the families apart"};
-      auto table = open_table(fs, sstable_path(sst_dir, id), info, shared_->tables);
-      if (table && (*table)->info().entries != info.entries)
-        table = corrupt((*table)->path(), "is not the table of the manifest");
-      if (table) {
-        tables.emplace_back(info, std::move(*table));
-        continue;
-      }
-      // A damaged or missing file is the end of this tablet only.
-      const ErrorCode code = table.error().code;
-      if (code != ErrorCode::kCorruption && code != ErrorCode::kNotFound) return std::move(table).error();
-      damage = std::move(table).error();
-      damage->code = ErrorCode::kCorruption;
-    }
+  CAIRN_TRY(auto found, open_all_tables(*shared_, state, options_.families, filters_));
+  for (size_t next = 0; const auto& [life, tablet] : state.tablets) {
+    auto& [tables, damage] = found[next++];
     const auto stored = sums.find(life);
     const bool fits = stored != sums.end() && stored->second.flushed == tablet.flushed.index;
     auto opened =
@@ -432,7 +417,9 @@ StoreResources StoreImpl::resources() const {
           .index_bytes = tables.index_bytes(),
           .job_bytes = jobs_.buffer_bytes() + *shared_->kept_bytes + cache_care_.waiting_bytes(),
           .open_tables = tables.open_files(),
-          .closed_tables = tables.closings()};
+          .closed_tables = tables.closings(),
+          .all_index_bytes = filters_.all_bytes(),
+          .least_index_bytes = filters_.least_bytes()};
 }
 
 void StoreImpl::sample_rates() {

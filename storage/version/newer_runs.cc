@@ -21,8 +21,8 @@ Result<RowFate> NewerRuns::fate_of(const Row& row) {
     return RowFate::kPrefixDeleted;
   const uint64_t hash = hash64(row.key);
   for (size_t i = 0; i < runs_.size(); ++i) {
-    const Sstable* table = table_for(runs_[i], row.key);
-    if (table == nullptr || !table->filter().may_contain(hash)) continue;
+    const auto [table, filter] = table_for(runs_[i], row.key);
+    if (table == nullptr || !filter->may_contain(hash)) continue;
     const uint32_t ordinal = table->block_for(row.key);
     if (ordinal == table->blocks()) continue;
     OpenBlock& open = open_[i];

@@ -12,23 +12,23 @@ constexpr size_t kPrefetchedTablesMax = 8;  // of one row
 struct ComingRow {
   std::string_view key;
   uint64_t hash = 0;
-  boost::container::static_vector<const Sstable*, kPrefetchedTablesMax> tables = {};
+  boost::container::static_vector<RunTable, kPrefetchedTablesMax> tables = {};
   const Block* block = nullptr;
 };
 
 void prefetch_filters(ComingRow& row, const Version& version) {
   for (const Run& run : version.runs_of(Family::kPlain)) {
-    const Sstable* table = table_for(run, row.key);
+    const auto [table, filter] = table_for(run, row.key);
     if (table == nullptr) continue;
-    table->filter().prefetch(row.hash);
-    row.tables.push_back(table);
+    filter->prefetch(row.hash);
+    row.tables.push_back({table, filter});
     if (row.tables.size() == kPrefetchedTablesMax) return;
   }
 }
 
 const Block* block_of_row(const ComingRow& row, BlockCache& cache) {
-  for (const Sstable* table : row.tables) {
-    if (!table->filter().may_contain(row.hash)) continue;
+  for (const auto& [table, filter] : row.tables) {
+    if (!filter->may_contain(row.hash)) continue;
     const uint32_t ordinal = table->block_for(row.key);
     return ordinal < table->blocks() ? cache.find(*table->cached(), ordinal, BlockUse::kScan) : nullptr;
   }

@@ -95,11 +95,17 @@ std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& fa
     run.max_time_ms = std::max(run.max_time_ms, info.max_time_ms);
     complete(info, *table);
     version->own_bytes += own_bytes(info);
+    run.filters.push_back(table->filter());
+    run.memory.index_bytes += table->index_bytes();
+    run.memory.filter_bytes += table->filter_bytes();
+    if (!table->lacks_filter()) run.memory.held_filter_bytes += table->filter_bytes();
     run.infos.push_back(std::move(info));
     run.tables.push_back(std::move(table));
   }
   for (Run& run : version->runs) run.note_prefixes();
   version->block_runs = static_cast<size_t>(std::ranges::count_if(version->runs, &is_block_run, &Run::number));
+  if (version->block_runs > 0) version->runs[version->block_runs - 1].memory.is_oldest = true;
+  if (!version->runs.empty()) version->runs.back().memory.is_oldest = true;
   version->families = families;
   return version;
 }
@@ -298,12 +304,16 @@ MemtableAnswer find_in_memtable(const Memtable& table, std::string_view key, uin
   return covered != 0 ? MemtableAnswer::kGone : MemtableAnswer::kNothing;
 }
 
-const Sstable* table_for(const Run& run, std::string_view key) {
-  if (run.tables.size() == 1)
-    return key >= run.infos[0].smallest && key <= run.infos[0].largest ? run.tables[0].get() : nullptr;
-  const auto it = std::ranges::upper_bound(run.infos, key, {}, &SstableInfo::smallest);
-  if (it == run.infos.begin() || key > std::prev(it)->largest) return nullptr;
-  return run.tables[static_cast<size_t>(std::prev(it) - run.infos.begin())].get();
+RunTable table_for(const Run& run, std::string_view key) {
+  size_t i = 0;
+  if (run.tables.size() == 1) {
+    if (key < run.infos[0].smallest || key > run.infos[0].largest) return {};
+  } else {
+    const auto it = std::ranges::upper_bound(run.infos, key, {}, &SstableInfo::smallest);
+    if (it == run.infos.begin() || key > std::prev(it)->largest) return {};
+    i = static_cast<size_t>(std::prev(it) - run.infos.begin());
+  }
+  return {run.tables[i].get(), run.filters[i].get()};
 }
 
 namespace {
@@ -312,6 +322,7 @@ namespace {
 struct Candidate {
   const Run* run;
   const Sstable* table;  // null: the run only has deleted prefixes to ask
+  const Filter* filter;
 };
 constexpr size_t kCandidatesAtOnce = 16;
 
@@ -322,10 +333,10 @@ size_t collect(std::span<const Run> runs, size_t& at, uint64_t clear_sequence, s
   for (; at < runs.size() && n < kCandidatesAtOnce; ++at) {
     const Run& run = runs[at];
     if (run.max_sequence < clear_sequence) continue;
-    const Sstable* table = table_for(run, key);
+    const auto [table, filter] = table_for(run, key);
     if (table == nullptr && run.prefixes.empty()) continue;
-    if (table != nullptr) table->filter().prefetch(hash);
-    out[n++] = {&run, table};
+    if (table != nullptr) filter->prefetch(hash);
+    out[n++] = {&run, table, filter};
   }
   return n;
 }
@@ -365,10 +376,10 @@ FoundRow find_in_runs(const Version& version, uint64_t clear_sequence, std::stri
   for (size_t at = 0; at < runs.size() && covered == 0;) {
     const size_t n = collect(runs, at, clear_sequence, key, hash, candidates);
     for (size_t i = 0; i < n && covered == 0; ++i) {
-      const auto& [run, table] = candidates[i];
+      const auto& [run, table, filter] = candidates[i];
       for (const PrefixView& prefixes : run->prefixes) covered = std::max(covered, prefixes.covering(key));
       if (table == nullptr) continue;
-      if (!table->filter().may_contain(hash)) {
+      if (!filter->may_contain(hash)) {
         ++probed.filter_negatives;
         continue;
       }

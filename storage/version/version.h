@@ -15,6 +15,7 @@
 #include "storage/rows/row.h"
 #include "storage/rows/row_family.h"
 #include "storage/sstable/sstable.h"
+#include "storage/version/filter_choice.h"
 #include "storage/version/lookup.h"
 #include "storage/version/metrics.h"
 
@@ -40,6 +41,9 @@ struct Run {
   std::vector<std::shared_ptr<Sstable>> tables;
   std::vector<SstableInfo> infos;
   std::vector<PrefixView> prefixes;  // of those that have some; views into `infos`
+  // Only the runs of a Version have these two. Each table has the filter that it had when the version was made.
+  std::vector<std::shared_ptr<const Filter>> filters;
+  RunMemory memory;
 
   void note_prefixes();  // once `tables` and `infos` are complete
 };
@@ -187,8 +191,13 @@ struct FoundRow {
   std::shared_ptr<const void> pin;  // holds the value
   std::optional<Error> error;       // damage or a failed read
 };
-// The only table of a run that may hold the key; null: none.
-const Sstable* table_for(const Run& run, std::string_view key);
+struct RunTable {
+  const Sstable* table = nullptr;
+  const Filter* filter = nullptr;
+  bool may_contain(uint64_t hash) const { return table != nullptr && filter->may_contain(hash); }
+};
+// The only table of a version's run that may hold the key; null: none.
+RunTable table_for(const Run& run, std::string_view key);
 // What a lookup did.
 struct RunsProbed {
   uint64_t runs = 0;                                         // whose blocks were searched

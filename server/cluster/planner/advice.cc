@@ -84,6 +84,7 @@ class Adviser {
     }
     for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) tell_full(keyspace);
     for (const AdviceFacts::Node& node : facts_.nodes) tell_room(node);
+    for (const AdviceFacts::Node& node : facts_.nodes) tell_table_indexes(node);
     tell_backups();
     return std::move(out_);
   }
@@ -311,6 +312,29 @@ class Adviser {
                      mebibytes_text(node.disk->room_bytes), kParts.at(part), mebibytes_text(node.disk->largest_bytes)),
          "Delete keys or other files, grow the disk or disk.budget, or add a node. A full disk refuses writes that add "
          "data.");
+  }
+
+  void tell_table_indexes(const AdviceFacts::Node& node) {
+    if (!node.table_indexes) return;
+    const auto [all_bytes, least_bytes, bytes_max] = *node.table_indexes;
+    // Indexes get half of a budget, and filters are read only if they leave an eighth of that half free.
+    const auto budget_for = [](uint64_t bytes) { return mebibytes_text(bytes / 2 * 5 + (1U << 20)); };
+    if (least_bytes <= bytes_max) {
+      return note(
+          "filters_on_disk",
+          fmt::format("node {} keeps some filters of its SSTables on disk, so absent keys cost reads there: all "
+                      "indexes and filters would take {}, and may take {}",
+                      node.id.value, mebibytes_text(all_bytes), mebibytes_text(bytes_max)),
+          fmt::format("If that is too slow, raise its memory.budget to {}, or add a node.", budget_for(all_bytes)));
+    }
+    warn("memory_low",
+         fmt::format("the indexes of the SSTables on node {} take {}, which is more than half of its memory.budget; it "
+                     "goes on serving, with less cache, and may exceed the budget",
+                     node.id.value, mebibytes_text(least_bytes)),
+         fmt::format(
+             "Raise its memory.budget to {} at least, add a node, or delete keys. If the data were written "
+             "with a larger budget or by an earlier version, `cairnd storage compact` makes the indexes smaller.",
+             budget_for(least_bytes)));
   }
 
   void tell_backups() {

@@ -25,7 +25,8 @@ struct AdviceFacts {
     uint32_t level = 0;        // The highest format version (cluster level) that the node's build can read.
     bool stale_users = false;
     std::string machine = {};
-    std::optional<DiskFacts> disk = {};  // None: it is not known, or the disk is full already.
+    std::optional<DiskFacts> disk = {};                 // None: it is not known, or the disk is full already.
+    std::optional<TableIndexFacts> table_indexes = {};  // None: it is not known, or all fit.
   };
   struct Range {
     RangeId id;

@@ -132,6 +132,10 @@ void put_facts(std::string& out, const NodeFacts& facts) {
   put_varint(out, facts.disk->scale_bytes);
   put_u8(out, static_cast<uint8_t>(facts.disk->largest));
   put_varint(out, facts.disk->largest_bytes);
+  if (!facts.table_indexes) return;
+  put_varint(out, facts.table_indexes->all_bytes);
+  put_varint(out, facts.table_indexes->least_bytes);
+  put_varint(out, facts.table_indexes->bytes_max);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -147,6 +151,7 @@ NodeFacts get_facts(Decoder& in) {
   if (in.ok() && !in.at_end()) facts.load = get_load(in);
   if (in.ok() && !in.at_end())
     facts.disk = {in.varint(), in.varint(), static_cast<DiskFacts::Part>(in.u8()), in.varint()};
+  if (in.ok() && !in.at_end()) facts.table_indexes = {in.varint(), in.varint(), in.varint()};
   return facts;
 }
 

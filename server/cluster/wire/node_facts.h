@@ -58,6 +58,13 @@ struct DiskFacts {
   friend bool operator==(const DiskFacts&, const DiskFacts&) = default;
 };
 
+// The memory of a node whose indexes and filters of SSTables do not all fit. See storage::StoreResources.
+struct TableIndexFacts {
+  uint64_t all_bytes = 0, least_bytes = 0;
+  uint64_t bytes_max = 0;  // What the node's memory.budget allows them.
+  friend bool operator==(const TableIndexFacts&, const TableIndexFacts&) = default;
+};
+
 struct NodeFacts {
   std::string version;
   uint64_t uptime_s = 0;
@@ -69,8 +76,9 @@ struct NodeFacts {
   uint32_t level = kBuildLevel;  // The highest format version (cluster level) that the node's build can read.
   std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
-  std::optional<LoadFacts> load = {};  // None: the node runs an earlier version.
-  std::optional<DiskFacts> disk = {};  // Likewise. It is sent only together with `load`.
+  std::optional<LoadFacts> load = {};                 // None: the node runs an earlier version.
+  std::optional<DiskFacts> disk = {};                 // Likewise. It is sent only together with `load`.
+  std::optional<TableIndexFacts> table_indexes = {};  // None: all fit. It is sent only together with `disk`.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

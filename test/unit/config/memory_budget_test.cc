@@ -36,6 +36,8 @@ TEST_CASE("sizes that nobody has set follow the memory budget, and the others wi
   CHECK(usual.memory_budget_bytes == 8 * kOneGiB);
   CHECK(usual.store.memtable_budget_bytes == 256 * kOneMiB);
   CHECK(usual.cache_follows_budget);
+  CHECK(usual.store.large_blocks_from_bytes == 128 * kOneGiB);
+  CHECK(usual.store.index_bytes_max == 4 * kOneGiB);
 
   const NodeSettings small = load_with({{"memory.budget", "256MiB"}})->node;
   CHECK(small.memory_budget_bytes == 256 * kOneMiB);

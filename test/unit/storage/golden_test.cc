@@ -43,7 +43,7 @@ uint64_t rows_found(FileSystem& fs, const std::string& path) {
   REQUIRE(table);
   uint64_t found = 0;
   test::for_each_row(**table, [&](const std::string& key, const Block& block, uint32_t number, uint32_t row) {
-    REQUIRE((*table)->filter().may_contain(hash64(key)));
+    REQUIRE((*table)->filter()->may_contain(hash64(key)));
     REQUIRE((*table)->block_for(key) == number);
     REQUIRE(key <= (*table)->separator(number));
     REQUIRE((number == 0 || key > (*table)->separator(number - 1)));

@@ -5,6 +5,7 @@
 
 #include "base/random.h"
 #include "storage/sstable/sstable.h"
+#include "storage/version/filter_choice.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {
@@ -36,10 +37,10 @@ struct SizedStore : TabletFixture {
   void load(Tablet* to, SizedValues kind, uint64_t from, uint64_t rows) {
     for (uint64_t i = from; i < from + rows; ++i) {
       put(to, ++index, sized_key(i), sized_value(kind, random));
-      if (i % 500 == 0) run();
+      if (i % 500 == 0) machine.settle();
     }
     to->flush();
-    run();
+    machine.settle();
   }
   void compact(Tablet* which) {
     bool done = false;
@@ -47,11 +48,19 @@ struct SizedStore : TabletFixture {
     while (!done && (machine.step() || machine.loop.fire_timer())) {
     }
     REQUIRE(done);
-    run();
+    machine.settle();
   }
-  void run() {
-    while (machine.step()) {
-    }
+  // Lets the store look at its filters, and read those that it wants.
+  void settle() {
+    bool has_passed = false;
+    machine.loop.run_after(3500 * kMillisecond, [&] { has_passed = true; });
+    for (machine.settle(); !has_passed; machine.settle()) machine.loop.fire_timer();
+  }
+  // Counts the blocks that lookups of 200 absent keys search.
+  uint64_t searches_in_vain(Tablet* in, uint64_t from = 0) {
+    const uint64_t before = in->stats().amplification.runs_probed;
+    for (uint64_t i = from; i < from + 200; ++i) REQUIRE(!read(in, sized_key(i) + "-"));
+    return in->stats().amplification.runs_probed - before;
   }
   uint64_t index_bytes() const { return store->resources().index_bytes; }
   double index_percent() const {
@@ -59,6 +68,19 @@ struct SizedStore : TabletFixture {
   }
   SeededRandom random{1};
   uint64_t index = 0;
+};
+
+// Two tablets have 5,000 and 4,000 rows, and there is room for the filter of one of them.
+struct ShortOfFilters : SizedStore {
+  ShortOfFilters() {
+    options.index_bytes_max = 11'500;
+    REQUIRE(open());
+    load(tablet(1), SizedValues::kRandom100, 0, 5000);
+    compact(tablet(1));
+    load(tablet(2), SizedValues::kRandom100, 0, 4000);
+    settle();
+    REQUIRE(searches_in_vain(tablet(1)) >= 180);
+  }
 };
 
 }  // namespace
@@ -103,8 +125,136 @@ TEST_CASE("a store writes large blocks only while its tables exceed the limit") 
   for (uint64_t i = 0; i < 500; ++i) REQUIRE(f.read(f.tablet(3), sized_key(i)).value_or("").starts_with("{"));
   REQUIRE(f.store->drop({2}));
   REQUIRE(f.store->drop({3}));
-  f.run();
+  f.machine.settle();
   CHECK(index_of_new_tablet(4, 500) > small * 9 / 10);
+}
+
+TEST_CASE("the filters of the oldest runs go first, and those of the newest never") {
+  const auto held = [](uint64_t bytes, bool is_oldest = false) { return RunMemory{0, bytes, bytes, is_oldest}; };
+  using Holds = std::vector<bool>;
+  std::vector<RunMemory> runs{held(100), held(300), held(600, true), held(50), held(400, true)};
+  CHECK(choose_filters(runs, 1450).holds == Holds{true, true, true, true, true});
+  CHECK(choose_filters(runs, 1449).holds == Holds{true, true, false, true, true});
+  CHECK(choose_filters(runs, 849).holds == Holds{true, true, false, true, false});
+  CHECK(choose_filters(runs, 0).holds == Holds{true, false, false, true, false});
+  CHECK(choose_filters(runs, 0).least_bytes == 150);
+  runs[2].held_filter_bytes = 0;
+  CHECK_FALSE(choose_filters(runs, 1600).holds[2]);
+  CHECK(choose_filters(runs, 1700).holds[2]);
+  const std::vector<RunMemory> windows{held(10), held(10), held(10), held(10), held(10), held(10, true)};
+  CHECK(choose_filters(windows, 0).holds == Holds{true, true, true, false, false, false});
+}
+
+TEST_CASE("a choice of filters comes to rest once it is carried out") {
+  SeededRandom random(3);
+  for (int round = 0; round < 2000; ++round) {
+    std::vector<RunMemory> runs(random.between(1, 12));
+    for (RunMemory& run : runs) {
+      run = {random.below(20), random.below(200), 0, random.chance(0.3) || &run == &runs.back()};
+      run.held_filter_bytes = random.chance(0.5) ? run.filter_bytes : random.below(run.filter_bytes + 1);
+    }
+    const uint64_t limit = random.below(1500);
+    const std::vector<bool> holds = choose_filters(runs, limit).holds;
+    for (size_t i = 0; i < runs.size(); ++i) runs[i].held_filter_bytes = holds[i] ? runs[i].filter_bytes : 0;
+    REQUIRE(choose_filters(runs, limit).holds == holds);
+  }
+}
+
+TEST_CASE("a store beyond its limit drops filters, serves all rows, and reads the filters again when they fit") {
+  ShortOfFilters f;
+  const auto check_limit = [&] {
+    CHECK(f.index_bytes() <= f.options.index_bytes_max);
+    CHECK(f.store->resources().all_index_bytes > f.options.index_bytes_max);
+    CHECK(f.searches_in_vain(f.tablet(1)) >= 180);
+    CHECK(f.searches_in_vain(f.tablet(2)) < 20);
+    for (uint64_t i = 0; i < 5000; i += 7) REQUIRE(f.read(f.tablet(1), sized_key(i)).value_or("").size() == 100);
+  };
+  check_limit();
+  REQUIRE(f.open());  // The start reads only the filters that fit.
+  check_limit();
+  for (int round = 0; round < 2; ++round) {
+    REQUIRE(f.store->drop({2}));
+    f.settle();
+    CHECK(f.searches_in_vain(f.tablet(1)) < 20);
+    CHECK(f.store->resources().all_index_bytes == 0);
+    f.load(f.tablet(2), SizedValues::kRandom100, 0, 4000);
+    f.settle();
+    check_limit();
+  }
+}
+
+TEST_CASE("a deletion hides its row in a run without a filter, through compactions, a split and a start") {
+  ShortOfFilters f;
+  for (uint64_t i = 0; i < 5000; i += 100) {
+    remove(f.tablet(1), ++f.index, sized_key(i));
+    f.tablet(1)->flush();
+    f.machine.settle();
+  }
+  bool is_split = false;
+  f.store->split({1}, sized_key(2500), {1}, {3}, [&](const Result<void>& result) { is_split = result.has_value(); });
+  f.settle();
+  REQUIRE(is_split);
+  CHECK(f.index_bytes() <= f.options.index_bytes_max);
+  REQUIRE(f.open());
+  for (uint64_t i = 0; i < 5000; i += 50)
+    REQUIRE(f.read(f.tablet(i < 2500 ? 1 : 3), sized_key(i)).has_value() == (i % 100 != 0));
+}
+
+TEST_CASE("a filter that cannot be read is tried again, and a damaged one is reported") {
+  ShortOfFilters f;
+  const std::string path = fmt::format("/data/sst/{:016x}.sst", f.tablet(1)->tables().at(0).id);
+  REQUIRE(f.store->drop({2}));
+  SECTION("the read fails") {
+    f.faulty.set_policy(
+        failing([&](FileOp op, const std::string& file) { return op == FileOp::kRead && file == path; }));
+    f.settle();
+    f.faulty.set_policy({});
+    CHECK(f.searches_in_vain(f.tablet(1)) >= 180);
+    f.settle();
+    CHECK(f.searches_in_vain(f.tablet(1)) < 20);
+    CHECK(f.corruptions.empty());
+  }
+  SECTION("the filter is damaged") {
+    const uint64_t offset = (*Sstable::open(f.fs, path, 0))->properties().filter.offset;
+    REQUIRE((*f.fs.open(path, OpenMode::kReadWrite))->write_at(offset + 20, "damage"));
+    f.settle();
+    CHECK(f.corruptions.size() == 1);
+    REQUIRE(f.open());
+    CHECK(f.tablet(1)->stats().corrupt);
+  }
+}
+
+// `test_storage -s "indexes and filters take*"` prints the shares that docs/operating/memory.md gives.
+TEST_CASE("indexes and filters take a small share of the files") {
+  const auto [kind, rows, small_max, large_max] =
+      GENERATE(table<SizedValues, uint64_t, double, double>({{SizedValues::kRandom1000, 20'000, 0.5, 0.35},
+                                                             {SizedValues::kRandom100, 100'000, 1.7, 1.5},
+                                                             {SizedValues::kJson, 40'000, 2.0, 0.8}}));
+  SizedStore f;
+  f.options.memtable_bytes = 64 << 20;
+  // The oldest run has a little more than four fifths of the rows.
+  const auto percent_after_load = [&] {
+    REQUIRE(f.open());
+    REQUIRE(f.store->drop({1}));
+    f.load(f.tablet(2), kind, 0, 1);  // The tables are not empty when the others are written.
+    f.load(f.tablet(1), kind, 0, rows / 100 * 81);
+    f.compact(f.tablet(1));
+    f.load(f.tablet(1), kind, rows, rows / 100 * 17);
+    REQUIRE(f.tablet(1)->stats().runs == 2);
+    return f.index_percent();
+  };
+  const double with_small_blocks = percent_after_load();
+  f.options.large_blocks_from_bytes = 0;
+  const double with_large_blocks = percent_after_load();
+  f.options.index_bytes_max = 0;
+  REQUIRE(f.open());
+  const double at_the_limit = f.index_percent();
+  CAPTURE(rows, f.store->table_bytes());
+  CHECK(with_small_blocks < small_max);
+  CHECK(with_large_blocks < large_max);
+  CHECK(at_the_limit < 0.45);
+  CHECK(f.store->resources().least_index_bytes == f.index_bytes());
+  CHECK(f.read(f.tablet(1), sized_key(5)));
 }
 
 }  // namespace cairn::storage::test

@@ -355,7 +355,7 @@ std::optional<Rows> read_table(FileSystem& fs, const Rows& keys) {
     }
   }
   for (const auto& [wanted, value] : keys) {
-    REQUIRE((*table)->filter().may_contain(hash64(wanted)));
+    REQUIRE((*table)->filter()->may_contain(hash64(wanted)));
     const uint32_t b = (*table)->block_for(wanted);
     REQUIRE(b < (*table)->blocks());
   }

@@ -28,6 +28,20 @@ TEST_CASE("a zone with the majority of a range is a warning where that can be me
   CHECK(advise(facts).notes.size() == 1);
 }
 
+TEST_CASE("filters on disk are a note, and indexes beyond their share of the budget a warning") {
+  AdviceFacts facts;
+  facts.nodes.push_back({.id = {2}, .table_indexes = TableIndexFacts{400 << 20, 100 << 20, 128 << 20}});
+  CHECK(advise(facts).warnings.empty());
+  REQUIRE(advise(facts).notes.size() == 1);
+  CHECK(advise(facts).notes.front().name == "filters_on_disk");
+  CHECK(advise(facts).notes.front().hint.contains("memory.budget to 1001"));
+  facts.nodes.front().table_indexes = TableIndexFacts{400 << 20, 200 << 20, 128 << 20};
+  CHECK(advise(facts).notes.empty());
+  REQUIRE(advise(facts).warnings.size() == 1);
+  CHECK(advise(facts).warnings.front().name == "memory_low");
+  CHECK(advise(facts).warnings.front().hint.contains("memory.budget to 501"));
+}
+
 TEST_CASE("a failed backup is a warning only if the schedule has asked for it") {
   AdviceFacts facts;
   BackupCatalog::Store& store = facts.backups.stores["main"];

@@ -1,0 +1,132 @@
+#include "storage/tablet/filter_keeper.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/assert.h"
+#include "storage/tablet/tablet_impl.h"
+
+namespace cairn::storage {
+namespace {
+constexpr Duration kFilterLookAfter = kSecond;       // A look goes through all runs, so it serves many changes.
+constexpr uint64_t kFilterBytesPerLook = 64U << 20;  // So much is read before the next look, beside one run.
+
+// Gives the tablet a version of the same tables, with the filters that they have now.
+void take_up_filters(TabletImpl& tablet) {
+  tablet.set_version(make_version(tables_of(*tablet.version()), tablet.version()->families));
+}
+}  // namespace
+
+std::vector<bool> FilterKeeper::choose(std::span<const std::shared_ptr<const Version>> versions) {
+  std::vector<RunMemory> runs;
+  for (const auto& version : versions) {
+    for (const Run& run : version->runs) runs.push_back(run.memory);
+  }
+  const uint64_t bytes_max = store_.options().index_bytes_max;
+  FilterChoice choice = choose_filters(runs, bytes_max);
+  lacks_filters_ = std::ranges::find(choice.holds, false) != choice.holds.end();
+  const bool all_fit = !lacks_filters_ && choice.all_bytes <= bytes_max;
+  all_bytes_ = all_fit ? 0 : choice.all_bytes;
+  least_bytes_ = all_fit ? 0 : choice.least_bytes;
+  return std::move(choice.holds);
+}
+
+std::vector<const Sstable*> FilterKeeper::choose_at_start(std::span<const std::shared_ptr<const Version>> versions) {
+  const std::vector<bool> holds = choose(versions);
+  std::vector<const Sstable*> tables;
+  size_t next = 0;
+  for (const auto& version : versions) {
+    for (const Run& run : version->runs) {
+      if (!holds[next++]) continue;
+      for (const auto& table : run.tables) tables.push_back(table.get());
+    }
+  }
+  return tables;
+}
+
+void FilterKeeper::tables_changed() {
+  if (lacks_filters_ || all_bytes_ != 0 || store_.shared()->tables->index_bytes() > store_.options().index_bytes_max)
+    look_soon();
+}
+
+void FilterKeeper::look_soon() {
+  if (std::exchange(looks_soon_, true)) return;
+  store_.env().loop->run_after(kFilterLookAfter, [this, alive = store_.alive()] {
+    if (!alive.expired()) look();
+  });
+}
+
+void FilterKeeper::look() {
+  looks_soon_ = false;
+  const std::vector<RangeId> ranges = store_.tablets();
+  std::vector<std::shared_ptr<const Version>> versions;
+  for (const RangeId range : ranges) versions.push_back(store_.find_impl(range)->version());
+  const std::vector<bool> holds = choose(versions);
+  std::vector<Read> reads;
+  uint64_t read_bytes = 0;
+  for (size_t i = 0, next = 0; i < ranges.size(); ++i) {
+    TabletImpl& tablet = *store_.find_impl(ranges[i]);
+    bool has_dropped = false;
+    for (const Run& run : versions[i]->runs) {
+      const uint64_t lacking_bytes = run.memory.filter_bytes - run.memory.held_filter_bytes;
+      if (!holds[next++]) {
+        if (run.memory.held_filter_bytes == 0) continue;
+        for (const auto& table : run.tables) table->drop_filter();
+        has_dropped = true;
+      } else if (lacking_bytes > 0) {
+        lacks_filters_ = true;
+        if (reading_ || tablet.damaged() || read_bytes >= kFilterBytesPerLook) continue;
+        read_bytes += lacking_bytes;
+        for (const auto& table : run.tables) {
+          if (table->lacks_filter()) reads.push_back({ranges[i], table});
+        }
+      }
+    }
+    versions[i].reset();  // The tablet lets go of its version in the background.
+    if (has_dropped) take_up_filters(tablet);
+  }
+  if (!reads.empty()) read(std::move(reads));
+}
+
+void FilterKeeper::read(std::vector<Read> reads) {
+  CAIRN_ASSERT(!reading_);
+  reading_ = true;
+  store_.env().background->submit(
+      JobPriority::kLow, [this, reads = std::make_shared<std::vector<Read>>(std::move(reads)), next = size_t{0},
+                          loop = store_.env().loop, alive = store_.alive()]() mutable {
+        if (alive.expired()) return false;
+        Read& one = (*reads)[next];
+        one.filter = one.table->read_filter();
+        if (++next < reads->size()) return true;
+        loop->post([this, reads = std::move(reads), alive]() mutable {
+          if (!alive.expired()) was_read(std::move(reads));
+        });
+        return false;
+      });
+}
+
+// The next look asks again for a filter that could not be read, or whose table has gone to another tablet.
+void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
+  reading_ = false;
+  std::set<RangeId> changed;
+  std::vector<const Read*> damaged;
+  for (const Read& one : *reads) {
+    const TabletImpl* tablet = store_.find_impl(one.range);
+    if (tablet == nullptr || tablet->table(one.table->number()) != one.table) continue;
+    if (one.filter) {
+      one.table->set_filter(*one.filter);
+      changed.insert(one.range);
+    } else if (one.filter.error().code == ErrorCode::kCorruption) {
+      damaged.push_back(&one);
+    }
+  }
+  for (const RangeId range : changed) take_up_filters(*store_.find_impl(range));
+  for (const Read* one : damaged) {
+    if (TabletImpl* tablet = store_.find_impl(one->range)) tablet->report_corruption(one->filter.error());
+  }
+  store_.release_in_background({std::move(reads)});
+  look_soon();
+}
+
+}  // namespace cairn::storage
