@@ -15,6 +15,7 @@
 #include "storage/log/shared_log.h"
 #include "storage/tablet/snapshot_check.h"
 #include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -321,8 +322,9 @@ void Snapshots::received_all(uint64_t key) {
   storage_.log().snapshot_mark(begin.range, mark);
   storage_.when_log_durable(loop_.unless_stopped([this, key] {
     const Incoming& in = incoming_.at(key);
-    storage_.store().install(in.begin.range, in.dir, in.begin.manifest, in.begin.position,
-                             loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
+    storage_.store().install_checked(
+        in.begin.range, in.dir, in.begin.manifest, in.begin.position,
+        loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
   }));
 }
 

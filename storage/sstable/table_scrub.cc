@@ -38,8 +38,10 @@ Result<void> TableScrub::read_blocks() {
   for (uint64_t bytes = 0; next_block_ < copy_->blocks() && bytes < kScrubSliceBytes; ++next_block_) {
     CAIRN_TRY(const auto block, copy_->read_block(next_block_, false, ahead_));
     rows_ += block->rows();
-    bytes += copy_->stored_bytes(next_block_);
-    bytes_read_ += copy_->stored_bytes(next_block_);
+    const BlockHandle handle = copy_->handle(next_block_);
+    if (see_) see_(std::string_view(ahead_.bytes).substr(handle.offset - ahead_.offset, handle.size));
+    bytes += handle.size;
+    bytes_read_ += handle.size;
   }
   if (next_block_ == copy_->blocks() && rows_ != copy_->info().entries) {
     return corrupt(copy_->path(), "rows are missing");

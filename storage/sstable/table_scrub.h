@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <string_view>
 
 #include "storage/sstable/sstable.h"
 
@@ -19,6 +21,8 @@ class TableScrub {
   bool opened() const { return copy_ != nullptr; }
   uint64_t bytes_read() const { return bytes_read_; }  // of the file, whatever had to be read twice counts once
   const std::shared_ptr<const Sstable>& table() const { return table_; }
+  // `see` gets the stored bytes of each further block of rows, once it is checked. They lie back to back in the file.
+  void pass_blocks_to(std::function<void(std::string_view)> see) { see_ = std::move(see); }
 
  private:
   Result<void> open();
@@ -28,6 +32,7 @@ class TableScrub {
   std::shared_ptr<const Sstable> table_;
   std::shared_ptr<Sstable> copy_;  // the same file, through no cache
   ReadAhead ahead_;
+  std::function<void(std::string_view)> see_;
   uint32_t next_block_ = 0;
   uint64_t rows_ = 0;
   uint64_t bytes_read_ = 0;

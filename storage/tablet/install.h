@@ -10,11 +10,14 @@
 
 namespace cairn::storage {
 
+// kChecked: a SnapshotCheck of this process has just passed them. A check before a restart does not count.
+enum class SnapshotFiles : uint8_t { kUnchecked, kChecked };
+
 // Verifies the files, links them under fresh numbers, and replaces the tablet in the manifest.
 class InstallJob final : public EditJob {
  public:
   InstallJob(std::shared_ptr<StoreShared> shared, RangeId range, std::string dir, std::string manifest,
-             const AppliedPosition& position);
+             const AppliedPosition& position, SnapshotFiles files);
   ~InstallJob() override;
 
   RangeId range() const { return range_; }
@@ -32,6 +35,7 @@ class InstallJob final : public EditJob {
   Result<void> verify_and_link(const SnapshotTable& table);
   Result<void> commit();
 
+  SnapshotFiles files_;
   RangeId range_;
   std::string dir_, manifest_, state_;
   AppliedPosition position_;

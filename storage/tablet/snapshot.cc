@@ -17,7 +17,7 @@ namespace {
 constexpr uint64_t kSnapshotMagic = 0x50414E534E524943ull;  // "CIRNSNAP"
 constexpr uint32_t kSnapshotVersion = 1;
 
-// Checks every block of a table, in slices, then links and hashes it: damage must not travel.
+// Links a table, and checks and hashes its blocks with one read, in slices: damage must not travel.
 class CheckpointJob {
  public:
   CheckpointJob(std::shared_ptr<StoreShared> shared, const TabletImage& image)
@@ -51,10 +51,8 @@ class CheckpointJob {
     if (tables_.size() < all_.size()) {
       const auto& [info, table] = all_[tables_.size()];
       if (!hash_) {
-        if (!check_) check_ = std::make_unique<TableScrub>(fs, table);
-        CAIRN_TRY(const bool more, check_->step());
-        if (more) return true;
-        check_.reset();
+        check_ = std::make_unique<TableScrub>(fs, table);
+        CAIRN_TRY_VOID(check_->step());  // The first step opens the file, and reads no rows.
         linked_ = {};
         linked_.info = info;
         linked_.file.name = table->path().substr(table->path().rfind('/') + 1);
@@ -63,6 +61,13 @@ class CheckpointJob {
         CAIRN_TRY(auto file, fs.open(path, OpenMode::kRead));
         CAIRN_TRY(linked_.file.bytes, file->size());
         hash_.emplace(std::move(file));
+        check_->pass_blocks_to([this](std::string_view bytes) { hash_->add(bytes); });
+        return true;
+      }
+      if (check_) {
+        CAIRN_TRY(const bool more, check_->step());
+        if (!more) check_.reset();
+        return true;
       }
       CAIRN_TRY(const bool more, hash_->step());
       if (more) return true;
@@ -84,7 +89,7 @@ class CheckpointJob {
   std::string state_;
   std::vector<SnapshotTable> tables_;
   std::unique_ptr<TableScrub> check_;  // of the table that is next
-  SnapshotTable linked_;               // the same, once it is checked
+  SnapshotTable linked_;               // the same
   std::optional<SlicedFileHash> hash_;
   Checkpoint checkpoint_;
 };
@@ -209,8 +214,9 @@ void TabletImpl::examine(const std::string& file) {
 }
 
 InstallJob::InstallJob(std::shared_ptr<StoreShared> shared, RangeId range, std::string dir, std::string manifest,
-                       const AppliedPosition& position)
+                       const AppliedPosition& position, SnapshotFiles files)
     : EditJob(std::move(shared)),
+      files_(files),
       range_(range),
       dir_(std::move(dir)),
       manifest_(std::move(manifest)),
@@ -253,8 +259,7 @@ Result<bool> InstallJob::advance() {
 Result<void> InstallJob::verify_and_link(const SnapshotTable& table) {
   FileSystem& fs = *shared_->fs;
   const std::string path = join_path(dir_, table.file.name);
-  // Though it was checked when it came: that may be a start ago.
-  CAIRN_TRY_VOID(check_snapshot_file(fs, dir_, table.file));
+  if (files_ == SnapshotFiles::kUnchecked) CAIRN_TRY_VOID(check_snapshot_file(fs, dir_, table.file));
   {
     CAIRN_TRY(const auto file, fs.open(path, OpenMode::kReadWrite));
     CAIRN_TRY_VOID(file->sync());

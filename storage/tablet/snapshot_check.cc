@@ -32,13 +32,17 @@ SlicedFileHash::SlicedFileHash(std::unique_ptr<File> file)
 SlicedFileHash::SlicedFileHash(SlicedFileHash&&) noexcept = default;
 SlicedFileHash::~SlicedFileHash() = default;
 
+void SlicedFileHash::add(std::string_view bytes) {
+  hash_->update(bytes);
+  at_ += bytes.size();
+}
+
 Result<bool> SlicedFileHash::step() {
   std::string part(kReadBytes, '\0');
   for (size_t i = 0; i < kReadsASlice; ++i) {
     CAIRN_TRY(const size_t got, file_->read_at(at_, part));
     if (got == 0) return false;
-    hash_->update(std::string_view(part).substr(0, got));
-    at_ += got;
+    add(std::string_view(part).substr(0, got));
   }
   return true;
 }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "base/result.h"
 #include "storage/io/file_system.h"
@@ -20,7 +21,8 @@ class SlicedFileHash {
   explicit SlicedFileHash(std::unique_ptr<File> file);
   SlicedFileHash(SlicedFileHash&&) noexcept;
   ~SlicedFileHash();
-  Result<bool> step();  // true while more remains
+  void add(std::string_view bytes);  // They are the next bytes of the file, and the caller has read them.
+  Result<bool> step();               // true while more remains
   uint64_t digest() const;
 
  private:

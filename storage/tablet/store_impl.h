@@ -22,6 +22,7 @@
 #include "storage/tablet/block_reads.h"
 #include "storage/tablet/checkpoint.h"
 #include "storage/tablet/filter_keeper.h"
+#include "storage/tablet/installations.h"
 #include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
@@ -34,7 +35,6 @@ namespace cairn::storage {
 
 class TabletImpl;
 class ReshapeJob;
-class InstallJob;
 
 // What jobs on background threads may use; lives as long as the last of them. Thread safety: any thread.
 struct StoreShared {
@@ -86,6 +86,8 @@ class StoreImpl final : public TabletStore {
   Result<void> drop_all(std::span<const RangeId> ranges) override;
   void install(RangeId range, const std::string& dir, const std::string& manifest, const AppliedPosition& position,
                std::move_only_function<void(Result<void>)> done) override;
+  void install_checked(RangeId range, const std::string& dir, const std::string& manifest,
+                       const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) override;
   Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                            const AppliedPosition& position) override;
   Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) override;
@@ -163,7 +165,6 @@ class StoreImpl final : public TabletStore {
   std::weak_ptr<StoreImpl*> alive() const { return self_; }  // expired once the store is gone
 
  private:
-  Result<void> installed(InstallJob& job);
   void count_dropped(const TabletImpl& tablet);
   // Why these ranges cannot become those; nullopt: they can.
   std::optional<Error> unfit_to_reshape(const Reshape& what) const;
@@ -189,8 +190,8 @@ class StoreImpl final : public TabletStore {
   BlockReads block_reads_;
   uint64_t shard_ = 0;
   std::map<RangeId, std::shared_ptr<TabletImpl>> tablets_;
-  std::vector<std::shared_ptr<InstallJob>> installs_;  // under way; few
-  std::set<RangeId> reshaping_;                        // parents and children of the splits and merges under way
+  std::set<RangeId> reshaping_;  // parents and children of the splits and merges under way
+  Installations installations_{*this, tablets_, reshaping_};
   std::shared_ptr<StoreImpl*> self_ = std::make_shared<StoreImpl*>(this);
   BackgroundJobs jobs_;
   Amplification dropped_;  // counts of tablets that are gone

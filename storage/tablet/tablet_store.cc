@@ -90,10 +90,7 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
                metrics_.io_wait_ns.add_owned(wait);
              }}),
       space_(*this, tablets_,
-             [this](RangeId range) {
-               const auto is_for_it = [range](const auto& job) { return job->range() == range; };
-               return reshaping_.contains(range) || std::ranges::any_of(installs_, is_for_it);
-             }),
+             [this](RangeId range) { return reshaping_.contains(range) || installations_.concern(range); }),
       scrubber_(*this, options.scrub_bytes_per_second) {
   shared_->tables->set_files_max(options.open_tables_max);
   for (const StrategyKind kind : kStrategyKinds) {
@@ -198,9 +195,7 @@ Result<void> StoreImpl::drop_all(std::span<const RangeId> ranges) {
     if (all.contains(range))
       return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped"};
   }
-  for (const auto& job : installs_) {
-    if (all.contains(job->range())) job->cancel();
-  }
+  installations_.cancel(all);
   // An installation may have put another tablet there that this store does not know yet.
   if (const auto edits = shared_->manifest->drops_of(all); !edits.empty()) {
     space_.make_room_for_edit();
@@ -225,55 +220,27 @@ void StoreImpl::count_dropped(const TabletImpl& tablet) {
 
 void StoreImpl::install(RangeId range, const std::string& dir, const std::string& manifest,
                         const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) {
-  if (reshaping_.contains(range)) {
-    const Error busy{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped"};
-    return answer_later(*env_.loop, std::move(done), busy);
-  }
-  auto job = std::make_shared<InstallJob>(shared_, range, dir, manifest, position);
-  auto callback = std::make_shared<std::move_only_function<void(Result<void>)>>(std::move(done));
-  installs_.push_back(job);
-  space_.make_room_for_edit();
-  env_.background->submit(JobPriority::kHigh, [job, callback, loop = env_.loop, weak = std::weak_ptr(self_)] {
-    if (job->step()) return true;
-    loop->post([job, callback, weak] {
-      const auto self = weak.lock();
-      if (!self) return;
-      std::erase((*self)->installs_, job);
-      (*callback)((*self)->installed(*job));
-    });
-    return false;
-  });
+  installations_.begin(std::make_shared<InstallJob>(shared_, range, dir, manifest, position, SnapshotFiles::kUnchecked),
+                       std::move(done));
+}
+
+void StoreImpl::install_checked(RangeId range, const std::string& dir, const std::string& manifest,
+                                const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) {
+  installations_.begin(std::make_shared<InstallJob>(shared_, range, dir, manifest, position, SnapshotFiles::kChecked),
+                       std::move(done));
 }
 
 Result<void> StoreImpl::install_now(RangeId range, const std::string& dir, const std::string& manifest,
                                     const AppliedPosition& position) {
-  InstallJob job(shared_, range, dir, manifest, position);
+  InstallJob job(shared_, range, dir, manifest, position, SnapshotFiles::kUnchecked);
   while (job.step()) {
   }
-  return installed(job);
+  return installations_.finish(job);
 }
 
 Result<void> StoreImpl::condemn(RangeId range, const AppliedPosition& position, const Error& damage) {
   CAIRN_TRY_VOID(create(range));
   tablets_.at(range)->condemn(position, damage);
-  return {};
-}
-
-// The manifest knows whether the new tablet is the one that the range has by now.
-Result<void> StoreImpl::installed(InstallJob& job) {
-  if (!job.result()) return job.result();
-  if (!shared_->manifest->has(job.life())) {
-    job.discard();
-    return Error{ErrorCode::kUnavailable, "the range was dropped or replaced meanwhile"};
-  }
-  auto& tablet = tablets_[job.range()];
-  auto version = make_version(std::move(job.installed()), options_.families);
-  if (tablet) {
-    tablet->replace(job.life(), std::move(version), job.position());
-  } else {
-    tablet = std::make_shared<TabletImpl>(*this, job.range(), job.life(), std::move(version), job.position());
-  }
-  tablet->set_stored_state(job.state());
   return {};
 }
 

@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
@@ -101,7 +102,12 @@ class TabletStore {
   // changed, unless the manifest could not be written: that is final.
   virtual void install(RangeId range, const std::string& dir, const std::string& manifest,
                        const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) = 0;
-  // The same while the node starts, before any loop runs.
+  // The same for files that a SnapshotCheck has passed just now. The store need not read their rows again.
+  virtual void install_checked(RangeId range, const std::string& dir, const std::string& manifest,
+                               const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) {
+    install(range, dir, manifest, position, std::move(done));
+  }
+  // Like install(), while the node starts, before any loop runs.
   virtual Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                                    const AppliedPosition& position) = 0;
   // While the node starts: what `range` (created if needed) held up to `position` cannot be had; `damage` says why.
