@@ -14,6 +14,8 @@ using namespace cairn::server;
 
 namespace {
 constexpr size_t kEnough = 100 * EventLoop::kHandlersPerTurn;  // a loop that never ends a turn gives up here
+// A turn that has had to wait runs the handler that wakes it, and then its full share.
+constexpr size_t kMostInTurn = 1 + EventLoop::kHandlersPerTurn;
 
 // Runs until `turns` turns have ended, or `ran` says that it was too long.
 size_t run_turns(EventLoop& loop, const size_t& ran, size_t turns) {
@@ -34,7 +36,7 @@ TEST_CASE("a timer of no delay that arms itself again does not keep the turn fro
   };
   loop.run_after(0, again);
   CHECK(run_turns(loop, ran, 3) == 3);
-  CHECK(ran <= 3 * EventLoop::kHandlersPerTurn);
+  CHECK(ran <= 3 * kMostInTurn);
 }
 
 TEST_CASE("the same when the clock stands still") {
@@ -46,7 +48,7 @@ TEST_CASE("the same when the clock stands still") {
   };
   loop.run_after(0, again);
   CHECK(run_turns(loop, ran, 3) == 3);
-  CHECK(ran <= 3 * EventLoop::kHandlersPerTurn);
+  CHECK(ran <= 3 * kMostInTurn);
 }
 
 TEST_CASE("a task that posts itself does not keep the turn from ending, and sockets are served beside it") {

@@ -3,9 +3,9 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "test/unit/shell/reserved_port.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -25,10 +25,8 @@ const std::string kCluster(16, 'c');
 struct Peer {
   Peer(EventLoop& loop, NodeId id, PeerSecrets known)
       : secrets(std::move(known)), transport(loop, secrets, log()), listener(loop, secrets, accept(), log()) {
-    boost::asio::ip::tcp::acceptor probe(loop.context());  // an address that was free a moment ago
-    REQUIRE(listen_on(probe, "127.0.0.1:0").has_value());
-    address = "127.0.0.1:" + std::to_string(probe.local_endpoint().port());
-    probe.close();
+    const ReservedPort port(loop.context());
+    address = port.address();
     REQUIRE(listener.listen(address).has_value());
     transport.set_events(&events);
     transport.set_identity(kCluster, {id, {1}});

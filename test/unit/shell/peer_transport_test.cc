@@ -1,10 +1,11 @@
 // Frames to a node that is not there yet, or no more: they arrive, or somebody is told.
 #include "server/net/peer_transport.h"
-#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 
 #include <catch2/catch.hpp>
 #include <functional>
+
+#include "test/unit/shell/reserved_port.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -23,10 +24,6 @@ struct Events final : TransportEvents {
 struct PeerTransportFixture {
   static constexpr NodeId kHere{1}, kThere{2};
   PeerTransportFixture() {
-    // An address that was free a moment ago.
-    boost::asio::ip::tcp::acceptor probe(loop.context());
-    REQUIRE(listen_on(probe, "127.0.0.1:0").has_value());
-    address = "127.0.0.1:" + std::to_string(probe.local_endpoint().port());
     here.set_events(&at_here);
     here.set_identity(cluster, {kHere, {1}});
     here.set_address(kThere, address);
@@ -48,7 +45,8 @@ struct PeerTransportFixture {
   PeerListener listener{loop, "secret",
                         [this](PeerSocket socket, const PeerHello& hello) { there.adopt(std::move(socket), hello); },
                         [](LogLevel, std::string_view) {}};
-  std::string address;
+  ReservedPort port{loop.context()};
+  std::string address = port.address();
 };
 }  // namespace
 

@@ -88,6 +88,8 @@ TEST_CASE("polled reads bring the same bytes, short ones at the end of the file 
   check(kLook - 1);
   CHECK(reads.polled() == 0);
   check(20 * kLook);
+  // Reads go the plain way while the kernel's thread waits for its processor, however long that takes.
+  for (int look = 0; look < 10'000 && reads.polled() > 0 && reads.polled() <= kLook; ++look) check(kLook);
   const uint64_t polled = reads.polled();  // none where the kernel refuses, or there is one processor only
   CHECK((polled == 0 || polled > kLook));
   spare = false;

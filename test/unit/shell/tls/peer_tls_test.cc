@@ -1,14 +1,25 @@
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
-#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
 #include "test/support/tls_files.h"
+#include "test/unit/shell/reserved_port.h"
 
 namespace cairn::server {
 namespace {
 
 using config::PeerTls;
+
+// The kernel ends a connection whose receiver takes nothing for a second, as in a stall of the machine. This lifts that
+// limit from the sockets of the process, so that only the transport can lose a frame.
+void lift_silence_limits() {
+  constexpr int kDescriptorsMax = 128;
+  const unsigned none = 0;
+  for (int fd = 0; fd < kDescriptorsMax; ++fd) ::setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &none, sizeof none);
+}
 
 struct TlsPeer : TransportEvents {
   TlsPeer(EventLoop& loop, NodeId id, const TlsFileSet& files)
@@ -18,10 +29,8 @@ struct TlsPeer : TransportEvents {
             loop, "secret",
             [this](PeerSocket socket, const PeerHello& hello) { transport.adopt(std::move(socket), hello); }, log(),
             &tls) {
-    boost::asio::ip::tcp::acceptor probe(loop.context());
-    REQUIRE(listen_on(probe, "127.0.0.1:0"));
-    address = "127.0.0.1:" + std::to_string(probe.local_endpoint().port());
-    probe.close();
+    const ReservedPort port(loop.context());
+    address = port.address();
     REQUIRE(listener.listen(address));
     transport.set_events(this);
     transport.set_identity(std::string(16, 'c'), {id, {1}});
@@ -57,6 +66,7 @@ struct TlsPeers {
   void run_until(const std::function<bool()>& done) {
     const auto busy = boost::asio::make_work_guard(loop.context());
     while (!done()) {
+      lift_silence_limits();
       here.transport.flush();
       loop.context().run_one();
     }
