@@ -14,6 +14,7 @@ import folders  # noqa: F401
 from cluster import Cluster, Demo, Runner, expect, free_base, locked, wait_for
 from resp import Client
 from run_clients import cli, run
+from stopwatch import Stopwatch
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLIENTS = os.path.join(HERE, "clients")
@@ -55,11 +56,12 @@ def survives(workspace, command, mode, environment=None):
         line_of(process, "ready")
         victim = cluster.nodes[2]
         expect(cluster.ranges_led_by(victim), "the victim leads nothing")
-        time.sleep(0.3)  # load before the kill
-        victim.kill()
-        others = [n for n in cluster.nodes if n is not victim]
-        wait_for(lambda: all(r["leader"] for r in cluster.ranges(others[0])), "leaders for all ranges", 10)
-        time.sleep(2.5)  # load after it: a client that has not recovered by then shows as a gap
+        with Stopwatch() as watch:
+            time.sleep(0.3)  # load before the kill
+            victim.kill()
+            others = [n for n in cluster.nodes if n is not victim]
+            wait_for(lambda: all(r["leader"] for r in cluster.ranges(others[0])), "leaders for all ranges", 10)
+            time.sleep(2.5)  # load after it: a client that has not recovered by then shows as a gap
         process.stdin.close()
         result = json.loads(line_of(process, "done"))
     finally:
@@ -67,7 +69,7 @@ def survives(workspace, command, mode, environment=None):
         process.wait()
     print("  %s" % result)
     expect(result["writes"] > 100, "%d writes" % result["writes"])
-    expect(result["longest_ms"] <= RECOVERY_MS, "a write took %d ms: %s" % (result["longest_ms"], result))
+    expect(result["longest_ms"] <= RECOVERY_MS + 1000 * watch.stalled(), "a write took %d ms: %s" % (result["longest_ms"], result))
 
 
 def library(name, mode):

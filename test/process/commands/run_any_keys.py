@@ -31,6 +31,7 @@ from operations import call, contend, create_keyspace, get, merge, order, post, 
 from redis_server import redis_port
 from resp import Client, Error, encode
 from run_admin import ask, check_against
+from stopwatch import Stopwatch
 
 SIZES = (4, 40, 4, 600, 40, 7000)  # the last only with --full
 SPLIT_KEYS = ("b", "l", "sp", "w2")  # between the keys of the grammar
@@ -191,9 +192,9 @@ def locks(workspace, sharding, rounds):
         clients = [Coordinated(victim.client, i) for i in range(12)]
         wait_for(lambda: all(client.answered > 1 for client in clients), "transactions of every client")
         victim.process.send_signal(signal.SIGSTOP if pauses else signal.SIGKILL)
-        began = time.monotonic()
-        write_all(other.client, [key for client in clients for key in client.keys])
-        waits.append(time.monotonic() - began)
+        with Stopwatch() as watch:
+            write_all(other.client, [key for client in clients for key in client.keys])
+        waits.append(watch.seconds())
         expect(waits[-1] <= LOCKS_GONE, "the keys were written %.1f s after the %s" % (waits[-1], "pause" if pauses else "kill"))
         for client in clients:
             client.ending = True

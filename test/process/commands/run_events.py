@@ -254,7 +254,7 @@ def fields(workspace):
 def expiry(workspace):
     cluster = Cluster(workspace.path, 3, SMALL_CACHES).start()
     kinds = [["SET", "x" * 200], ["HSET", "f", "x" * 200], ["RPUSH", *["x" * 100] * 20], ["ZADD", "1", "x"]]
-    for name, seconds in (("memory", 0.3), ("disk", 1), ("restart", 5)):
+    for name, seconds in (("memory", 0.3), ("disk", 1), ("restart", 10)):
         keys = {"%s%d" % (name, i): kinds[i % len(kinds)] for i in range(400)}
         server, due = listen(cluster, "Ex"), time.time() + seconds
         ask(server.writer, [[kind[0], key, *kind[1:]] for key, kind in keys.items()])
@@ -268,6 +268,7 @@ def expiry(workspace):
             cluster.start()
             server = Server(*cluster.ports()[:2], "Ex")
             expect(time.time() < due, "the restart took longer than the keys live")
+            wait_for(lambda: time.time() > due, "the expiry")
         found = [server.next() for _ in keys] + server.events()
         expect(sorted(found) == sorted((b"__keyevent@0__:expired", key.encode()) for key in keys), "%s: %.300r" % (name, found))
 

@@ -62,13 +62,14 @@ def expiry(workspace):
         load(client, ["stays%d" % i for i in range(100)])
         keys, began = ["e%d" % i for i in range(20000)], time.monotonic()
         load(client, keys)
-        lifetime = 2 + 3 * (time.monotonic() - began)  # A slow machine gets more time to write them again.
+        work = 3 * (time.monotonic() - began)  # A slow machine gets more time to write them again, and to delete them.
+        lifetime = 4 + work
         due = int((time.time() + lifetime) * 1000)
         load(client, keys, "PXAT", str(due))
         expect(client("DBSIZE") == 20100, "DBSIZE before they expire")
     wait_for(lambda: time.time() * 1000 >= due, "the expiry", lifetime + 2)
     # Nobody asks for a key, nor for their number.
-    wait_for(lambda: sum(metrics(n.admin)["cairn_keys_expired_total"] for n in cluster.nodes) == 20000, "all of them are deleted", 2)
+    wait_for(lambda: sum(metrics(n.admin)["cairn_keys_expired_total"] for n in cluster.nodes) == 20000, "all of them are deleted", 2 + work)
     expect_keys(cluster, 100, 0, "after they have expired")
 
 

@@ -5,13 +5,13 @@ import select
 import signal
 import socket
 import threading
-import time
 
 import folders  # noqa: F401
 from beside_redis import compare
 from cluster import Cluster, Runner, client_fields, expect, wait_for
 from redis_server import redis_port
 from resp import Client, Error
+from stopwatch import Stopwatch
 
 SCENES = [
     ["a 2 SUBSCRIBE x y", "b 1 PSUBSCRIBE x*", "b 2 SUBSCRIBE x x", "c 1 PUBLISH x 1", "a 1", "b 2", "c 1 PUBLISH z ''",
@@ -108,8 +108,9 @@ def deaf_subscriber(workspace):
 class Cache(threading.Thread):
     """Caches one counter, and notes how long it still serves a value after a later one was acknowledged."""
 
-    def __init__(self, port, acknowledged):
+    def __init__(self, port, acknowledged, watch):
         super().__init__(daemon=True)
+        self.watch = watch
         self.port, self.acknowledged, self.running, self.oldest, self.reads = port, acknowledged, True, 0.0, 0
 
     def run(self):
@@ -137,18 +138,18 @@ class Cache(threading.Thread):
         self.look(int(value))
 
     def look(self, value):
-        now = time.monotonic()
+        now = self.watch.seconds()
         self.oldest = max([self.oldest] + [now - at for later, at in self.acknowledged[-2000:] if later > value])
 
 
-def caches(workspace, rounds):
+def caches(workspace, rounds, watch):
     """Leaders die by turns of kill -9 and of SIGSTOP, which closes no connection. The caches are on the other nodes."""
     cluster = start(workspace)
     Client(cluster.ports()[0])("SET", "n", 0)
     oldest = reads = 0
     for _, how in zip(range(rounds), itertools.cycle([signal.SIGKILL, signal.SIGSTOP])):
         leader, acknowledged = cluster.leader_of("n"), []
-        others = [Cache(node.client, acknowledged) for node in cluster.nodes if node is not leader]
+        others = [Cache(node.client, acknowledged, watch) for node in cluster.nodes if node is not leader]
         writer = Client(others[0].port, 30)
         for cache in others:
             cache.start()
@@ -159,7 +160,7 @@ def caches(workspace, rounds):
                 leader.process.send_signal(how)
             value = writer.read() if i == 50 else writer("INCR", "n")
             if not isinstance(value, Error):
-                acknowledged.append((value, time.monotonic()))
+                acknowledged.append((value, watch.seconds()))
         before = [cache.reads for cache in others]
         wait_for(lambda: writer("INCR", "n") and all(c.reads > n for c, n in zip(others, before)), "the caches follow")
         for cache in others:
@@ -177,7 +178,8 @@ def main():
     runner = Runner(__doc__)
     for check in (scenes, monitor, one_order, deaf_subscriber):
         runner.check("messages_" + check.__name__, check)
-    runner.check("messages_caches", lambda workspace: caches(workspace, runner.rounds(2, 30)))
+    with Stopwatch() as watch:
+        runner.check("messages_caches", lambda workspace: caches(workspace, runner.rounds(2, 30), watch))
     runner.finish()
 
 

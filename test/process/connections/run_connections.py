@@ -2,13 +2,13 @@
 """Clients that send long pipelines, give up, fall silent or ask for much: nobody waits for them, and they get what is theirs."""
 import socket
 import threading
-import time
 
 import folders  # noqa: F401
 from cluster import Demo, Runner, client_fields, expect, info, wait_for
 from resp import Client, encode
 from run_bad_input import healthy, single_ready
 from run_limits import ended
+from stopwatch import Stopwatch
 
 ROUNDS = 10
 
@@ -97,9 +97,9 @@ def stalled_uploads(workspace):
     with Client(node.client, 30) as client:
         client("SET", "large", b"y" * (2 << 20))  # notices them
         for i in range(5):
-            began = time.monotonic()
-            expect(client("SET", "large", b"y" * (2 << 20)) == b"OK", "a large command")
-            expect(time.monotonic() - began < 1.5, "large command %d takes %.1f s" % (i, time.monotonic() - began))
+            with Stopwatch() as watch:
+                expect(client("SET", "large", b"y" * (2 << 20)) == b"OK", "a large command")
+            expect(watch.seconds() < 1.5, "large command %d takes %.1f s" % (i, watch.seconds()))
         for i, sock in enumerate(stalled):
             sock.sendall(whole[100_000 + 10_000_000 * i:])
             expect(sock.recv(100) == b"+OK\r\n", "upload %d, gone on with" % i)
@@ -125,10 +125,11 @@ def heavy_neighbours(workspace):
             sender.start()
             reader.start()
             worst = rounds = 0
-            while not done.is_set():
-                began = time.monotonic()
-                client("GET", "k1")
-                worst, rounds = max(worst, time.monotonic() - began), rounds + 1
+            with Stopwatch() as watch:
+                while not done.is_set():
+                    began = watch.seconds()
+                    client("GET", "k1")
+                    worst, rounds = max(worst, watch.seconds() - began), rounds + 1
             sender.join()
             reader.join()
             sock.close()

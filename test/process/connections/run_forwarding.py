@@ -6,11 +6,11 @@ import json
 import signal
 import socket
 import threading
-import time
 
 import folders  # noqa: F401
 from cluster import Cluster, Runner, expect, http_get, metrics, slot_of, wait_for
 from resp import Client, Error
+from stopwatch import Stopwatch
 
 WAIT = 5.0  # cluster.wait_for_leader
 
@@ -30,9 +30,8 @@ def majority_lost(workspace):
     answers = {}
 
     def ask(node, command):
-        began = time.monotonic()
-        with Client(node.client, 4 * WAIT) as client:
-            answers[node.number, command[0]] = (client(*command), time.monotonic() - began)
+        with Stopwatch() as watch, Client(node.client, 4 * WAIT) as client:
+            answers[node.number, command[0]] = (client(*command), watch.seconds())
 
     threads = [threading.Thread(target=ask, args=(node, command)) for node in live for command in commands]
     for thread in threads:

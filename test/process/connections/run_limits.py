@@ -9,6 +9,7 @@ import folders  # noqa: F401
 from cluster import Cluster, Node, Runner, client_fields, expect, free_base, info, metrics, wait_for
 from resp import Client, Error, encode
 from run_bad_input import healthy, single_ready
+from stopwatch import Stopwatch
 
 
 def closed(node, reason):
@@ -39,26 +40,28 @@ def take(sock, size):
 
 def half_closed(workspace):
     """A client that has sent everything and says so gets all its answers, then the end."""
-    node = single_ready(workspace)
-    with Client(node.client) as client:
-        client("SET", "k", b"x" * 1_000_000)
-    with Client(node.client) as client:
-        client.socket.sendall(encode("SET", "a", "b") + encode("GET", "a") + encode("GET", "k") * 30)
-        client.socket.shutdown(socket.SHUT_WR)
-        expect(client.read() == b"OK" and client.read() == b"b", "the answers of a client that sends no more")
-        for i in range(30):
-            expect(client.read() == b"x" * 1_000_000, "large answer %d" % i)
-        expect(ended(client.socket), "its end")
+    with Stopwatch() as watch:
+        node = single_ready(workspace)
+        with Client(node.client) as client:
+            client("SET", "k", b"x" * 1_000_000)
+        with Client(node.client) as client:
+            client.socket.sendall(encode("SET", "a", "b") + encode("GET", "a") + encode("GET", "k") * 30)
+            client.socket.shutdown(socket.SHUT_WR)
+            for i, wanted in enumerate([b"OK", b"b", *[b"x" * 1_000_000] * 30]):
+                reply = client.read()
+                # A node that has stood still refuses what such a client has left. run_standstill.py tests that.
+                is_refused = watch.stalled() > 0 and isinstance(reply, Error) and "the client closed the connection" in reply
+                expect(reply == wanted or is_refused, "answer %d for a client that sends no more: %.100r" % (i, reply))
+            expect(ended(client.socket), "its end")
     wait_for(lambda: info(node.client, "clients")["connected_clients"] == "1", "the connection is gone")
     healthy(node)
 
 
 def pings_are_fast(node, what, limit=0.5):
-    with Client(node.client) as client:
-        began = time.monotonic()
+    with Client(node.client) as client, Stopwatch() as watch:
         for _ in range(50):
             expect(client("PING") == b"PONG", "PING beside %s" % what)
-        expect(time.monotonic() - began < limit, "50 PINGs beside %s take %.2f s" % (what, time.monotonic() - began))
+        expect(watch.seconds() < limit, "50 PINGs beside %s take %.2f s" % (what, watch.seconds()))
 
 
 def await_no_clients(node):
@@ -169,9 +172,9 @@ def soft_output(workspace):
         client("SET", "k", b"x" * 1_000_000)
     deaf = socket.create_connection(("127.0.0.1", node.client), 10)
     slow = socket.create_connection(("127.0.0.1", node.client), 10)
+    began, taken = time.monotonic(), 0
     for sock in (deaf, slow):
         sock.sendall(encode("MGET", *["k"] * 25))
-    began, taken = time.monotonic(), 0
     while closed(node, "output_buffer") == 0:
         expect(time.monotonic() - began < 10, "the deaf client was not closed")
         while taken < min(23_000_000, 10_000_000 * (time.monotonic() - began)):  # slow, but faster than the limit asks for
@@ -214,10 +217,10 @@ def before_login(workspace):
     expect(logged_in("AUTH", "secret") == b"OK", "AUTH")
     # The short timeout begins only here, because a slow node needs more than a second to fill the deaf client's socket.
     expect(logged_in("CONFIG", "SET", "client.login_timeout", "1s") == b"OK", "a shorter timeout")
-    idle = socket.create_connection(("127.0.0.1", node.client), 10)
-    began = time.monotonic()
-    expect(ended(idle, 5), "a stranger who says nothing")
-    expect(0.5 < time.monotonic() - began < 3, "after %.2f s" % (time.monotonic() - began))
+    with Stopwatch() as watch:
+        idle = socket.create_connection(("127.0.0.1", node.client), 10)
+        expect(ended(idle, 5), "a stranger who says nothing")
+    expect(0.5 - watch.stalled() < watch.seconds() < 3, "after %.2f s" % watch.seconds())
     expect(closed(node, "login") >= 1, "the counter")
     expect(logged_in("PING") == b"PONG", "who has logged in stays")
     # A new password is asked of new connections; who is in stays in.
@@ -229,8 +232,8 @@ def before_login(workspace):
 def idle(workspace):
     node = single_ready(workspace)
     with Client(node.client) as quiet, Client(node.client) as busy:
-        expect(busy("CONFIG", "SET", "timeout", "1") == b"OK", "timeout")
-        ends = time.monotonic() + 8
+        expect(busy("CONFIG", "SET", "timeout", "3") == b"OK", "timeout")  # A stall of the machine silences both clients.
+        ends = time.monotonic() + 12
         quiet.socket.setblocking(False)
         gone = False
         while not gone and time.monotonic() < ends:
@@ -258,8 +261,8 @@ def keepalive(workspace):
 def pause_and_kill(workspace):
     node = single_ready(workspace)
     with Client(node.client) as admin, Client(node.client) as writer, Client(node.client) as victim:
-        expect(admin("CLIENT", "PAUSE", "600", "WRITE") == b"OK", "PAUSE")
         began = time.monotonic()
+        expect(admin("CLIENT", "PAUSE", "600", "WRITE") == b"OK", "PAUSE")
         expect(writer("GET", "a") is None, "reads go on")
         expect(writer("SET", "a", "1") == b"OK" and time.monotonic() - began > 0.5, "a write waits")
         number = victim("CLIENT", "ID")

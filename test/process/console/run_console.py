@@ -26,6 +26,10 @@ from tls import Certs
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
 MARKUP = "<img/src=x>"
+# A figure may show only until the next refresh, so the page itself notes each one.
+NOTE_RATES = """window.notedRates = [];
+new MutationObserver(() => notedRates.push(document.querySelector('#keyspace-figures td.num').textContent))
+  .observe(document.querySelector('#keyspace-figures'), {childList: true, characterData: true, subtree: true})"""
 # The first element that ends beyond the screen, or that hides a part of its table.
 CUT_OFF = """[...document.querySelectorAll('header *, main *, dialog *')].find((e) => e.checkVisibility() && !e.closest('svg') &&
   (e.getBoundingClientRect().right > %d + 0.5 || (e.matches('.scroll, ol') && e.scrollWidth > e.clientWidth)))?.outerHTML.slice(0, 200)"""
@@ -485,8 +489,9 @@ def notices_a_balancer(workspace):
         browser.open("http://127.0.0.1:%d/#keyspaces" % port)
         shows(browser, "#keyspace-figures td.num", "0/s")
         # A failover to another node is no mixing, and the difference of their counters is no load.
+        browser.value(NOTE_RATES)
         ports[0] = cluster.nodes[1].admin
-        rate = wait_for(lambda: (text := browser.text("#keyspace-figures td.num")) != "0/s" and text, "the figures of the other node")
+        rate = browser.until("notedRates.find((rate) => rate !== '0/s')", "the figures of the other node")
         expect(rate == "–" and browser.value("document.querySelector('#mixed').hidden"), "an idle cluster has %s" % rate)
         ports.append(cluster.nodes[0].admin)
         shows(browser, "#mixed:not([hidden])", "127.0.0.1:%d" % cluster.nodes[2].admin)

@@ -53,7 +53,7 @@ class Lab(Demo):
 
 
 def cut_leader_is_replaced(lab):
-    old = lab.leader(1)
+    old = wait_for(lambda: lab.leader(1), "a leader")
     other = old % 3 + 1
     expect(lab("cut", old) == "cut 2 links between node %d and the others\n" % old, "the effect of a cut")
     wait_for(lambda: lab.leader(other) not in (None, old), "a new leader")
@@ -66,7 +66,7 @@ def cut_leader_is_replaced(lab):
 
 def one_direction_is_cut(lab):
     lab.wait_well()
-    leader = lab.leader(1)
+    leader = wait_for(lambda: lab.leader(1), "a leader")
     held = ask(lab.admin(), "GET", "/v1/ranges?key=k").json()["id"]
 
     def position(node):

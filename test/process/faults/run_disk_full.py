@@ -14,6 +14,7 @@ import time
 import folders  # noqa: F401
 from cluster import Cluster, Runner, expect, http_get, info, metrics, need_root, wait_for
 from resp import Error
+from stopwatch import Stopwatch
 
 DISK = 200 << 20
 VALUE = 16000
@@ -85,7 +86,7 @@ def full_disk(workspace):
     cluster, disks = start(workspace)
     full, other, third = cluster.nodes
     try:
-        with other.client_connection() as client:
+        with other.client_connection() as client, Stopwatch() as watch:
             write_all(client, b"x" * 10000)
             disks[0].fill()
             # It is noticed by what needs space, which is nothing before enough was written.
@@ -93,7 +94,7 @@ def full_disk(workspace):
 
             def unwell():
                 nonlocal last
-                now = time.monotonic()
+                now = watch.seconds()
                 errors = [r for r in write_all(client, b"y" * 10000) if isinstance(r, Error)]
                 expect(all(e.startswith("MISCONF") for e in errors), "replies: %s" % errors[:3])
                 if errors:
@@ -104,7 +105,7 @@ def full_disk(workspace):
             end = time.monotonic() + 5
             while time.monotonic() < end:
                 if any(isinstance(r, Error) for r in write_all(client, b"z" * 1000)):
-                    refused.append(time.monotonic())
+                    refused.append(watch.seconds())
             took = refused[-1] - refused[0] if refused else 0
             print("  full after %.1f s of writes; refused for %.2f s" % (time.monotonic() - 5 - began, took))
             expect(took < 2, "writes were refused for %.2f s" % took)
@@ -137,10 +138,10 @@ def full_disk_and_a_node_down(workspace):
             wait_for(lambda: "writes_refused" in names(other) and "writes_refused" in names(full), "the message")
             expect(said(other)["status"] == "failing", "the state: %s" % said(other))
             wait_for(lambda: all(r == b"kept" for r in client.pipeline([("GET", "k%d" % i) for i in range(64)])), "reads to go on")
-            began = time.monotonic()
-            replies = write_all(client, b"lost")
+            with Stopwatch() as watch:
+                replies = write_all(client, b"lost")
             expect(all(isinstance(r, Error) and r.startswith("MISCONF the disk") for r in replies), "writes: %s" % replies[:3])
-            expect(time.monotonic() - began < 1, "the refusal took %.1f s" % (time.monotonic() - began))
+            expect(watch.seconds() < 1, "the refusal took %.1f s" % watch.seconds())
             disks[0].free()
             wait_for(lambda: all(r == b"OK" for r in write_all(client, b"back")), "writes once there is room", 60)
     finally:

@@ -9,6 +9,7 @@ from load import key_in
 from network import Network, NetworkLoad
 from resp import Error
 from run_failover import check_history
+from stopwatch import Stopwatch
 
 HEALED_S = 2.0  # from the first packet that arrives to a write in every range through every node
 RANGES = [(first, first + 1023) for first in range(0, 16384, 1024)]
@@ -31,9 +32,10 @@ def heal_and_measure(network, what):
             print("  %.2f s after the cut, node %d refuses %d ranges: %s" % (time.monotonic() - healed, node.number, len(refused), refused[0]), flush=True)
         return not refused
 
-    for node in network.nodes:
-        wait_for(lambda: all_written(node), "writes through node %d after the cut" % node.number, 60)
-    took = time.monotonic() - healed
+    with Stopwatch() as watch:
+        for node in network.nodes:
+            wait_for(lambda: all_written(node), "writes through node %d after the cut" % node.number, 60)
+    took = watch.seconds()
     print("  %s: writes in all ranges through all nodes %.2f s after packets arrived again" % (what, took), flush=True)
     return took
 

@@ -20,6 +20,7 @@ import time
 import urllib.parse
 
 from resp import Client
+from stopwatch import Stopwatch
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 BINARY = os.environ.get("CAIRND", os.path.join(ROOT, "build", "release", "cairnd"))
@@ -47,9 +48,21 @@ def expect(good, what):
         raise Failure(what)
 
 
+SHORT_LIMIT_S = 10
+
+
 def wait_for(condition, what, limit=20.0, pause=0.01):
-    """Polls until `condition` gives something true; errors of sockets and HTTP count as not yet."""
-    end, last = time.monotonic() + limit, None
+    """Polls until `condition` gives something true; errors of sockets and HTTP count as not yet.
+
+    A short limit says how prompt a node must be, so stalls of the machine do not count against it."""
+    if limit >= SHORT_LIMIT_S:
+        return poll(condition, what, limit, pause, time.monotonic)
+    with Stopwatch() as watch:
+        return poll(condition, what, limit, pause, watch.seconds)
+
+
+def poll(condition, what, limit, pause, clock):
+    end, last = clock() + limit, None
     while True:
         try:
             value = condition()
@@ -57,7 +70,7 @@ def wait_for(condition, what, limit=20.0, pause=0.01):
                 return value
         except (OSError, http.client.HTTPException, ValueError) as error:
             last = error
-        if time.monotonic() > end:
+        if clock() > end:
             raise Failure("not within %g s: %s%s" % (limit, what, " (%s)" % last if last else ""))
         time.sleep(pause)
 

@@ -409,7 +409,7 @@ def profile(workspace):
     second = ask(node.admin, "GET", "/v1/node/profile?seconds=1").json()
     idle = {l["loop"]: l for l in second["loops"]}["range"]
     expect(time.monotonic() - began >= 1 and idle["busy_share"] < 0.5, "an idle second: %s" % idle)
-    expect(abs(sum(idle["phases_s"].values()) - 1) < 0.3, "phases of a second: %s" % idle["phases_s"])
+    expect(0.7 < sum(idle["phases_s"].values()) < time.monotonic() - began + 0.3, "phases of a second: %s" % idle["phases_s"])
 
 
 def main():

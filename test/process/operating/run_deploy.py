@@ -18,6 +18,7 @@ import folders  # noqa: F401
 from cluster import BINARY, ROOT, Failure, Runner, expect, free_base, gone, need_root, wait_for
 from resp import Client
 from run_admin import ask
+from stopwatch import Stopwatch
 
 DEPLOY = os.path.join(ROOT, "deploy")
 
@@ -123,9 +124,9 @@ def service(workspace):
     checked = run([BINARY, "config", "check", file], env={})
     expect(checked.returncode == 0, "the example with secrets beside it: %s" % checked.stderr)
     status = [BINARY, "status", "--config", file]
-    began = time.monotonic()
-    nobody = run(status, env={})
-    expect(nobody.returncode == 1 and "no answer" in nobody.stdout and time.monotonic() - began < 2, "status without a node: %s" % nobody)
+    with Stopwatch() as watch:
+        nobody = run(status, env={})
+    expect(nobody.returncode == 1 and "no answer" in nobody.stdout and watch.seconds() < 2, "status without a node: %s" % nobody)
     process = subprocess.Popen([BINARY, "start", "--config", file, "--bootstrap"], env=secrets, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_for(lambda: run([BINARY, "health", "--config", file], env={}).returncode == 0, "cairnd health in the operator's shell")

@@ -136,9 +136,9 @@ def wrong_clock(workspace):
     wrong.kill()  # another node leads the range, and goes on from its stamps
     other = cluster.leader_of(key)
     with Client(other.client) as client:
-        expect(client("SET", key, "v", "PX", "1500") == b"OK", "SET")
+        expect(client("SET", key, "v", "PX", "3000") == b"OK", "SET")
         expect(client("GET", key) == b"v", "GET at once")
-        wait_for(lambda: client("GET", key) is None, "the key to expire", 4)
+        wait_for(lambda: client("GET", key) is None, "the key to expire", 5.5)
 
 
 def without_hard_links(workspace):

@@ -90,7 +90,10 @@ def numbers_move(workspace):
     writes, reads = ('cairn_resp_command_duration_seconds_%s{family="string",access="%s"}' % ("%s", a) for a in ("write", "read"))
     expect(grown(writes % "count") == 500 and grown(reads % "count") == 501, "commands timed: %g, %g" % (grown(writes % "count"), grown(reads % "count")))
     expect(0 < grown(writes % "sum") <= elapsed, "time of writes: %g of %g s" % (grown(writes % "sum"), elapsed))
-    expect(grown(writes % "sum") > grown(reads % "sum"), "writes take longer than reads")
+    # A fast command is in more buckets than a slow one. One stall would decide between the sums of the times.
+    write_rank, read_rank = (sum(grown(name) for name in after if name.startswith((series % "bucket")[:-1])) / grown(series % "count")
+                             for series in (writes, reads))
+    expect(0 < write_rank < read_rank and grown(reads % "sum") > 0, "writes take longer than reads")
     bounds = [(float(m.group(1)), v) for n, v in after.items()
               for m in [re.fullmatch(r'cairn_resp_command_duration_seconds_bucket\{family="string",access="write",le="(.*)"\}', n)] if m]
     expect(len(bounds) == 27 and sorted(bounds) == sorted(bounds, key=lambda b: b[1]) and bounds[-1][1] == after[writes % "count"], "buckets")

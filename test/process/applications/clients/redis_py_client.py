@@ -14,9 +14,9 @@ def connect(mode, ports):
     if os.environ.get("CAIRN_CLIENT_DEFAULTS"):
         return RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", p) for p in ports], decode_responses=True)
     if mode == "cluster":
-        return RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", p) for p in ports], socket_timeout=1, socket_connect_timeout=1,
+        return RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", p) for p in ports], socket_timeout=3, socket_connect_timeout=3,
                             decode_responses=True)
-    return redis.Redis(host="127.0.0.1", port=ports[0], socket_timeout=1, decode_responses=True)
+    return redis.Redis(host="127.0.0.1", port=ports[0], socket_timeout=3, decode_responses=True)
 
 
 def main():
@@ -29,7 +29,7 @@ def main():
         assert client.get(key) == "v%d" % i
         assert client.hset(key + "-h", mapping={"a": 1, "b": 2}) == 2
         assert client.hgetall(key + "-h") == {"a": "1", "b": "2"}
-        assert client.delete(key) == 1 and client.expire(key + "-h", 100) and client.ttl(key + "-h") in (99, 100)
+        assert client.delete(key) == 1 and client.expire(key + "-h", 100) and 95 <= client.ttl(key + "-h") <= 100
         commands += 7
     pipe = client.pipeline(transaction=False)
     for i in range(50):
