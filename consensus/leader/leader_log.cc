@@ -228,6 +228,7 @@ void LeaderLog::may_campaign_again() {
 void LeaderLog::on_time() {
   if (Leader* lead = as_leader()) {
     if (now_ >= lead->quorum_deadline) {
+      if (!may_campaign()) hand_over();  // Its followers would wait for it, and it will not stand again by itself.
       step_down("no quorum is reachable");
       return;
     }

@@ -36,10 +36,11 @@ bool Raft::may_win(const VoteRequest& claim) const {
 // A candidate that asks a learner has a change of voters in its log that a later leader has overwritten here. If that
 // leader died before it reached a voter, the candidate needs this vote, and its log is too good for the other voters.
 // So the learner campaigns, without counting itself. It hands over as soon as its first entry is committed.
+// A campaign would end that handover, and nothing else wakes the followers.
 void Raft::lags(NodeId /*candidate*/) {
   const bool is_learner = !self_is_voter() && configuration().find(self_) != nullptr;
-  const bool campaigns = election_deadline_ != kNever;
-  if (is_learner && !campaigns && !damaged_ && !CAIRN_PLANTED("learner-never-campaigns")) start_ballot(true, false);
+  const bool is_idle = election_deadline_ == kNever && handover_.at == kNever;
+  if (is_learner && is_idle && !damaged_ && !CAIRN_PLANTED("learner-never-campaigns")) start_ballot(true, false);
 }
 
 }  // namespace cairn::consensus

@@ -10,6 +10,48 @@ struct Conformance {
   Conformance() { g.elect(1); }
   Group g{GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab)};
 };
+
+// Node 1 has a change of voters that the dead node 2 has overwritten on the learner 4 alone. All nodes support node 4.
+struct LearnerAhead {
+  LearnerAhead() {
+    g.elect(1);
+    g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
+    g.settle();
+    g.cut = {2, 3};
+    g.step({1}, ChangeConfig{group_of({1, 2, 4}).voters, {}});
+    g.settle();
+    g.restart(1);
+    g.cut = {1};
+    g.campaign(2);
+    g.settle([](const Packet& packet) { return packet.to.value == 3 && is<AppendRequest>(packet); });
+    g.stop({2});
+    g.cut = {};
+    for (auto& [id, node] : g.nodes) node->links.peers[{4}].granted = {1};
+    g.node({4}).links.peers[{2}].reachable = false;
+  }
+
+  // The first campaign tells node 1 the newest term.
+  void elect_learner(const std::function<bool(const Packet&)>& lost) {
+    for (int attempt = 0; attempt < 2 && g.core(3).leader() != NodeId{4}; ++attempt) {
+      g.campaign(1);
+      g.settle(lost);
+    }
+    REQUIRE(g.core(3).leader() == NodeId{4});
+  }
+
+  bool a_voter_comes_to_serve() {
+    for (int round = 0; round < 20; ++round) {
+      g.now += g.options.election_timeout;
+      for (const uint64_t id : {1, 3, 4}) {
+        g.step({id}, TimeReached{});
+        g.settle();
+      }
+    }
+    return g.core(1).may_propose() || g.core(3).may_propose();
+  }
+
+  Group g{GENERATE(Protocol::kRaft, Protocol::kZab)};
+};
 }  // namespace
 
 TEST_CASE_METHOD(Conformance, "all replicas get what the leader proposes, in order; others propose nothing") {
@@ -156,6 +198,35 @@ TEST_CASE_METHOD(Conformance, "two of three voters go on when only a learner kno
   }
   CHECK((serves(1) || serves(3)));
   CHECK(g.core(4).role() == Role::kFollower);
+}
+
+TEST_CASE_METHOD(LearnerAhead, "a learner that loses its quorum before its first commit wakes its followers") {
+  elect_learner([&](const Packet& packet) {
+    const auto* reply = std::get_if<AppendReply>(&packet.message);
+    return packet.from.value == 1 && reply != nullptr && reply->ok;
+  });
+  REQUIRE(g.core(4).role() == Role::kLeader);
+  g.cut = {1};
+  g.node({1}).links.peers[{4}].granted = {};
+  g.node({4}).links.peers[{1}].reachable = false;
+  g.step({1}, LivenessChanged{{4}});
+  g.step({4}, LivenessChanged{{1}});
+  g.now += g.options.election_timeout;
+  g.step({4}, TimeReached{});
+  g.settle();
+  REQUIRE(g.core(4).role() == Role::kFollower);
+  g.cut = {};
+  g.node({4}).links.peers[{1}].reachable = true;
+  g.step({4}, LivenessChanged{{1}});
+  CHECK(a_voter_comes_to_serve());
+}
+
+TEST_CASE_METHOD(LearnerAhead, "a late pre-vote does not end the handover of a learner") {
+  elect_learner(is<TimeoutNow>);
+  REQUIRE(g.core(4).role() == Role::kFollower);
+  g.step({4}, Received{{1}, VoteRequest{g.core(4).term().next(), {}, {}, {2}, true, false}});
+  g.network.clear();
+  CHECK(a_voter_comes_to_serve());
 }
 
 TEST_CASE_METHOD(Conformance, "the new voters go on though none of them has heard that the change is complete") {
