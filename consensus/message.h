@@ -110,7 +110,8 @@ struct Readmitted {
 
 // Multi-Paxos. A ballot is a term. Phase 2a is an AppendRequest and 2b its reply; a VoteReply refuses a Prepare.
 
-// Phase 1a, for all slots from `from` on.
+// Phase 1a, for all slots from `from` on. In a transfer, the claim's `last_term` is the ballot of the leader that
+// has sent the candidate.
 struct Prepare {
   VoteRequest claim;
   LogIndex from;

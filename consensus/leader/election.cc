@@ -1,6 +1,7 @@
 // Elections: Raft 5.2 and 5.4.1, pre-vote and CheckQuorum (thesis 9.6, 6.2), leadership transfer
 // (thesis 3.10).
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "consensus/leader/leader_log.h"
@@ -132,16 +133,16 @@ void LeaderLog::start_ballot(bool pre, bool transfer) {
   request.pre = pre;
   request.transfer = transfer;
   if (pre) {
-    role_ = Candidate{true, {}, {}};
+    role_ = Candidate{true, {}, {}, hard_.term};
     request.term = hard_.term.next();
     event(Event::Kind::kBecamePreCandidate);
     show({.kind = Step::kPreVote, .index = request.last_index});
   } else {
-    hard_.term = next_term();
+    const Term began_in = std::exchange(hard_.term, next_term());
     hard_.voted_for = self_;
     hard_.voted_incarnation = incarnation_;
     save_hard_state(true);
-    role_ = Candidate{false, issued_, {}};
+    role_ = Candidate{false, issued_, {}, began_in};
     request.term = hard_.term;
     event(Event::Kind::kBecameCandidate);
   }

@@ -21,6 +21,7 @@ struct Candidate {
   bool pre = false;
   WriteSeq own_vote;  // durable once this is; until then a won election does not count
   std::vector<std::pair<NodeId, Ballot>> ballots;
+  Term began_in;  // In a transfer this is the term of the leader that has sent the candidate.
 };
 
 struct Leader {

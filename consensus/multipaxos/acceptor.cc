@@ -48,8 +48,12 @@ void MultiPaxos::lags(NodeId candidate) {
   out_->need_snapshot.push_back({candidate, configuration().find(candidate)->replica});
 }
 
+// Other ballots lie between that of a leader and that of the candidate which it sends. A leader of one of these has not
+// given up its lease, so a promise to it binds. Older builds name the sender's ballot or an earlier one.
 void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
-  if (!give_term(from, prepare.claim, prepare.from >= log_.held_from())) return;
+  VoteRequest claim = prepare.claim;
+  claim.transfer = claim.transfer && promise_.term <= claim.last_term;
+  if (!give_term(from, claim, prepare.from >= log_.held_from())) return;
   PromiseReply promise{hard_.term, prepare.from, chosen_, {}, {}};
   uint64_t bytes = 0;
   const auto add = [&](Entry slot) {

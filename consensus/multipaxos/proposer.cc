@@ -17,6 +17,7 @@ Term MultiPaxos::next_term() const { return ballot_after(hard_.term, self_); }
 void MultiPaxos::ask_for_term(const VoteRequest& claim) {
   CAIRN_ASSERT(campaigns_in(claim.term));
   claim_ = claim;
+  if (claim.transfer) claim_.last_term = std::get<Candidate>(role_).began_in;  // No acceptor compares last terms.
   event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
   show({.kind = Step::kPrepare, .index = chosen_.next()});
   prepare_voters();

@@ -141,6 +141,37 @@ TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {
   CHECK(g.data(3) == Group::Texts{"a"});
 }
 
+TEST_CASE_METHOD(Conformance, "a promise does not bind against the candidate of a leader that has just begun") {
+  for (const uint64_t id : {1, 3}) g.node({id}).links.peers[{2}].granted = {1};
+  g.step({1}, Transfer{{2}});
+  g.settle([](const Packet& packet) { return packet.to.value == 2 && is<AppendReply>(packet); });
+  REQUIRE(g.core(3).commit_index() < g.core(2).status().last_index);
+  g.step({3}, Received{{2}, TimeoutNow{g.core(2).term()}});
+  g.stop({2});
+  g.settle();
+  CHECK(g.core(3).may_propose());
+}
+
+TEST_CASE_METHOD(Conformance, "a late order to campaign does not break the lease of a later leader") {
+  g.step({1}, Transfer{{3}});
+  REQUIRE(std::ranges::any_of(g.network, is<TimeoutNow>));
+  const TimeoutNow late{g.core(1).term()};
+  g.cut = {3};
+  g.settle();
+  g.restart(1);
+  g.node({1}).links.peers[{2}].granted = {1};
+  g.node({2}).links.peers[{1}] = {
+      .incarnation = g.node({1}).incarnation, .granted = {}, .held = {1}, .held_until = kNever, .reachable = true};
+  g.elect(2);
+  REQUIRE(g.core(2).may_serve(g.now));
+
+  g.cut = {2};
+  g.step({3}, Received{{1}, late});
+  g.settle();
+  CHECK(g.core(2).may_serve(g.now));
+  CHECK_FALSE(g.core(3).may_propose());
+}
+
 TEST_CASE_METHOD(Conformance, "the voters change, and the new ones go on alone") {
   g.propose(1, "a");
   g.step({1}, ChangeConfig{group_of({3, 4, 5}).voters, {}});
