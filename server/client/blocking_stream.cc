@@ -78,7 +78,7 @@ std::string BlockingStream::failure() const { return tls_ ? tls_->failure() : st
 
 bool BlockingStream::send_raw(std::string_view bytes) const {
   while (!bytes.empty()) {
-    const ssize_t sent = ::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    const ssize_t sent = TEMP_FAILURE_RETRY(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
     if (sent <= 0) return false;
     bytes.remove_prefix(static_cast<size_t>(sent));
   }
@@ -86,7 +86,8 @@ bool BlockingStream::send_raw(std::string_view bytes) const {
 }
 
 size_t BlockingStream::receive_raw(std::span<char> space) {
-  const ssize_t got = ::recv(fd_, space.data(), space.size(), 0);
+  // A call with a timeout fails with EINTR when its process is stopped and continued.
+  const ssize_t got = TEMP_FAILURE_RETRY(::recv(fd_, space.data(), space.size(), 0));
   timed_out_ = got < 0 && errno == EAGAIN;
   return got > 0 ? static_cast<size_t>(got) : 0;
 }
