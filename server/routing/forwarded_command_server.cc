@@ -2,6 +2,7 @@
 
 #include "server/call/internal_commands.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/node_state.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"

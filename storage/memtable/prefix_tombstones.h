@@ -9,8 +9,6 @@
 
 #include "storage/rows/key_head.h"
 
-#include "storage/rows/key_head.h"
-
 namespace cairn::storage {
 
 struct PrefixTombstone {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <bit>
+#include <utility>
 
 #include "server/commands/dump/packed.h"
 #include "server/commands/dump/rdb.h"

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/codec.h"
+#include "base/key_place.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_elements.h"

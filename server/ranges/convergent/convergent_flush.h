@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "server/call/peers.h"
 #include "server/commands/import.h"
 #include "server/ranges/convergent/anti_entropy.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
