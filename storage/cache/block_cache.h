@@ -83,7 +83,7 @@ class BlockCache {
   void forget(TableBlocks& table, uint32_t ordinal);  // of one, if it is there
   // Where to unpack blocks that it will be given.
   BlockMemory& memory() { return memory_; }
-  uint64_t bytes() const { return packed_bytes() + unpacked_bytes() + slot_bytes_ + ghosts_.memory_bytes(); }
+  uint64_t bytes() const { return packed_bytes() + unpacked_bytes() + slot_bytes_ + ghosts_.claimed_bytes(blocks()); }
   uint64_t packed_bytes() const { return small_packed_.bytes() + main_packed_.bytes(); }
   uint64_t unpacked_bytes() const { return small_bytes_ + main_bytes_; }
   uint64_t room() const { return full_ || bytes() > bytes_kept_ ? 0 : bytes_kept_ - bytes(); }

@@ -1,6 +1,7 @@
 // Remembers which blocks have passed the cache by lately: the ghost queue of S3-FIFO.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +21,8 @@ class GhostQueue {
   void remove(uint64_t block);
   // Whether the block was added, and fewer than `window` others since.
   bool has(uint64_t block, size_t window) const;
-  size_t memory_bytes() const { return size_ * sizeof(Bucket); }
+  // Returns what it takes, or would take after fit(blocks) if that is more. So its owner makes room block by block.
+  size_t claimed_bytes(size_t blocks) const { return std::max(size_, blocks) * sizeof(Bucket); }
 
  private:
   struct Ghost {

@@ -267,7 +267,7 @@ TEST_CASE("a table's slots find exactly the cached blocks while they grow to an 
       if (value_bytes[ordinal] != 0) cache.insert(table, ordinal, block_of(value_bytes[ordinal]), BlockUse::kPoint);
       cached += value_bytes[ordinal] != 0;
       REQUIRE(table->memory_bytes() <= 160 * cached);
-      REQUIRE(cache.bytes() == cache.unpacked_bytes() + table->memory_bytes());
+      REQUIRE(cache.bytes() == cache.unpacked_bytes() + table->memory_bytes() + GhostQueue().claimed_bytes(cached));
     }
     if (share > 0.4) CHECK(table->memory_bytes() == 16 * kBlocks);
   }
@@ -293,6 +293,21 @@ TEST_CASE("scans and cold reads of many tables leave no memory behind, and take 
   CHECK(blocks > 160 * CacheFixture::kBlock);
   f.cache.set_capacity(0);
   CHECK(f.cache.bytes() == 0);
+}
+
+TEST_CASE("a cache that becomes full has the room for its ghosts already") {
+  CacheFixture f(50'000);
+  uint64_t most = 0;
+  for (int i = 0; i < 600; ++i) {
+    f.table = std::make_shared<TableBlocks>(100);
+    for (uint32_t ordinal = 0; ordinal < 100; ++ordinal) {
+      const uint64_t before = f.cache.evictions();
+      f.use(ordinal, BlockUse::kScan);
+      most = std::max(most, f.cache.evictions() - before);
+    }
+  }
+  CHECK(most > 0);
+  CHECK(most < 400);  // Room for all ghosts at once would take a thousand blocks.
 }
 
 TEST_CASE("the ghost queue remembers nearly all of its window, and nothing before or beside it") {
