@@ -90,8 +90,12 @@ class Life {
     o.log_budget_bytes = 256 << 10;
     o.scrub_interval = r.chance(0.5) ? r.between(2, 20) * kSecond : 0;
     o.reserve_bytes = r.chance(0.5) ? 0 : 64 << 10;
-    o.replica.catchup_bytes = r.chance(0.5) ? 8 << 10 : 1 << 20;                  // laggards need snapshots
-    if (o.store.block_cache_bytes == 8 << 10) o.memory_budget_bytes = 128 << 10;  // Logs are trimmed, and fetches wait.
+    o.replica.catchup_bytes = r.chance(0.5) ? 8 << 10 : 1 << 20;  // laggards need snapshots
+    if (o.store.block_cache_bytes == 8 << 10) {  // Logs are trimmed, fetches wait, and filters stay on disk.
+      o.memory_budget_bytes = 128 << 10;
+      o.store.large_blocks_from_bytes = 16 << 10;
+      o.store.index_bytes_max = 1 << 10;
+    }
     if (r.chance(0.25)) o.raft.inflight_messages_max = 1;
     if (r.chance(0.25)) o.raft.message_bytes_max = 1;
     if (r.chance(0.5)) o.raft.held_bytes_max = r.between(0, 4096);

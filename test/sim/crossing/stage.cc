@@ -43,6 +43,7 @@ server::NodeOptions Stage::subject_options() {
   options.store.block_bytes = 512;
   options.store.block_cache_bytes = 4 << 10;
   options.store.hot_row_bytes = 0;
+  if (life_.is(kRows, "on disk")) options.store.large_blocks_from_bytes = options.store.index_bytes_max = 0;
   options.store.strategy = storage::kStrategyKinds[random_.below(std::size(storage::kStrategyKinds))];
   server::ReplicaOptions& replica = options.replica;
   if (is_tiny("chunked")) {
