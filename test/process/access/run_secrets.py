@@ -44,10 +44,14 @@ def secrets(peer, client, second_peer=None, second_client=None):
 
 
 def rotation(workspace):
-    cluster = Cluster(workspace.path, settings=secrets(OLD_PEER, OLD_CLIENT))
+    cluster = Cluster(workspace.path, settings=secrets(OLD_PEER, OLD_CLIENT), binary=OLDER).start()
     steady, single = cluster.nodes[:2], cluster.nodes[2]
-    single.binary = OLDER or BINARY
-    cluster.start()
+    for node in steady if OLDER else []:  # A cluster that this build had founded would not let the release join.
+        cluster.wait_caught_up()
+        node.terminate(20)
+        node.binary = BINARY
+        node.start()
+        cluster.wait_ready()
     visitors = [Visitor(node.client, OLD_CLIENT) for node in steady * 2]
 
     def visited():
