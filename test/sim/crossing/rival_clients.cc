@@ -24,8 +24,10 @@ uint64_t sum_over_leaders(Stage& stage, Counter server::ReplicaMetrics::*counter
   return sum;
 }
 
-Reply receive_without_error(Connection& connection, const Words& command) {
+// An error that contains `allowed` is returned like any reply.
+Reply receive_without_error(Connection& connection, const Words& command, std::string_view allowed = {}) {
   Reply reply = connection.receive();
+  if (!allowed.empty() && reply.text.contains(allowed)) return reply;
   if (reply.error() || reply.in_doubt())
     throw Violation(fmt::format("beside its rivals {} gets {}", to_text(command), to_text(reply)));
   return reply;
@@ -75,7 +77,8 @@ void sort_beside_writers(Stage& stage) {
       throw Violation(fmt::format("{} sees a part of a write: {}", to_text(read.at(read.size() / 2)), to_text(got)));
     stage.subject().run_for(stage.random().below(300) * kMicrosecond + kMicrosecond);
   }
-  for (const Words& write : writes) receive_without_error(*writer, write);
+  // In tiny chunks and with an index, the script's rows can be more than the tiniest entry takes.
+  for (const Words& write : writes) receive_without_error(*writer, write, "the script would write more than");
   prices.push_back(list);
   for (const std::string& key : prices) writer->require({"DEL", key});
 }
