@@ -137,8 +137,8 @@ class BlockCache {
   uint64_t small_bytes_ = 0, main_bytes_ = 0;
   PackedQueue small_packed_, main_packed_;
   bool full_ = false;
-  uint32_t order_ = 0;  // of what came last, or was looked at and stayed
-  GhostQueue ghosts_;   // blocks that were not inserted, or left the small queue unused
+  uint32_t order_ = 0;  // The number of the block that came last, or was looked at and stayed.
+  GhostQueue ghosts_;   // It has the blocks that were not inserted, or left the small queue unused.
   uint32_t tables_numbered_ = 0;
   uint64_t slot_bytes_ = 0;  // The memory of all TableBlocks.
   uint64_t evictions_ = 0;

@@ -72,7 +72,7 @@ class Sstable {
      // blocks() = none
   // Of the file, in front of the block that may hold it.
   uint64_t bytes_before(std::string_view key) const;
-  uint64_t data_bytes() const { return index_.data_bytes(); }  // of its blocks of rows
+  uint64_t data_bytes() const { return index_.data_bytes(); }  // The stored size of the table's blocks of rows.
   // Which of its blocks the cache holds. For the owner's loop, like the cache.
   const std::shared_ptr<TableBlocks>& cached() const { return cached_; }
   // A block that is damaged is read once more from the device itself: memory may have rotted and not the medium.

@@ -14,7 +14,7 @@ Result<void> note_failure(OpenedTables& opened, Error error) {
   return {};
 }
 
-// The filters stay on disk for now, because all of them may be more than the memory.
+// All filters together may exceed the memory, so read_chosen_filters() reads only those that fit.
 Result<std::vector<OpenedTables>> open_without_filters(const StoreShared& shared, const ManifestState& state,
                                                        const RowFamilies& families) {
   std::vector<OpenedTables> tablets;
