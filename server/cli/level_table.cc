@@ -110,6 +110,11 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kUndoneAlterLevel, "a [failed FT.ALTER](../using/search.md#changing-a-schema) is undone"},
     {kKnnScoresLevel, "WITHSCORES beside KNN"},
     {kNumpowbyLevel, "JSON.NUMPOWBY"},
+    {kForwardBatchesLevel, "the forwarded commands of a turn share a frame"},
+    {kScriptNamesLevel, "the text of a script travels once on a peer connection"},
+    {kLeaderZonesLevel, "a keyspace may name the zones of its leaders"},
+    {kLoadOriginsLevel, "leaders follow their clients"},
+    {kFeedsLevel, "a keyspace may have a feed of changes"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -76,7 +76,12 @@ inline constexpr uint32_t kIndexOptionsLevel = 22;
 inline constexpr uint32_t kUndoneAlterLevel = 22;
 inline constexpr uint32_t kKnnScoresLevel = 22;
 inline constexpr uint32_t kNumpowbyLevel = 22;
+inline constexpr uint32_t kForwardBatchesLevel = 23;
+inline constexpr uint32_t kScriptNamesLevel = 23;
+inline constexpr uint32_t kLeaderZonesLevel = 23;
+inline constexpr uint32_t kLoadOriginsLevel = 23;
+inline constexpr uint32_t kFeedsLevel = 23;
 
-inline constexpr uint32_t kBuildLevel = 22;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 23;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server
