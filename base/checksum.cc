@@ -11,6 +11,9 @@
 
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
 #endif
 
 namespace cairn {
@@ -51,13 +54,24 @@ __attribute__((target("sse4.2"))) uint32_t crc32c_hardware(const char* p, size_t
   return narrow;
 }
 const bool kHasHardware = __builtin_cpu_supports("sse4.2") > 0;
+#elif defined(__aarch64__)
+__attribute__((target("+crc"))) uint32_t crc32c_hardware(const char* p, size_t n, uint32_t crc) {
+  for (; n >= 8; n -= 8, p += 8) {
+    uint64_t word;
+    std::memcpy(&word, p, 8);
+    crc = __crc32cd(crc, word);
+  }
+  for (; n > 0; --n, ++p) crc = __crc32cb(crc, static_cast<uint8_t>(*p));
+  return crc;
+}
+const bool kHasHardware = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
 #endif
 
 }  // namespace
 
 uint32_t crc32c(std::string_view bytes, uint32_t seed) {
   const uint32_t start = ~seed;
-#if defined(__x86_64__)
+#if defined(__x86_64__) || defined(__aarch64__)
   if (kHasHardware) return ~crc32c_hardware(bytes.data(), bytes.size(), start);
 #endif
   return ~crc32c_portable(bytes.data(), bytes.size(), start);
