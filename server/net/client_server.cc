@@ -169,6 +169,7 @@ void ClientServer::close_all() {
 
 void ClientServer::accept_next(Port& port) {
   port.acceptor.async_accept([this, &port](const ErrorCodeT& error, tcp::socket socket) {
+    loop_.note_awake();
     if (closed_ || error == asio::error::operation_aborted || !port.acceptor.is_open()) return;
     if (error) {  // out of descriptors: not again at once
       loop_.run_after(50 * kMillisecond, [this, &port] {

@@ -421,6 +421,7 @@ void PeerTransport::write(const std::shared_ptr<Outgoing>& out) {
   out->busy = true;
   out->socket.next().async_wait(tcp::socket::wait_write, [this, out](const ErrorCodeT& error) {
     if (out->dead) return;
+    loop_.note_awake();
     out->busy = false;
     if (error) return lost(out, false);
     write(out);
@@ -539,6 +540,7 @@ void PeerTransport::replace_predecessor(const Incoming& successor) {
 void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
   in->socket.async_read_some(asio::buffer(in->space), [this, in](const ErrorCodeT& error, size_t bytes) {
     if (closed_ || !in->socket.next().is_open()) return;  // a successor has replaced it
+    loop_.note_awake();
     const auto close = [&] {
       remove(in);
       if (in->is_plain_channel()) drop_successor(in->key());

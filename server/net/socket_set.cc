@@ -129,7 +129,10 @@ SocketSet::SocketSet(EventLoop& loop, Readiness::Handler on_ready, SentHandler o
     : loop_(loop),
       on_ready_(std::move(on_ready)),
       on_sent_(std::move(on_sent)),
-      readiness_(loop.context(), on_ready_) {}
+      readiness_(loop.context(), [this](const Readiness::Event& event) {
+        loop_.note_awake();
+        on_ready_(event);
+      }) {}
 
 SocketSet::~SocketSet() { stop(); }
 

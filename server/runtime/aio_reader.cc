@@ -74,6 +74,7 @@ void AioReader::await_completions() {
   completions_.async_wait(boost::asio::posix::stream_descriptor::wait_read,
                           [this, alive = alive_](const boost::system::error_code& error) {
                             if (!*alive || error) return;
+                            loop_.note_awake();
                             reap();
                             await_completions();
                           });

@@ -9,6 +9,8 @@
 
 namespace cairn::server {
 namespace {
+constexpr Duration kSleepMin = 10 * kMicrosecond;  // A shorter wait has found its event at once.
+
 uint64_t read_clock(clockid_t id) {
   timespec t{};
   clock_gettime(id, &t);
@@ -19,10 +21,17 @@ uint64_t read_clock(clockid_t id) {
 Instant RealClock::now() const { return read_clock(CLOCK_BOOTTIME); }
 uint64_t RealClock::wall_ms() const { return read_clock(CLOCK_REALTIME) / kMillisecond; }
 
+Duration thread_processor_time() { return read_clock(CLOCK_THREAD_CPUTIME_ID); }
+
 EventLoop::EventLoop(const Clock& clock) : clock_(clock), context_(1), timer_(context_) {}
 EventLoop::~EventLoop() = default;
 
-void EventLoop::post(Task task) { boost::asio::post(context_, std::move(task)); }
+void EventLoop::post(Task task) {
+  boost::asio::post(context_, [this, task = std::move(task)]() mutable {
+    note_awake();
+    task();
+  });
+}
 
 TimerId EventLoop::run_after(Duration delay, Task task) {
   const TimerId id = next_timer_++;
@@ -49,6 +58,7 @@ void EventLoop::arm() {
   timer_.expires_after(std::chrono::nanoseconds(at > now ? at - now : 0));
   timer_.async_wait([this](const boost::system::error_code& error) {
     if (error) return;
+    note_awake();
     armed_ = kNever;
     fire();
     arm();
@@ -91,7 +101,10 @@ void EventLoop::lap(LoopProfile::Phase phase) {
   if (phase != LoopProfile::Phase::kIdle) busy_ += passed;
 }
 
-size_t EventLoop::wait() {
+// After a sleep, further events are rare. So the loop does not ask for them, which would be a system call.
+void EventLoop::wait() {
+  if (!slept_ && poll() != 0) return;
+  slept_ = false;
   if (spin_pays()) {
     const Instant until = lap_ + spin_;
     size_t ran = 0;
@@ -100,30 +113,27 @@ size_t EventLoop::wait() {
       ran = poll();
     } while (ran == 0 && lap_ < until);
     spin_hits_ += ran > 0 ? (kSpinScale - spin_hits_) / 16 : -(spin_hits_ / 16);
-    if (ran > 0) return ran;
+    if (ran > 0) return;
   }
-  uint64_t used = read_clock(CLOCK_THREAD_CPUTIME_ID);
-  run_one(used);
-  return 1 + poll();
+  lap(LoopProfile::Phase::kEvents);
+  const Instant began = lap_;
+  run_one();
+  slept_ = lap_ >= began + kSleepMin;
+  if (!slept_) poll();
 }
 
-// One call waits and runs the first handler. The processor's time tells them apart.
-void EventLoop::run_one(uint64_t& used) {
+// One call waits and runs the first handler. A handler that does not call note_awake() counts as idle time.
+void EventLoop::run_one() {
+  waiting_ = true;
   context_.run_one();
-  const uint64_t before = std::exchange(used, read_clock(CLOCK_THREAD_CPUTIME_ID));
-  const Instant now = clock_.now();
-  const Duration passed = now > lap_ ? now - lap_ : 0;
-  const Duration busy = std::min<Duration>(used - before, passed);
-  profile_.add(LoopProfile::Phase::kIdle, passed - busy);
-  lap_ = now - busy;
+  note_awake();
 }
 
 void EventLoop::run_singly() {
   const auto guard = boost::asio::make_work_guard(context_);
   lap_ = clock_.now();
-  uint64_t used = read_clock(CLOCK_THREAD_CPUTIME_ID);
   while (!stopped_.load(std::memory_order_relaxed)) {
-    run_one(used);
+    run_one();
     lap(LoopProfile::Phase::kEvents);
     turns_.add_owned();
     profile_.turn(std::exchange(busy_, 0));
@@ -135,7 +145,7 @@ void EventLoop::run(const std::function<void()>& end_turn) {
   const auto guard = boost::asio::make_work_guard(context_);
   lap_ = clock_.now();
   while (!stopped_.load(std::memory_order_relaxed)) {
-    if (poll() == 0) wait();
+    wait();
     lap(LoopProfile::Phase::kEvents);
     turns_.add_owned();
     end_turn();

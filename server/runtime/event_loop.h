@@ -21,6 +21,8 @@ class RealClock final : public Clock {
   uint64_t wall_ms() const override;  // CLOCK_REALTIME
 };
 
+Duration thread_processor_time();  // Returns how long the calling thread has had a processor. It is a system call.
+
 // Thread safety: post() and stop() from any thread; the rest on the loop's own thread (or before run()).
 class EventLoop final : public Executor {
  public:
@@ -47,6 +49,10 @@ class EventLoop final : public Executor {
 
   // On the loop's thread: the time since the last lap (or the start of what runs) belongs to `phase`.
   void lap(LoopProfile::Phase phase);
+  // Every handler of context() that may take long calls this first. The first call after a wait ends the idle time.
+  void note_awake() {
+    if (std::exchange(waiting_, false)) lap(LoopProfile::Phase::kIdle);
+  }
   const LoopProfile& profile() const { return profile_; }
 
  private:
@@ -54,8 +60,8 @@ class EventLoop final : public Executor {
   void fire();
   size_t poll();  // handlers run
   bool spin_pays();
-  size_t wait();                 // for work, spinning first; handlers run
-  void run_one(uint64_t& used);  // `used`: the processor time of the thread before, and then after
+  void wait();     // Runs at least one handler. It spins first, if that pays.
+  void run_one();  // Blocks until a handler has run.
 
   const Clock& clock_;
   boost::asio::io_context context_;
@@ -71,8 +77,10 @@ class EventLoop final : public Executor {
   std::atomic<bool> stopped_{false};
   Counter turns_;
   LoopProfile profile_;
-  Instant lap_ = 0;    // when the last lap ended
-  Duration busy_ = 0;  // of this turn
+  Instant lap_ = 0;       // when the last lap ended
+  bool waiting_ = false;  // The loop is in run_one(), and no handler has called note_awake().
+  bool slept_ = false;    // The last turn began with a sleep.
+  Duration busy_ = 0;     // of this turn
 };
 
 }  // namespace cairn::server

@@ -13,7 +13,7 @@ std::unique_ptr<UringReader> UringReader::create(EventLoop& loop, storage::Async
 }
 
 UringReader::UringReader(EventLoop& loop, std::unique_ptr<UringReads> reads)
-    : reads_(std::move(reads)), ready_(loop.context()) {
+    : loop_(loop), reads_(std::move(reads)), ready_(loop.context()) {
   ready_.assign(reads_->descriptor());
 }
 
@@ -32,6 +32,7 @@ void UringReader::wait() {
   ready_.async_wait(asio::posix::stream_descriptor::wait_read,
                     [this, alive = alive_](const boost::system::error_code& error) {
                       if (!*alive || error) return;
+                      loop_.note_awake();
                       waiting_ = false;
                       reads_->reap();
                       if (reads_->under_way()) wait();

@@ -21,6 +21,7 @@ class UringReader final : public storage::AsyncReader {
   UringReader(EventLoop& loop, std::unique_ptr<UringReads> reads);
   void wait();
 
+  EventLoop& loop_;
   std::unique_ptr<UringReads> reads_;
   boost::asio::posix::stream_descriptor ready_;
   bool waiting_ = false;

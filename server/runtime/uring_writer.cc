@@ -66,6 +66,7 @@ void UringDurableWriter::wait() {
   ready_.async_wait(asio::posix::stream_descriptor::wait_read,
                     [this, alive = alive_](const boost::system::error_code& error) {
                       if (!*alive || error) return;
+                      loop_.note_awake();
                       if (!reap() && job_) wait();
                     });
 }

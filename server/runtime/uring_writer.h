@@ -24,11 +24,12 @@ class UringDurableWriter final : public storage::DurableWriter {
   void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override;
 
  private:
-  UringDurableWriter(EventLoop& loop, Duration wait) : ready_(loop.context()), wait_(wait) {}
+  UringDurableWriter(EventLoop& loop, Duration wait) : loop_(loop), ready_(loop.context()), wait_(wait) {}
   void wait();
   bool reap();
 
   io_uring ring_{};
+  EventLoop& loop_;
   boost::asio::posix::stream_descriptor ready_;
   Duration wait_;
   std::optional<Job> job_;
