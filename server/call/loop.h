@@ -34,6 +34,8 @@ struct LoopEnvironment {
   std::function<void(LogLevel, std::string_view)> log;  // Writes a log line. Any loop may call it.
   // If this is null, a script across ranges cannot be suspended, and runs again after each row that it lacks.
   Coroutines* coroutines = nullptr;
+  // Returns the processor time of the calling thread. If it is null, the clock stands for that time.
+  Duration (*processor_time)() = nullptr;
 };
 
 // No task runs after stop(), or after the loop is destroyed. So a part that lives as long as its loop may capture
@@ -49,6 +51,8 @@ class Loop {
   Instant now() const { return env_.clock->now(); }
   // Returns the Unix time on which the nodes have agreed.
   uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }
+  // Returns how long the loop's thread has had a processor. It may cost a system call.
+  Duration processor_time() const { return env_.processor_time != nullptr ? env_.processor_time() : now(); }
   bool time_is_confirmed() const { return time_.confirmed(); }
   const Clock& own_clock() const { return *env_.clock; }
   uint64_t random() const { return env_.random->next(); }

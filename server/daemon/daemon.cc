@@ -446,6 +446,7 @@ class Daemon {
     env.long_commands = &long_commands_;
     env.long_scripts = &script_threads_.long_runs;
     env.coroutines = &script_threads_.waiting_runs;
+    env.processor_time = &thread_processor_time;
     env.fs = fs_.get();
     env.writer = writer_.get();
     reader_ = UringReader::create(loop_, thread_reader_);

@@ -65,6 +65,10 @@ class NodeHarness {
   std::map<std::string, Executor*> loops;                // range loops that pass their tasks on to that of the machine
   BackgroundExecutor* background = &machine.background;  // or one that passes its jobs on to that
 
+  storage::AsyncReader* reader = nullptr;  // If it is null, blocks are read in the background.
+
+  Duration (*processor_time)() = nullptr;  // If it is null, the clock stands for it.
+
   ~NodeHarness() {
     while (!nodes.empty()) stop(nodes.begin()->first);
   }
@@ -95,6 +99,8 @@ class NodeHarness {
     env.coroutines = &coroutines;
     env.fs = disk != disks.end() ? disk->second : &fs;
     env.writer = writers.contains(options.data_dir) ? writers[options.data_dir] : &writer;
+    env.reader = reader;
+    env.processor_time = processor_time;
     env.data = n.data.get();
     env.log = [](server::LogLevel, std::string_view) {};
     env.fatal = [](const Error& error) { throw std::runtime_error(to_string(error)); };

@@ -14,7 +14,9 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
+// The scripts of a command have the first time by the clock, which is cheap to read, and then the second of the
+// processor. So a script that has only lost its processor stays on the loop.
+constexpr Duration kScriptClockTime = 500 * kMicrosecond, kScriptProcessorTime = 1500 * kMicrosecond;
 // What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
 // evaluation gets beyond the one before.
 constexpr uint32_t kRoundsInMovingTime = 3;
@@ -52,8 +54,15 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
 // Steps do not bound the time: one instruction of Lua may read a long string.
 bool Evaluator::script_may_go_on() {
   const Instant now = loop_.now();
-  if (!scripts_began_) scripts_began_ = now;
-  return now < *scripts_began_ + kScriptTimeOnLoop || work.expect(WorkBudget::kBackground);
+  if (!scripts_began_) {
+    scripts_began_ = now;
+    scripts_end_.reset();
+  }
+  if (now < *scripts_began_ + kScriptClockTime) return true;
+  if (scripts_end_ && now < *scripts_began_ + kScriptClockTime + kScriptProcessorTime) return true;
+  const Duration used = loop_.processor_time();
+  if (!scripts_end_) scripts_end_ = used + kScriptProcessorTime;
+  return used < *scripts_end_ || work.expect(WorkBudget::kBackground);
 }
 
 Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,

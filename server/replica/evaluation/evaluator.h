@@ -214,6 +214,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;
   std::optional<Instant> scripts_began_;  // When the scripts of the present evaluation began.
+  std::optional<Duration> scripts_end_;   // The processor time of the thread at which they have to leave the loop.
 
   // The number of the present evaluation. All members below belong to that evaluation.
   uint64_t& evaluation_ = setting_.evaluation;
