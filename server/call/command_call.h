@@ -81,15 +81,23 @@ inline std::string_view ordering_key(const CommandCall& call) {
 class OwnedCommand {
  public:
   OwnedCommand() = default;
-  explicit OwnedCommand(const CommandCall& call)
-      : spec_(call.spec), place_(call.place), proto_(call.proto), target_(call.target) {
+  explicit OwnedCommand(const CommandCall& call) { assign(call); }
+  // Takes another call, into the memory that it has. Requires: that call does not point into this object.
+  void assign(const CommandCall& call) {
+    spec_ = call.spec;
+    place_ = call.place;
+    proto_ = call.proto;
+    target_ = call.target;
+    words_ = static_cast<uint32_t>(call.argv.size());
+    bytes_.clear();
     if (shares(call)) {
       whole_ = *call.whole;
       return;
     }
+    whole_.reset();
     size_t total = 0;
     for (std::string_view arg : call.argv) total += written_bytes(arg);
-    bytes_.reserve(total);
+    if (bytes_.capacity() < total) bytes_.reserve(total);
     char* out = extend(bytes_, total);
     for (std::string_view arg : call.argv) out = write_bytes(out, arg);
   }
@@ -108,7 +116,10 @@ class OwnedCommand {
   }
   const CommandSpec* spec() const { return spec_; }
   KeyPlace place() const { return place_; }
-  std::string_view key() const {  // see ordering_key()
+  uint8_t proto() const { return proto_; }
+  size_t words() const { return words_; }
+  std::string_view packed_words() const { return bytes_; }  // Each is behind its length. Empty: they are shared.
+  std::string_view key() const {                            // see ordering_key()
     if (!is_ordered(place_.keyspace)) return {};
     std::vector<std::string_view> argv;
     return ordering_key(call(argv));
@@ -125,6 +136,7 @@ class OwnedCommand {
   const CommandSpec* spec_ = nullptr;
   KeyPlace place_;
   uint8_t proto_ = 2;
+  uint32_t words_ = 0;
   ReplyTarget target_;
   std::string bytes_;
   std::shared_ptr<LongCommand> whole_;

@@ -15,6 +15,7 @@ namespace {
 constexpr uint64_t kReplyQueueMax = 32u << 20;
 constexpr Duration kReplyQueueLook = kMillisecond;
 constexpr Duration kLongReplyLook = kMillisecond;
+constexpr uint64_t kAnsweredBetweenLooks = 256U << 10U;  // Within a bundle, the queue is looked at after so many bytes.
 constexpr size_t kToldMax = 10'000;
 constexpr size_t kSpareArgumentsMax = 1024;
 // A peer that cannot read pieces drops the connection at a longer frame, and asks again.
@@ -30,16 +31,36 @@ void ForwardedCommandServer::connection_lost(NodeId peer, Channel channel) {
   } else if (channel == Channel::kData) {
     refused_.forget(peer);
     deferred_forwards_.erase(peer);
+    texts_.forget(peer);
+    count_texts();
   }
 }
 
 // Large replies must not pile up for a peer faster than it takes them.
+bool ForwardedCommandServer::must_defer(NodeId from) const {
+  return deferred_forwards_.contains(from) || sender_.queued(relay_.hop_back(from)) > kReplyQueueMax ||
+         long_replies_.bytes() > kReplyBytesMax;
+}
+
 void ForwardedCommandServer::on_forward(const PeerIdentity& from, const SharedBytes& bytes) {
-  const auto deferred = deferred_forwards_.find(from.node);
-  const bool room =
-      sender_.queued(relay_.hop_back(from.node)) <= kReplyQueueMax && long_replies_.bytes() <= kReplyBytesMax;
-  if (deferred == deferred_forwards_.end() && room) return run_forward(from, bytes);
-  deferred_forwards_[from.node].emplace_back(from, bytes);
+  const auto kind = static_cast<FrameKind>(frame_kind(bytes.view()));
+  bool defers = must_defer(from.node);
+  if (kind == FrameKind::kWithdraw) return defers ? defer(from, bytes) : on_withdraw(from, bytes);
+  relay_.command_came(from);
+  if (kind != FrameKind::kCommandBundle) return defers ? defer(from, bytes) : take(from, bytes.view());
+  uint64_t looked_at = answered_bytes_;
+  for_each_bundled(bytes.view(), [&](std::string_view frame) {
+    if (!defers && answered_bytes_ - looked_at > kAnsweredBetweenLooks) {
+      looked_at = answered_bytes_;
+      defers = must_defer(from.node);
+    }
+    if (!defers) return take(from, frame);
+    defer(from, bytes.slice(static_cast<size_t>(frame.data() - bytes.view().data()), frame.size()));
+  });
+}
+
+void ForwardedCommandServer::defer(const PeerIdentity& from, SharedBytes bytes) {
+  deferred_forwards_[from.node].emplace_back(from, std::move(bytes));
   if (std::exchange(deferred_armed_, true)) return;
   loop_.run_after(kReplyQueueLook, [this] {
     deferred_armed_ = false;
@@ -53,7 +74,7 @@ void ForwardedCommandServer::on_forward(const PeerIdentity& from, const SharedBy
 void ForwardedCommandServer::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
   refused_.refuse(target, range);
   if (target.trace != 0) loop_.traces().add_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
-  send_reply(target.node, ForwardReplyFrame{target.id, ForwardReplyFrame::Status::kRefused, leader, {}}.encode());
+  relay_.send_reply(target.node, {target.id, ForwardReplyFrame::Status::kRefused, leader, {}});
 }
 
 void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedBytes& bytes) {
@@ -65,7 +86,8 @@ void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedB
   if (deferred == deferred_forwards_.end()) return;
   if (frame->gone) {
     std::erase_if(deferred->second, [&](const auto& waiting) {
-      const auto command = ForwardFrame::decode(waiting.second.view());
+      const auto outer = ForwardWithoutTextsFrame::decode(waiting.second.view());
+      const auto command = ForwardFrame::decode(outer ? outer->inner : waiting.second.view());
       return command && command->session == frame->session;
     });
   } else {
@@ -73,31 +95,56 @@ void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedB
   }
 }
 
-void ForwardedCommandServer::run_forward(const PeerIdentity& from, const SharedBytes& bytes) {
-  if (frame_kind(bytes.view()) == static_cast<uint8_t>(FrameKind::kWithdraw)) return on_withdraw(from, bytes);
-  auto frame = ForwardFrame::decode(bytes.view(), std::move(spare_argv_));
+void ForwardedCommandServer::take(const PeerIdentity& from, std::string_view bytes) {
+  const auto kind = static_cast<FrameKind>(frame_kind(bytes));
+  if (kind == FrameKind::kForwardWithoutTexts) return take_without_texts(from, bytes);
+  if (kind == FrameKind::kScriptText) {
+    if (const auto text = ScriptTextFrame::decode(bytes)) texts_.add(from.node, *text);
+    return count_texts();
+  }
+  ForwardFrame frame;
+  frame.argv.swap(spare_argv_);
+  if (frame.read(bytes)) run_forward(from, frame, nullptr);
+  if (frame.argv.capacity() <= kSpareArgumentsMax) spare_argv_.swap(frame.argv);
+}
+
+void ForwardedCommandServer::take_without_texts(const PeerIdentity& from, std::string_view bytes) {
+  const auto outer = ForwardWithoutTextsFrame::decode(bytes);
+  const auto frame = outer ? ForwardFrame::decode(outer->inner) : std::nullopt;
   if (!frame) return;
-  relay_.command_came(from);
-  const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
-                           frame->consistency,
-                           frame->terms.has_value(),
-                           frame->no_touch,
-                           frame->trace};
-  Replica* replica = ranges_.find(frame->range);
-  KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
-  place.needs_all_keys = frame->needs_all_keys;
-  const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
+  const std::shared_ptr<LongCommand> whole = texts_.fill(from.node, frame->argv, outer->gaps);
+  run_forward(from, *frame, &whole);
+}
+
+void ForwardedCommandServer::count_texts() {
+  node_.memory->reserve(texts_memory_, MemoryConsumer::kConnections, texts_.bytes());
+}
+
+// `whole` is null if the frame has all words. It points to null if a text is missing, and then the command is refused.
+void ForwardedCommandServer::run_forward(const PeerIdentity& from, const ForwardFrame& frame,
+                                         const std::shared_ptr<LongCommand>* whole) {
+  const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame.request, frame.session, frame.epoch},
+                           frame.consistency,
+                           frame.terms.has_value(),
+                           frame.no_touch,
+                           frame.trace};
+  Replica* replica = ranges_.find(frame.range);
+  KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame.slot, frame.database};
+  place.needs_all_keys = frame.needs_all_keys;
+  const bool lacks_text = whole != nullptr && !*whole;
+  const Argv argv = whole == nullptr || lacks_text ? frame.argv : (*whole)->argv();
+  const CommandCall call{find_any_command(argv.front()), argv, place, frame.proto, target, whole};
   if (target.trace != 0 && call.spec != nullptr) [[unlikely]] {
-    loop_.traces().add_arrival(target.trace, frame->range, from.node, call_noun(*call.spec),
-                               message_id(TracedMessage::kCommand, frame->request));
+    loop_.traces().add_arrival(target.trace, frame.range, from.node, call_noun(*call.spec),
+                               message_id(TracedMessage::kCommand, frame.request));
   }
   const bool leads = replica != nullptr && replica->leads();
-  if (leads && frame->terms) tell_log(*replica, from.node, &*frame->terms);
+  if (leads && frame.terms) tell_log(*replica, from.node, &*frame.terms);
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
     tell_log(*replica, from.node);
-  const bool barred = leads && frame->terms && !replica->admits(target, frame->terms->term, frame->terms->floor);
-  range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred || may_be_abandoned(call));
-  if (frame->argv.capacity() <= kSpareArgumentsMax) spare_argv_ = std::move(frame->argv);
+  const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
+  range_router_.serve(frame.range, replica, call,
+                      refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
 }
 
 // After a standstill, the WithdrawFrame of a write may lie unread behind it. So the write is refused, and its origin
@@ -118,14 +165,15 @@ void ForwardedCommandServer::tell_log(const Replica& leader, NodeId origin, cons
     if (told_.size() >= kToldMax) told_.clear();
     if (std::exchange(told_[{origin, leader.range()}], commit) == commit) return;
   }
-  send_reply(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
+  send_note(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
 }
 
 void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view reply) {
   if (target.trace != 0) [[unlikely]]
     loop_.traces().add_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
-  const bool pieces = relay_.takes_pieces(target.node);
-  if (reply.size() > LargeReplySender::kPieceBytes && pieces && reply.size() <= kReplyBytesMax) {
+  answered_bytes_ += reply.size();
+  const bool pieces = reply.size() > LargeReplySender::kPieceBytes && relay_.takes_pieces(target.node);
+  if (pieces && reply.size() <= kReplyBytesMax) {
     long_replies_.add(target.node, target.sequence, target.id, std::string(reply));
     node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
     if (!long_replies_armed_) send_long_replies();
@@ -135,12 +183,12 @@ void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view 
   ForwardReplyFrame frame;
   frame.request = target.id;
   frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(kTooLong) : kReplyTooLongForPeer;
-  send_reply(target.node, frame.encode());
+  relay_.send_reply(target.node, frame);
 }
 
 // An empty piece of the reply gives the command more time, also on nodes of earlier versions.
 void ForwardedCommandServer::still_queued(const ReplyTarget& target) {
-  if (relay_.takes_pieces(target.node)) send_reply(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
+  if (relay_.takes_pieces(target.node)) send_note(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
 }
 
 // What the connections have room for now, and the rest as they take it.
@@ -154,9 +202,8 @@ void ForwardedCommandServer::send_long_replies() {
   if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_long_replies(); });
 }
 
-void ForwardedCommandServer::send_reply(NodeId to, std::string frame) {
-  const bool large = frame.size() > kLargeFrameBytes;
-  relay_.send({to, relay_.hop_back(to), large}, std::move(frame));
+void ForwardedCommandServer::send_note(NodeId to, std::string frame) {
+  relay_.send({to, relay_.hop_back(to)}, std::move(frame));
 }
 
 }  // namespace cairn::server

@@ -21,6 +21,7 @@ class ForwardedCommandServer : DataPlanePart {
   ForwardedCommandServer(const DataPlanePart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
       : DataPlanePart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
 
+  // Takes a command, a bundle of commands, or the text of a script.
   void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
   void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
   void tick() { (void)standstill_.look(loop_.now()); }
@@ -33,10 +34,15 @@ class ForwardedCommandServer : DataPlanePart {
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 
  private:
-  void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  bool must_defer(NodeId from) const;
+  void defer(const PeerIdentity& from, SharedBytes bytes);
+  void take(const PeerIdentity& from, std::string_view bytes);
+  void take_without_texts(const PeerIdentity& from, std::string_view bytes);
+  void run_forward(const PeerIdentity& from, const ForwardFrame& frame, const std::shared_ptr<LongCommand>* whole);
+  void count_texts();
   bool may_be_abandoned(const CommandCall& call);
   void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
-  void send_reply(NodeId to, std::string frame);
+  void send_note(NodeId to, std::string frame);
   void send_long_replies();
 
   RangeRouter& range_router_;
@@ -51,6 +57,9 @@ class ForwardedCommandServer : DataPlanePart {
   // The commit index that tell_log() has last sent to each node for each range.
   std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
   std::vector<std::string_view> spare_argv_;
+  ReceivedScriptTexts texts_;
+  MemoryReservation texts_memory_;
+  uint64_t answered_bytes_ = 0;  // It only grows.
   bool deferred_armed_ = false, long_replies_armed_ = false;
 };
 

@@ -63,8 +63,13 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
   }
   const std::optional<RangeId> range = range_at(call);
   follower_reads_.passed_by(session, range);
-  if (range) return route(session, *range, call, reply);
-  forwarding_.add_unrouted(session, call);
+  if (!range) {
+    forwarding_.add_unrouted(session, call);
+    return false;
+  }
+  if (replica == nullptr) replica = ranges_.find(*range);
+  if (replica != nullptr && replica->leads()) return route(session, *range, call, reply);
+  forwarding_.add_located(session, *range, call);
   return false;
 }
 
@@ -82,10 +87,10 @@ bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply)
 }
 
 bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
-  Replica* replica = taker(range, call);
-  if (replica != nullptr && forwarding_.busy(stream, range)) replica = nullptr;
-  if (replica == nullptr) forwarding_.add(stream, range, call, deadline);
-  return replica != nullptr && run_here(*replica, call, reply);
+  Replica* replica = ranges_.find(range);
+  if (takes(replica, call) && !forwarding_.busy(stream, range)) return run_here(*replica, call, reply);
+  forwarding_.add(stream, range, call, deadline);
+  return false;
 }
 
 void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
@@ -94,15 +99,12 @@ void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call,
   if (route(stream, range, call, reply, deadline)) deliver(call.target, bytes);
 }
 
-void RangeRouter::serve(RangeId range, const CommandCall& call, bool behind_refusal) {
-  Replica* const leader = call.spec == nullptr || behind_refusal ? nullptr : taker(range, call);
-  if (leader == nullptr) {
-    const Replica* replica = ranges_.find(range);
+void RangeRouter::serve(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal) {
+  if (call.spec == nullptr || behind_refusal || !takes(replica, call))
     return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
-  }
   std::string bytes = std::move(spare_reply_);
   bytes.clear();
-  if (RespWriter reply(bytes, call.proto); run_here(*leader, call, reply)) deliver(call.target, bytes);
+  if (RespWriter reply(bytes, call.proto); run_here(*replica, call, reply)) deliver(call.target, bytes);
   if (bytes.capacity() <= kSpareReplyMax) spare_reply_ = std::move(bytes);
 }
 
@@ -154,12 +156,11 @@ std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
   return log;
 }
 
-Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
-  Replica* replica = ranges_.find(range);
-  if (replica != nullptr && replica->convergent())
-    return (call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range)) ? replica
-                                                                                                          : nullptr;
-  return replica != nullptr && replica->leads() && is_within_bounds(*replica, call) ? replica : nullptr;
+bool RangeRouter::takes(const Replica* replica, const CommandCall& call) {
+  if (replica == nullptr) return false;
+  if (!replica->convergent()) return replica->leads() && is_within_bounds(*replica, call);
+  const RangeId range = replica->range();
+  return call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range);
 }
 
 bool RangeRouter::is_elected(RangeId range) const {
@@ -207,7 +208,8 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
 }
 
 NodeId RangeRouter::leader_of(RangeId range) {
-  if (is_convergent(range)) {
+  const Replica* replica = ranges_.find(range);
+  if ((replica == nullptr || replica->blank() || replica->convergent()) && is_convergent(range)) {
     const NodeId origin = convergent_.origin(range);
     return origin == node_.identity.node ? NodeId{} : origin;
   }
@@ -216,7 +218,7 @@ NodeId RangeRouter::leader_of(RangeId range) {
            relay_.hop_to(node).value != 0;
   };
   const NodeId hint = last_leader(range);
-  if (const Replica* replica = ranges_.find(range); replica != nullptr && !replica->blank()) {
+  if (replica != nullptr && !replica->blank()) {
     const NodeId leader = replica->core().leader();
     if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
     // Others may still follow a leader that this node is cut off from.

@@ -31,8 +31,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   std::string admit_convergent(CommandCall& call);
   // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
   void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
-  // The call of a peer runs here, or is refused.
-  void serve(RangeId range, const CommandCall& call, bool behind_refusal);
+  // The call of a peer runs here, or is refused. `replica` is the local one of the range, or null.
+  void serve(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal);
   // Sends the call to the leader of the range. `done` gets the reply once, and inside this call only if this node
   // leads.
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
@@ -66,7 +66,10 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
   bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
   // The last leader of the range that this node has heard of, or 0.
-  NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
+  NodeId last_leader(RangeId range) const {
+    const auto hint = leader_hints_.find(range);
+    return hint != leader_hints_.end() ? hint->second : NodeId{};
+  }
 
   void leader_changed(const Replica& replica);
   void ranges_changed(const std::vector<RangeId>& changed);
@@ -97,9 +100,9 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.begin(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
-  // Returns the local replica if it can run the call: it has the keys, and leads or coordinates the range. Otherwise
-  // null.
-  Replica* taker(RangeId range, const CommandCall& call);
+  // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the
+  // range.
+  bool takes(const Replica* replica, const CommandCall& call);
   // False: the reply comes later. A client that has closed its connection does not wait for memory.
   bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
   bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);

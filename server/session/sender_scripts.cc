@@ -21,6 +21,7 @@ struct FoundProgram {
   lua::Program program;
   uint8_t flags = 0;
   bool declares_flags = true;
+  const SharedBytes* shared_text = nullptr;
 };
 
 Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
@@ -32,7 +33,8 @@ Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std:
   CAIRN_TRY(const ScriptCache::Script* script,
             spec.form == CommandForm::kScriptBySha ? hub.scripts.find(word) : hub.scripts.evaluate(word));
   if (script == nullptr) return script_error("NOSCRIPT No matching script. Please use EVAL.");
-  return FoundProgram{{script->text, script->sha, {}}, script->flags, script->text.starts_with("#!")};
+  const std::string_view text = script->text.view();
+  return FoundProgram{{text, script->sha, {}}, script->flags, text.starts_with("#!"), &script->text};
 }
 
 std::string_view check_key_count(Argv argv, bool function) {
@@ -42,11 +44,16 @@ std::string_view check_key_count(Argv argv, bool function) {
   return keys < 0 ? "ERR Number of keys can't be negative" : "";
 }
 
+struct ResolvedScript {
+  const CommandSpec* carrier = nullptr;
+  const SharedBytes* shared_text = nullptr;  // Null: the text is that of a library.
+};
+
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyLocator& places,
-                                          const CommandSpec& spec, Argv argv, const Selection& selected,
-                                          KeyspaceId keyspace, uint8_t options, std::string& header,
-                                          std::vector<std::string_view>& words) {
+Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client, const KeyLocator& places,
+                                      const CommandSpec& spec, Argv argv, const Selection& selected,
+                                      KeyspaceId keyspace, uint8_t options, std::string& header,
+                                      std::vector<std::string_view>& words) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
   const std::string_view bad_count = check_key_count(argv, function);
   // Redis looks for a function, and at the length of a SHA-1, before it looks at the number.
@@ -78,7 +85,20 @@ Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& cl
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
   words.insert(words.end(), argv.begin() + 2, argv.end());
-  return carrier;
+  return ResolvedScript{carrier, found.shared_text};
+}
+
+// Returns the words in a form that every queue on their way keeps without a copy of the text. Null: that would not pay.
+std::shared_ptr<LongCommand> sharing_text(Argv words, const SharedBytes* text) {
+  constexpr size_t kSharedBytesMin = 2048;
+  if (text == nullptr || text->size() < kSharedBytesMin) return nullptr;
+  const size_t other_bytes = bytes_of(words) - text->size();
+  if (other_bytes > text->size()) return nullptr;
+  auto command = std::make_shared<LongCommand>(other_bytes);
+  command->reserve(words.size());
+  for (size_t at = 0; at < words.size(); ++at)
+    at == ScriptCall::kTextAt ? command->add_shared(*text) : command->add(words[at]);
+  return command;
 }
 
 }  // namespace
@@ -96,15 +116,19 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const bool whole = sole || (place && places_.is_whole(place->keyspace));
   const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(places_.selection().keyspace);
   std::string header;
-  std::vector<std::string_view> words;
+  std::vector<std::string_view> resolved_words;
   const Account account{{&spec, nullptr, argv}};
-  const auto carrier = resolve_script(hub_, client_, places_, spec, argv, places_.selection(),
-                                      place ? place->keyspace : places_.selection().keyspace,
-                                      unplaced ? ScriptCall::kUnplaced : 0, header, words);
-  if (!carrier) return answer_error(carrier.error().message);
+  const auto resolved = resolve_script(hub_, client_, places_, spec, argv, places_.selection(),
+                                       place ? place->keyspace : places_.selection().keyspace,
+                                       unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words);
+  if (!resolved) return answer_error(resolved.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
-  if (sole) return send(**carrier, words, of_sole_range, account);
+  const CommandSpec& carrier = *resolved->carrier;
+  const std::shared_ptr<LongCommand> shared = sharing_text(resolved_words, resolved->shared_text);
+  if (shared) hub_.long_command = shared;
+  const Argv words = shared ? shared->argv() : resolved_words;
+  if (sole) return send(carrier, words, of_sole_range, account);
   using Reach = CrossSlotScripts::Kind;
   const auto call = places_.joins_ranges(place->keyspace) ? ScriptCall::parse(words) : std::nullopt;
   const uint64_t identity = call ? call->identity() : 0;
@@ -112,14 +136,14 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
                       : call                       ? hub_.cross_slot_scripts.of(identity)
                                                    : Reach::kOwnSlot;
   if (reach == Reach::kAnySlot ? !run_across(spec, argv) : reach == Reach::kUnknown && !run_alone(spec, argv)) return;
-  if (reach == Reach::kAnySlot) return send(**carrier, words, {place->keyspace, kAcrossRanges}, account);
-  if (!unplaced && reach == Reach::kOwnSlot) return send(**carrier, words, *place, account);
+  if (reach == Reach::kAnySlot) return send(carrier, words, {place->keyspace, kAcrossRanges}, account);
+  if (!unplaced && reach == Reach::kOwnSlot) return send(carrier, words, *place, account);
   auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),
                   place = *place, identity](uint64_t sequence, std::string_view reply) mutable {
     if (!reply.starts_with('-')) hub_.cross_slot_scripts.stayed(identity);
     return send_script_on(script, place, sequence, reply);
   };
-  send_rewritten(**carrier, words, *place, account, std::move(rewrite));
+  send_rewritten(carrier, words, *place, account, std::move(rewrite));
 }
 
 // The script has changed nothing. No further command begins before it has run as a transaction.

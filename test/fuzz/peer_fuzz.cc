@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/cluster/wire/frame_sender.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/range_facts.h"
@@ -16,6 +17,7 @@
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/commit/shape_entry.h"
 #include "server/routing/forward/relay.h"
+#include "server/routing/forward/script_texts.h"
 #include "test/fuzz/check.h"
 
 using namespace cairn;
@@ -56,6 +58,10 @@ void decode_all(std::string_view payload) {
   round_trip<ProbeFrame>(payload, "probe");
   round_trip<ProbeAnswerFrame>(payload, "probe answer");
   round_trip<ForwardFrame>(payload, "forward");
+  round_trip<ScriptTextFrame>(payload, "script text");
+  round_trip<ForwardWithoutTextsFrame>(payload, "forward without texts");
+  if (!payload.empty())
+    for_each_bundled(payload, [](std::string_view frame) { round_trip<ForwardFrame>(frame, "bundled forward"); });
   round_trip<KnownLogFrame>(payload, "known log");
   round_trip<ForwardReplyFrame>(payload, "forward reply");
   round_trip<ForwardPieceFrame>(payload, "forward piece");

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/call/loop.h"
-#include "server/cluster/wire/transport.h"
+#include "server/cluster/wire/frame_sender.h"
 
 namespace cairn::server {
 

@@ -76,61 +76,74 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
 
 constexpr uint16_t kAllKeysBit = 0x8000, kNoTouchBit = 0x4000;
 
-std::string ForwardFrame::encode() const {
+namespace {
+template <class Frame>
+std::string written_frame(const Frame& frame) {
+  std::string out = unfilled_string(frame.bytes_max());
+  set_size(out, static_cast<size_t>(frame.write(out.data()) - out.data()));
+  return out;
+}
+}  // namespace
+
+size_t ForwardFrame::bytes_max() const {
+  size_t bytes = 8 * kVarintBytesMax + 6 + sizeof trace + packed_words.size();
+  for (std::string_view arg : argv) bytes += written_bytes(arg);
+  return bytes;
+}
+std::string ForwardFrame::encode() const { return written_frame(*this); }
+char* ForwardFrame::write(char* out) const {
   const auto marked_slot =
       static_cast<uint16_t>(slot | (needs_all_keys ? kAllKeysBit : 0) | (no_touch ? kNoTouchBit : 0));
-  size_t bytes = 8 * kVarintBytesMax + 6 + sizeof trace;
-  for (std::string_view arg : argv) bytes += written_bytes(arg);
-  std::string frame = unfilled_string(bytes);
-  char* out = write_fixed(frame.data(), terms ? FrameKind::kForwardWrite : FrameKind::kForward);
+  out = write_fixed(out, terms ? FrameKind::kForwardWrite : FrameKind::kForward);
   if (terms)
     out = write_varint(write_varint(write_varint(out, terms->term.value), terms->commit.value), request - terms->floor);
   out = write_varint(write_varint(out, request), range.value);
   out = write_varint(write_varint(out, session), epoch);
-  out = write_varint(write_fixed(write_fixed(out, proto), marked_slot), argv.size());
+  out = write_varint(write_fixed(write_fixed(out, proto), marked_slot), packed_count + argv.size());
+  out = write_raw(out, packed_words);
   for (std::string_view arg : argv) out = write_bytes(out, arg);
   const bool has_level = consistency != Consistency::kDefault || trace != 0;
   if (database != 0 || has_level) out = write_fixed(out, database);
   if (has_level) out = write_fixed(out, consistency);
   if (trace != 0) out = write_fixed(out, trace);
-  set_size(frame, static_cast<size_t>(out - frame.data()));
-  return frame;
+  return out;
 }
-std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::vector<std::string_view> memory) {
-  Decoder in(frame);
-  const bool has_terms = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kForwardWrite);
-  if (!expect(in, has_terms ? FrameKind::kForwardWrite : FrameKind::kForward)) return std::nullopt;
+std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
   ForwardFrame f;
-  f.argv = std::move(memory);
-  f.argv.clear();
-  if (has_terms) f.terms = {in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
-  f.request = in.varint();
-  if (f.terms && f.terms->floor > f.request) return std::nullopt;
-  if (f.terms) f.terms->floor = f.request - f.terms->floor;
-  f.range = in.number<RangeIdTag>();
-  f.session = in.varint();
-  f.epoch = in.varint();
-  f.proto = in.u8();
-  const uint16_t marked_slot = in.u16();
-  f.slot = marked_slot % kNoTouchBit;
-  f.no_touch = (marked_slot & kNoTouchBit) != 0;
-  f.needs_all_keys = marked_slot >= kAllKeysBit;
-  const uint64_t n = count(in);
-  f.argv.reserve(n);
-  for (uint64_t i = 0; i < n; ++i) f.argv.push_back(in.bytes());
+  return f.read(frame) ? std::optional(std::move(f)) : std::nullopt;
+}
+bool ForwardFrame::read(std::string_view frame) {
+  Decoder in(frame);
+  const auto kind = static_cast<FrameKind>(in.u8());
+  if (kind != FrameKind::kForward && kind != FrameKind::kForwardWrite) return false;
+  terms.reset();
+  if (kind == FrameKind::kForwardWrite) terms = {Term{in.varint()}, LogIndex{in.varint()}, in.varint()};
+  request = in.varint();
+  if (terms && terms->floor > request) return false;
+  if (terms) terms->floor = request - terms->floor;
+  range = {in.varint()};
+  session = in.varint();
+  epoch = in.varint();
+  proto = in.u8();
+  const auto marked_slot = in.fixed<uint16_t>();
+  slot = marked_slot % kNoTouchBit;
+  no_touch = (marked_slot & kNoTouchBit) != 0;
+  needs_all_keys = marked_slot >= kAllKeysBit;
+  argv.resize(count(in));
+  for (std::string_view& word : argv) word = in.bytes();
+  database = 0;
+  consistency = Consistency::kDefault;
+  trace = 0;
   if (in.ok() && !in.at_end()) {
-    f.database = in.u8();
+    database = in.u8();
     const bool has_level = !in.at_end();
-    if (has_level) f.consistency = static_cast<Consistency>(in.u8());
+    if (has_level) consistency = static_cast<Consistency>(in.u8());
     const bool has_trace = !in.at_end();
-    if (has_trace) f.trace = in.u32();
-    const bool needless = has_trace   ? f.trace == 0
-                          : has_level ? f.consistency == Consistency::kDefault
-                                      : f.database == 0;
-    if (needless || f.database >= 16 || f.consistency > Consistency::kSession) return std::nullopt;
+    if (has_trace) trace = in.u32();
+    const bool needless = has_trace ? trace == 0 : has_level ? consistency == Consistency::kDefault : database == 0;
+    if (needless || database >= 16 || consistency > Consistency::kSession) return false;
   }
-  if (f.argv.empty() || (f.proto != 2 && f.proto != 3)) return std::nullopt;
-  return finish(in, std::move(f));
+  return !argv.empty() && (proto == 2 || proto == 3) && in.ok() && in.at_end();
 }
 
 std::string KnownLogFrame::encode() const {
@@ -145,11 +158,11 @@ std::optional<KnownLogFrame> KnownLogFrame::decode(std::string_view frame) {
   return finish(in, f);
 }
 
-std::string ForwardReplyFrame::encode() const {
-  std::string frame = unfilled_string(2 + varint_bytes(request) + varint_bytes(leader.value) + written_bytes(reply));
-  char* const out = write_varint(write_fixed(frame.data(), FrameKind::kForwardReply), request);
-  write_bytes(write_varint(write_fixed(out, status), leader.value), reply);
-  return frame;
+size_t ForwardReplyFrame::bytes_max() const { return 2 + 3 * kVarintBytesMax + reply.size(); }
+std::string ForwardReplyFrame::encode() const { return written_frame(*this); }
+char* ForwardReplyFrame::write(char* out) const {
+  out = write_varint(write_fixed(out, FrameKind::kForwardReply), request);
+  return write_bytes(write_varint(write_fixed(out, status), leader.value), reply);
 }
 std::optional<ForwardReplyFrame> ForwardReplyFrame::decode(std::string_view frame) {
   Decoder in(frame);

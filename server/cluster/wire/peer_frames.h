@@ -55,6 +55,10 @@ enum class FrameKind : uint8_t {
   kJoinReply = 49,
   kLife = 50,
   kLifeReply = 51,
+  kCommandBundle = 52,  // frame_sender.h
+  kReplyBundle = 53,
+  kScriptText = 54,  // server/routing/forward/script_texts.h
+  kForwardWithoutTexts = 55,
 };
 inline constexpr size_t kRelayHeaderMax = 64;             // what a node that passes a frame on adds
 inline constexpr size_t kForwardArgumentsMax = 1u << 20;  // of a forwarded command
@@ -114,9 +118,15 @@ struct ForwardFrame {
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
   bool no_touch = false;        // It is the next bit of the slot, from kEvictionLevel on. See ReplyTarget.
   TraceId trace = 0;            // It is sent only if it is not 0, which needs kTraceLevel.
+  // A sender that has the words encoded already, each behind its length, gives them here and leaves `argv` empty.
+  std::string_view packed_words = {};
+  size_t packed_count = 0;
+
+  size_t bytes_max() const;
+  char* write(char* out) const;  // Writes at most bytes_max(), and returns their end.
   std::string encode() const;
-  static std::optional<ForwardFrame> decode(std::string_view frame,
-                                            std::vector<std::string_view> memory = {});  // for argv
+  bool read(std::string_view frame);  // Decodes into this frame, whose `argv` keeps its memory. False: it is malformed.
+  static std::optional<ForwardFrame> decode(std::string_view frame);
 };
 // From the leader of a range to a node whose writes have outdated ForwardFrame::Terms.
 struct KnownLogFrame {
@@ -132,6 +142,8 @@ struct ForwardReplyFrame {
   Status status = Status::kReply;
   NodeId leader;           // kRefused: who may know better; 0 = unknown
   std::string_view reply;  // kReply: RESP bytes
+  size_t bytes_max() const;
+  char* write(char* out) const;  // Writes at most bytes_max(), and returns their end.
   std::string encode() const;
   static std::optional<ForwardReplyFrame> decode(std::string_view frame);
 };

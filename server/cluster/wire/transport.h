@@ -3,13 +3,10 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <string_view>
-#include <utility>
 
 #include "base/bytes.h"
-#include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
 
@@ -59,57 +56,6 @@ class Transport {
   virtual Traffic traffic(NodeId /*peer*/, Channel /*channel*/) const { return {}; }
   // One request to whoever listens at `address`, one answer. For joining, before node ids are known.
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
-};
-
-// It counts the frames of a node, and knows whether any wait for a flush.
-class FrameSender {
- public:
-  FrameSender(Transport& transport, Counter& frames) : transport_(transport), frames_(frames) {}
-
-  using Observer = std::function<void(NodeId to, std::string_view frame)>;
-  void set_observer(Observer observer) { observer_ = std::move(observer); }  // It sees what send() sends.
-
-  void send(NodeId to, std::string frame, bool large = false) {
-    frames_.add_owned();
-    if (observer_) observer_(to, frame);
-    transport_.send(to, large ? take(to, Channel::kLarge) : Channel::kData, std::move(frame));
-    unflushed_ = true;
-  }
-  void send_bulk(NodeId to, std::string frame) {
-    transport_.send(to, take(to, Channel::kBulk), std::move(frame));
-    transport_.flush();
-  }
-  void flush() {
-    transport_.flush();
-    unflushed_ = false;
-  }
-  bool unflushed() const { return unflushed_; }
-  uint64_t queued(NodeId to, Channel channel) const {
-    return transport_.queued_bytes(to, is_bypassed(to, channel) ? Channel::kData : channel);
-  }
-  uint64_t queued(NodeId to) const {
-    return transport_.queued_bytes(to, Channel::kData) + transport_.queued_bytes(to, Channel::kLarge);
-  }
-
-  // While Channel::kLarge or Channel::kBulk to a peer is blocked, its frames take the data channel. The value says
-  // whether one has done so since it was last set to false.
-  using Bypasses = std::map<std::pair<NodeId, Channel>, bool>;
-  Bypasses& bypasses() { return bypasses_; }
-  bool is_bypassed(NodeId to, Channel channel) const { return bypasses_.contains({to, channel}); }
-
- private:
-  Channel take(NodeId to, Channel channel) {
-    const auto bypass = bypasses_.find({to, channel});
-    if (bypass == bypasses_.end()) return channel;
-    bypass->second = true;
-    return Channel::kData;
-  }
-
-  Bypasses bypasses_;
-  Transport& transport_;
-  Counter& frames_;
-  bool unflushed_ = false;
-  Observer observer_;
 };
 
 class TransportEvents {

@@ -54,7 +54,7 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   if (argv.size() <= kKeyCountAt || !parse_integer(argv[kKeyCountAt], keys)) return std::nullopt;
   const Argv rest = argv.subspan(kKeyCountAt + 1);
   Decoder in(argv[1]);
-  ScriptCall call{in.u8(), {argv[2], in.bytes(), in.bytes()}};
+  ScriptCall call{in.u8(), {argv[kTextAt], in.bytes(), in.bytes()}};
   if ((call.options & kRestricted) != 0) call.rights = {in.bytes(), in.bytes(), in.varint()};
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
   call.prefixes = in.rest();
@@ -62,6 +62,10 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   call.keys = rest.first(static_cast<size_t>(keys));
   call.arguments = rest.subspan(call.keys.size());
   return call;
+}
+
+bool carries_script(std::string_view name) {
+  return name == kScriptCommand.name || name == kScriptDeletingCommand.name || name == kScriptReadingCommand.name;
 }
 
 const CommandSpec kScriptCommand = carrier("\x01SCRIPT", kWrite | kDenyOom);

@@ -45,6 +45,7 @@ struct ScriptCall {
   uint64_t identity() const;  // Identifies the call's program. Calls with a {tag} have an identity of their own.
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
+  static constexpr size_t kTextAt = 2;
   std::string header() const;
   static std::optional<ScriptCall> parse(Argv argv);
 };
@@ -52,6 +53,7 @@ struct ScriptCall {
 extern const CommandSpec kScriptCommand;
 extern const CommandSpec kScriptDeletingCommand;  // For scripts with `allow-oom`, which run on a full disk too.
 extern const CommandSpec kScriptReadingCommand;
+bool carries_script(std::string_view name);  // Whether `name` is that of one of these three.
 
 // A script without keys that has to run in another range gets a reply with this prefix, and then the slot.
 inline constexpr std::string_view kRunsInSlot = "-\x01SLOT ";

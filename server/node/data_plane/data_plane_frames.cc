@@ -13,7 +13,8 @@ namespace {
 bool is_about_commands(std::string_view frame) {
   constexpr FrameKind kKinds[] = {FrameKind::kForward,      FrameKind::kForwardWrite, FrameKind::kForwardReply,
                                   FrameKind::kForwardPiece, FrameKind::kWithdraw,     FrameKind::kKnownLog,
-                                  FrameKind::kUnderstands,  FrameKind::kNotices};
+                                  FrameKind::kUnderstands,  FrameKind::kNotices,      FrameKind::kCommandBundle,
+                                  FrameKind::kReplyBundle,  FrameKind::kScriptText,   FrameKind::kForwardWithoutTexts};
   return std::ranges::find(kKinds, static_cast<FrameKind>(frame_kind(frame))) != std::end(kKinds);
 }
 }  // namespace
@@ -37,12 +38,19 @@ void DataPlane::take_frame(const PeerIdentity& from, SharedBytes frame) {
     case FrameKind::kSnapshotResume: return snapshots().on_frame(from.node, std::move(frame));
     case FrameKind::kConvergent: return convergent().on_frame(from, bytes);
 
+    case FrameKind::kCommandBundle:
+    case FrameKind::kScriptText:
+    case FrameKind::kForwardWithoutTexts:
     case FrameKind::kForwardWrite:
     case FrameKind::kForward: return router.peer_commands().on_forward(from, frame);
     case FrameKind::kWithdraw: return router.peer_commands().on_withdraw(from, frame);
     case FrameKind::kForwardReply:
       if (const auto reply = ForwardReplyFrame::decode(bytes)) router.forwarding().on_reply(from.node, *reply);
       return;
+    case FrameKind::kReplyBundle:
+      return for_each_bundled(bytes, [&](std::string_view bundled) {
+        if (const auto reply = ForwardReplyFrame::decode(bundled)) router.forwarding().on_reply(from.node, *reply);
+      });
     case FrameKind::kForwardPiece:
       if (const auto piece = ForwardPieceFrame::decode(bytes)) router.forwarding().on_piece(from.node, *piece);
       return;
@@ -114,6 +122,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
 }
 
 void DataPlane::on_unsent(NodeId peer, Channel channel) {
+  if (channel == Channel::kData) sender_.drop_bundled_commands(peer);
   // While large frames take the data connection, only probes are queued for their own.
   const Channel carries_large = sender_.is_bypassed(peer, Channel::kLarge) ? Channel::kData : Channel::kLarge;
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
@@ -123,6 +132,7 @@ void DataPlane::on_unsent(NodeId peer, Channel channel) {
 
 void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
   if (loop_.stopped()) return;
+  if (channel == Channel::kData) sender_.drop_bundled_commands(peer);
   host_.connection_lost(peer, channel);
   const auto is_lost = [&](Channel carried) {
     return carried == channel || (channel == Channel::kData && sender_.is_bypassed(peer, carried));

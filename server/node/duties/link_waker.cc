@@ -16,6 +16,8 @@ bool keeps_link_awake(std::string_view frame) {
     case FrameKind::kConsensus:
     case FrameKind::kForward:
     case FrameKind::kForwardWrite:
+    case FrameKind::kForwardWithoutTexts:
+    case FrameKind::kCommandBundle:
     case FrameKind::kRelay: return true;
     default: return false;
   }

@@ -55,6 +55,7 @@ constexpr size_t kWriteLookAhead = 32;
 constexpr Duration kFirstElectionWithin = kSecond;
 
 constexpr size_t kSpareStreamsMax = 1024;
+constexpr size_t kSpareItemsMax = 1024, kSpareItemBytesMax = 1024;
 constexpr size_t kArgumentsKept = 1024;
 
 auto each_of(auto& items) {
@@ -62,6 +63,8 @@ auto each_of(auto& items) {
 }
 
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
+
+bool may_have_scripts(const CommandSpec& spec) { return (spec.flags & (kRunsScripts | kCarriesTransaction)) != 0; }
 
 // A PUBLISH whose answer is lost is sent again like a read. But its subscribers may have the message already, so it
 // must not end with a refusal, which says that nothing has happened.
@@ -127,10 +130,24 @@ Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, In
            target.sequence > call.target.sequence;
   };
   const Instant now = loop_.now();
-  auto made = std::make_unique<Item>(call, now, std::min(deadline, now + wait_for_leader_));
+  std::unique_ptr<Item> made = spare_items_.empty() ? std::make_unique<Item>() : std::move(spare_items_.back());
+  if (!spare_items_.empty()) spare_items_.pop_back();
+  made->command.assign(call);
+  made->arrived = now;
+  made->deadline = std::min(deadline, now + wait_for_leader_);
   Items& items = stream.items;
   if (items.empty() || !is_later(items.back())) return *items.emplace_back(std::move(made));
   return **items.insert(std::find_if_not(items.rbegin(), items.rend(), is_later).base(), std::move(made));
+}
+
+[[gnu::always_inline]] inline void Forwarding::keep_spare(std::unique_ptr<Item> item) {
+  const OwnedCommand& command = item->command;
+  if (spare_items_.size() == kSpareItemsMax || command.size() > kSpareItemBytesMax || command.packed_words().empty())
+    return;
+  if (item->pieces.capacity() > kSpareItemBytesMax || item->pieces_memory || item->keys) return;
+  item->pieces.clear();
+  static_cast<ItemState&>(*item) = {};
+  spare_items_.push_back(std::move(item));
 }
 
 void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
@@ -138,6 +155,13 @@ void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, I
   insert(at->second, call, deadline);
   ++waiting_;
   pump(at);
+}
+
+void Forwarding::add_located(uint64_t session, RangeId range, const CommandCall& call) {
+  const auto at = open_stream({session, range});
+  const Item& item = insert(at->second, call, kNever);
+  ++waiting_;
+  pump(at, call.place.needs_all_keys || at->second.sent + 1 < at->second.items.size() ? nullptr : &item);
 }
 
 void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
@@ -204,7 +228,7 @@ void Forwarding::pump(const Key& key) {
 }
 
 // Sends or runs what can go, in order. Items that were sent form a prefix unless something was refused.
-void Forwarding::pump(Streams::iterator at) {
+void Forwarding::pump(Streams::iterator at, const Item* located) {
   const Key key = at->first;
   Stream& stream = at->second;
   if (stream.pumping || (stream.refused && stream.sent > 0)) return;
@@ -218,7 +242,8 @@ void Forwarding::pump(Streams::iterator at) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
     CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
     if (follows_script(next)) break;
-    const auto [kind, range] = host_.destination(next.command, key.second);
+    const auto [kind, range] = &next == std::exchange(located, nullptr) ? Destination{.range = key.second}
+                                                                        : host_.destination(next.command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
     const bool passed_by = next.doubted && next.overtaken;
     const bool gone = kind != Destination::Kind::kRange || passed_by;
@@ -228,10 +253,7 @@ void Forwarding::pump(Streams::iterator at) {
       stream.read_receipts = !CAIRN_PLANTED("deadline-counts-queueing");
       break;
     }
-    if (std::string frame = here ? std::string() : encode(key.first, stream, next); !frame.empty()) {
-      send_next(at, next, std::move(frame));
-      continue;
-    }
+    if (!here && send_next(at, next)) continue;
     const std::unique_ptr<Item> item = std::move(stream.items[stream.sent]);
     stream.items.erase(stream.items.begin() + static_cast<std::ptrdiff_t>(stream.sent));
     --waiting_;
@@ -364,32 +386,52 @@ bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   return true;
 }
 
-std::string Forwarding::encode(uint64_t session, const Stream& stream, const Item& item) {
-  const CommandCall call = item.command.call(frame_.argv);
-  if (call.argv.data() != frame_.argv.data()) frame_.argv.assign(call.argv.begin(), call.argv.end());
+// Only a command that may have scripts, or that shares its words, is taken apart.
+[[gnu::always_inline]] inline void Forwarding::fill_frame(uint64_t session, const Stream& stream, const Item& item) {
+  const OwnedCommand& command = item.command;
+  const bool packed = !command.packed_words().empty() && !may_have_scripts(*command.spec());
+  frame_.argv.clear();
+  frame_.packed_words = packed ? command.packed_words() : std::string_view();
+  frame_.packed_count = packed ? command.words() : 0;
+  if (!packed) {
+    const Argv words = command.call(frame_.argv).argv;
+    if (words.data() != frame_.argv.data()) frame_.argv.assign(words.begin(), words.end());
+  }
   frame_.request = next_request_;
   frame_.range = item.range;
   frame_.session = session;
   frame_.epoch = stream.epoch;
-  frame_.proto = call.proto;
-  frame_.slot = call.place.slot;
-  frame_.needs_all_keys = call.place.needs_all_keys;
-  frame_.database = call.place.database;
-  frame_.consistency = call.target.consistency;
-  frame_.no_touch = call.target.no_touch;
-  frame_.trace = call.target.trace;
+  frame_.proto = command.proto();
+  frame_.slot = command.place().slot;
+  frame_.needs_all_keys = command.place().needs_all_keys;
+  frame_.database = command.place().database;
+  frame_.consistency = command.target().consistency;
+  frame_.no_touch = command.target().no_touch;
+  frame_.trace = command.target().trace;
   frame_.terms.reset();
   if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
-  std::string frame = frame_.encode();
-  const bool fits = frame.size() <= kFrameBytesMax - kRelayHeaderMax && frame_.argv.size() <= kForwardArgumentsMax;
-  if (frame_.argv.capacity() > kArgumentsKept) frame_.argv = std::vector<std::string_view>();
-  if (!fits) frame = std::string();
-  return frame;
 }
 
-void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) {
+[[gnu::always_inline]] inline void Forwarding::send_frame(const Item& item) {
+  const ForwardWay way = item.way();
+  const CommandSpec& spec = *item.command.spec();
+  if (may_have_scripts(spec) && relay_.takes_script_names(way)) {
+    std::vector<std::string> frames = sent_texts_.frames_of(way.to, spec, frame_);
+    for (std::string& frame : frames) relay_.send_command(way, std::move(frame));
+    if (!frames.empty()) return;
+  }
+  relay_.send_command(way, frame_);
+}
+
+bool Forwarding::send_next(Streams::iterator at, Item& item) {
   const uint64_t session = at->first.first;
   Stream& stream = at->second;
+  if (item.command.words() > kForwardArgumentsMax) return false;
+  fill_frame(session, stream, item);
+  if (item.large() && frame_.bytes_max() > kFrameBytesMax - kRelayHeaderMax) {
+    frame_.argv = std::vector<std::string_view>();
+    return false;
+  }
   ++stream.sent;
   item.request = next_request_++;
   item.sent = loop_.now();
@@ -402,8 +444,10 @@ void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) 
                        {.kind = TraceStepKind::kForwarded, .node = item.peer, .why = call_noun(*item.command.spec())},
                        message_id(TracedMessage::kCommand, item.request));
   }
-  relay_.send_command(item.way(), std::move(frame));
+  send_frame(item);
+  if (frame_.argv.capacity() > kArgumentsKept) frame_.argv = std::vector<std::string_view>();
   if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());
+  return true;
 }
 
 void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
@@ -425,6 +469,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
     return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
   }
   metrics_.refused.add_owned();
+  sent_texts_.forget(from);  // The peer may have refused the command because it lacks a text.
   credit_time_at_leader(stream, *item);
   const bool lacked_leader = stream.lacks_leader;
   take_back(stream, *item);
@@ -584,6 +629,7 @@ void Forwarding::answered(Request request, std::string_view reply) {
   stream.sent_back = stream.sent_back || leaves_slot(reply);
   stream.window = leaves_slot(reply) ? 1 : stream.window + 1;
   if (stream.items.front().get() == &item) {
+    keep_spare(std::move(stream.items.front()));
     stream.items.pop_front();
   } else {
     note_overtaking(stream, item);
@@ -591,11 +637,13 @@ void Forwarding::answered(Request request, std::string_view reply) {
   }
   const uint64_t ended = streams_ended_;
   host_.deliver(target, reply);
-  ended == streams_ended_ ? pump(request.stream) : pump(key);
+  if (ended != streams_ended_) return pump(key);
+  if (stream.sent == 0 || stream.sent < stream.items.size()) pump(request.stream);
 }
 
 // A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
 void Forwarding::peer_lost(NodeId peer) {
+  sent_texts_.forget(peer);
   give_back(true, [&](const Item& item) { return item.hop == peer || relay_.hop_to(item.peer) == peer; });
 }
 
@@ -605,6 +653,7 @@ void Forwarding::relay_lost(NodeId peer, NodeId hop) {
 }
 
 void Forwarding::peer_unsent(NodeId peer, bool large) {
+  if (!large) sent_texts_.forget(peer);
   give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
   if (waiting_ + unrouted_.size() > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
 }

@@ -42,6 +42,7 @@
 #include "server/routing/forward/key_hashes.h"
 #include "server/routing/forward/refused_forward_streams.h"
 #include "server/routing/forward/relay.h"
+#include "server/routing/forward/script_texts.h"
 #include "server/routing/forward/unrouted_commands.h"
 
 namespace cairn::server {
@@ -118,6 +119,8 @@ class Forwarding {
   }
   // `deadline`: earlier than cluster.wait_for_leader from now, for a command that has waited before.
   void add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline = kNever);
+  // The same for a command whose range was looked up just now.
+  void add_located(uint64_t session, RangeId range, const CommandCall& call);
   // A command that ran here. It gets `reply` if the entry in doubt has committed, and else runs again.
   void add_doubted(uint64_t session, RangeId range, const CommandCall& call, const InDoubtWrite& doubt,
                    std::string reply, Instant deadline);
@@ -166,9 +169,7 @@ class Forwarding {
   const ForwardingMetrics& metrics() const { return metrics_; }
 
  private:
-  struct Item {
-    Item(const CommandCall& call, Instant now, Instant until) : command(call), arrived(now), deadline(until) {}
-    OwnedCommand command;
+  struct ItemState {
     Instant arrived = 0;
     Instant deadline = 0;
     uint64_t request = 0;  // 0 = waiting; otherwise sent to `peer`
@@ -176,14 +177,17 @@ class Forwarding {
     NodeId peer;
     NodeId hop;
     Instant sent = 0;
-    uint32_t lost = 0;   // times that it was sent in vain
+    uint32_t lost = 0;            // times that it was sent in vain
+    std::optional<KnownLog> log;  // The command has asked for a receipt.
+    bool asking = false;          // it is in doubt, and counts as sent
+    bool doubted = false;         // now or before
+    bool overtaken = false;       // A later command on one of its keys may have run.
+  };
+  struct Item : ItemState {
+    OwnedCommand command;
     std::string pieces;  // of its reply, as far as they have come
     std::unique_ptr<MemoryReservation> pieces_memory;
     std::optional<KeyHashes> keys;  // made when they are first compared
-    std::optional<KnownLog> log;    // The command has asked for a receipt.
-    bool asking = false;            // it is in doubt, and counts as sent
-    bool doubted = false;           // now or before
-    bool overtaken = false;         // A later command on one of its keys may have run.
     const KeyHashes& prints() { return keys ? *keys : keys.emplace(command); }
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
@@ -231,7 +235,7 @@ class Forwarding {
   void raise_floor();
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);
   void pump(const Key& key);
-  void pump(Streams::iterator at);
+  void pump(Streams::iterator at, const Item* located = nullptr);  // That item is still in the range of its stream.
   bool has_outdated(uint64_t session) const;
   bool has_script(uint64_t session) const;
   bool is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named = false) const;
@@ -247,8 +251,10 @@ class Forwarding {
   static bool follows_read(Stream& stream, Item& next);
   static bool precedes_write(Stream& stream, Item& read);
   bool may_send(RangeId range, Stream& stream, Item& item);
-  std::string encode(uint64_t session, const Stream& stream, const Item& item);  // empty: it is too long
-  void send_next(Streams::iterator at, Item& item, std::string frame);
+  void fill_frame(uint64_t session, const Stream& stream, const Item& item);
+  bool send_next(Streams::iterator at, Item& item);  // False: the command is too long for a frame.
+  void send_frame(const Item& item);
+  void keep_spare(std::unique_ptr<Item> item);
 
   const Loop& loop_;
   ForwardingHost& host_;
@@ -258,8 +264,10 @@ class Forwarding {
   Instant last_leader_search_ = 0;
   Streams streams_;
   std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
-  uint64_t streams_ended_ = 0;                     // While it stays the same, so do the iterators.
-  ForwardFrame frame_;                             // scratch
+  std::vector<std::unique_ptr<Item>> spare_items_;
+  SentScriptTexts sent_texts_;
+  uint64_t streams_ended_ = 0;  // While it stays the same, so do the iterators.
+  ForwardFrame frame_;          // scratch
   UnroutedCommands unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   boost::unordered_flat_map<uint64_t, Request> requests_;

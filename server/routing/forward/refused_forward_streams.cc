@@ -5,6 +5,7 @@
 namespace cairn::server {
 
 bool RefusedForwardStreams::refused(const ReplyTarget& target, RangeId range) {
+  if (refusals_.empty()) return false;
   const auto found = refusals_.find({target.node, target.sequence, range});
   if (found == refusals_.end()) return false;
   const Refusal now{target.id >> kRequestBits, target.epoch};

@@ -11,6 +11,11 @@ namespace {
 constexpr Duration kCutOffAfter = kSecond;
 constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
 
+struct EncodedFrame {
+  std::string_view bytes;
+  char* write(char* out) const { return write_raw(out, bytes); }
+};
+
 bool is_answer_frame(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(frame_kind(frame));
   return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece || kind == FrameKind::kKnownLog;
@@ -99,6 +104,7 @@ NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
 }
 
 NodeId Relay::hop_back(NodeId to) const {
+  if (back_through_.empty()) return to;
   const auto through = back_through_.find(to);
   return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
 }
@@ -108,9 +114,45 @@ void Relay::send(const ForwardWay& way, std::string frame) {
   sender_.send(way.hop, std::move(frame), way.large);
 }
 
-void Relay::send_command(const ForwardWay& way, std::string frame) {
+void Relay::announce_features(const ForwardWay& way) {
   if (told_.insert(way).second) send(way, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+}
+
+[[gnu::always_inline]] inline bool Relay::may_bundle(const ForwardWay& way, size_t bytes) const {
+  return bytes <= kBundledFrameBytesMax && way.hop == way.to && !way.large &&
+         node_.directory.level() >= kForwardBatchesLevel;
+}
+
+bool Relay::takes_script_names(const ForwardWay& way) const {
+  return way.hop == way.to && !way.large && node_.directory.level() >= kScriptNamesLevel;
+}
+
+// An open bundle shows that the features were announced, because it ends with its connection.
+[[gnu::always_inline]] inline std::string& Relay::command_bundle(const ForwardWay& way) {
+  if (std::string* open = sender_.find_bundle(way.to, FrameKind::kCommandBundle)) return *open;
+  announce_features(way);
+  return sender_.open_bundle(way.to, FrameKind::kCommandBundle);
+}
+
+void Relay::send_command(const ForwardWay& way, std::string frame) {
+  if (may_bundle(way, frame.size()))
+    return FrameSender::add_to_bundle(command_bundle(way), EncodedFrame{frame}, frame.size());
+  announce_features(way);
   send(way, std::move(frame));
+}
+
+void Relay::send_command(const ForwardWay& way, const ForwardFrame& frame) {
+  const size_t bytes = frame.bytes_max();
+  may_bundle(way, bytes) ? FrameSender::add_to_bundle(command_bundle(way), frame, bytes)
+                         : send_command(way, frame.encode());
+}
+
+void Relay::send_reply(NodeId to, const ForwardReplyFrame& frame) {
+  const size_t bytes = frame.bytes_max();
+  const ForwardWay way{to, hop_back(to), bytes > kLargeFrameBytes};
+  if (!may_bundle(way, bytes)) return send(way, frame.encode());
+  std::string* const open = sender_.find_bundle(to, FrameKind::kReplyBundle);
+  FrameSender::add_to_bundle(open != nullptr ? *open : sender_.open_bundle(to, FrameKind::kReplyBundle), frame, bytes);
 }
 
 void Relay::connection_lost(NodeId hop, Channel channel) {

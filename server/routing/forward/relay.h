@@ -50,8 +50,12 @@ class Relay : DataPlanePart {
   NodeId hop_back(NodeId to) const;
   // Sends a frame of a command or of its answer.
   void send(const ForwardWay& way, std::string frame);
-  // Sends a command. Before the first command on a route, it tells the receiver which features this node has.
+  // Sends a command. Before the first command on a route, it tells the receiver which features this node has. Small
+  // commands on a direct route share a bundle, and so do small replies.
   void send_command(const ForwardWay& way, std::string frame);
+  void send_command(const ForwardWay& way, const ForwardFrame& frame);
+  void send_reply(NodeId to, const ForwardReplyFrame& frame);
+  bool takes_script_names(const ForwardWay& way) const;  // Whether scripts may travel without their texts.
   void connection_lost(NodeId hop, Channel channel);
 
   // Records which optional kinds of frames a peer has said that it understands (see UnderstandsFrame).
@@ -74,6 +78,9 @@ class Relay : DataPlanePart {
   void peer_lost(NodeId peer);  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
 
  private:
+  bool may_bundle(const ForwardWay& way, size_t bytes) const;
+  std::string& command_bundle(const ForwardWay& way);
+  void announce_features(const ForwardWay& way);
   NodeId go_between(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
   void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 

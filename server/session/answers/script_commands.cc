@@ -27,7 +27,7 @@ std::string bulk_text(std::string_view bytes) {
 void script_load(const ConnectionCall& call) {
   const auto script = call.hub.scripts.load(call.argv[2]);
   if (!script) return call.reply.error(script.error().message);
-  call.hub.peers->tell({}, {.kind = Notice::Kind::kScript, .data = (*script)->text});
+  call.hub.peers->tell({}, {.kind = Notice::Kind::kScript, .data = std::string((*script)->text.view())});
   call.answer_when_heard(bulk_text((*script)->sha), false);
 }
 

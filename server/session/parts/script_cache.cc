@@ -16,8 +16,9 @@ Result<const ScriptCache::Script*> ScriptCache::add(std::string_view text, bool 
   if (by_sha_.contains(sha)) return Error{ErrorCode::kAlreadyExists, "ERR another script has the same SHA-1"};
   Kind& own = kind(loaded);
   own.bytes += text.size();
-  const Script& script = own.scripts.emplace_front(Script{std::move(sha), std::string(text), flags, loaded});
-  by_sha_[script.sha] = by_text_[script.text] = own.scripts.begin();
+  const Script& script =
+      own.scripts.emplace_front(Script{std::move(sha), SharedBytes(std::string(text)), flags, loaded});
+  by_sha_[script.sha] = by_text_[script.text.view()] = own.scripts.begin();
   return use(own.scripts.begin(), loaded);
 }
 
@@ -31,7 +32,7 @@ const ScriptCache::Script* ScriptCache::use(Place script, bool loaded) {
        to.scripts.pop_back()) {
     to.bytes -= to.scripts.back().text.size();
     by_sha_.erase(to.scripts.back().sha);
-    by_text_.erase(to.scripts.back().text);
+    by_text_.erase(to.scripts.back().text.view());
   }
   return &*script;
 }

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "base/bytes.h"
 #include "base/result.h"
 
 namespace cairn::server {
@@ -21,7 +22,8 @@ class ScriptCache {
   static constexpr std::string_view kTooLong = "ERR the script takes more than 4194304 bytes";
 
   struct Script {
-    std::string sha, text;
+    std::string sha;
+    SharedBytes text;  // The calls of the script share it, in queues and for retries.
     uint8_t flags = 0;
     bool loaded = false;  // SCRIPT LOAD has brought this script, and not only EVAL.
   };

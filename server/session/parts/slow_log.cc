@@ -17,7 +17,7 @@ void pack_arguments(Argv argv, std::string& out, size_t arguments_max) {
   const size_t whole = cut ? arguments_max - 1 : argv.size();
   for (const std::string_view argument : argv.first(whole)) {
     if (argument.size() <= kArgumentBytesMax) {
-      put_bytes(out, argument);
+      write_bytes(extend(out, written_bytes(argument)), argument);
     } else {
       put_bytes(out, fmt::format("{}... ({} more bytes)", argument.substr(0, kArgumentBytesMax),
                                  argument.size() - kArgumentBytesMax));

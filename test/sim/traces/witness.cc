@@ -4,9 +4,11 @@
 #include <array>
 
 #include "server/call/transaction_steps.h"
+#include "server/cluster/wire/frame_sender.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/ranges/convergent/values/notes.h"
 #include "server/replica/replica.h"
+#include "server/routing/forward/script_texts.h"
 
 namespace cairn::sim::traces {
 
@@ -26,6 +28,10 @@ void Witness::note_once(const Fact& fact) {
 }
 
 void Witness::see_frame(NodeId from, NodeId to, std::string_view frame) {
+  const auto frame_kind = static_cast<server::FrameKind>(server::frame_kind(frame));
+  if (frame_kind == server::FrameKind::kCommandBundle || frame_kind == server::FrameKind::kReplyBundle)
+    return server::for_each_bundled(frame, [&](std::string_view bundled) { see_frame(from, to, bundled); });
+  if (const auto outer = server::ForwardWithoutTextsFrame::decode(frame)) frame = outer->inner;
   const auto note = [&](const char* kind) { facts_.emplace(Fact{kind, from.value, to.value}, cluster_.world().now()); };
   if (const auto command = server::ForwardFrame::decode(frame)) {
     // One step lets an anchor forget the decisions of many transactions, so it belongs to none of them.
