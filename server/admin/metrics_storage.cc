@@ -39,6 +39,8 @@ void write_counts(MetricsText& page, const DataPlaneFacts& facts) {
                store.bytes_expired_read);
   add_amplification(page, facts.amplification);
   page.counter("cairn_lsm_disk_fetches_total", "Row fetches that went to the background.", store.disk_fetches);
+  page.counter("cairn_lsm_blocks_read_ahead_total", "Blocks that were read before their commands ran.",
+               store.blocks_read_ahead);
   page.counter("cairn_lsm_corrupt_blocks_total", "Blocks whose checksum was wrong.", store.corrupt_blocks);
   page.counter("cairn_lsm_scrubs_total", "Complete passes over SSTables.", store.scrubs);
   page.counter("cairn_lsm_scrubbed_bytes_total", "Bytes of SSTables that scrubs have read.", store.scrubbed_bytes);

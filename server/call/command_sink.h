@@ -87,6 +87,12 @@ class CommandSink {
                       bool /*on_followers*/) {}
   // The same for members of one set or sorted set.
   virtual void expect_members(KeyPlace /*place*/, std::string_view /*key*/, Argv /*members*/, bool /*on_followers*/) {}
+  // Whether so many rows come from the device that read_ahead() pays.
+  virtual bool reads_ahead() const { return false; }
+  // Begins to read the block that a command on this key will need, if it is not in memory.
+  virtual void read_ahead(KeyPlace /*place*/, std::string_view /*key*/, bool /*on_followers*/) {}
+  // True: some of these reads are under way, and Session::blocks_came() is called within milliseconds.
+  virtual bool await_blocks(uint64_t /*session*/) { return false; }
   // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
   // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
   virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;

@@ -63,7 +63,8 @@ class Ranges : DataPlanePart {
   void tick();
 
   const Replicas& all() const { return replicas_; }
-  Replica* find(RangeId range) const;  // Null: this node has no replica of the range.
+  storage::TabletStore& store() const { return storage_.store(); }  // Requires: there is a replica.
+  Replica* find(RangeId range) const;                               // Null: this node has no replica of the range.
   // The bounds of all ranges: from the rows of the system range, or from local replicas that know newer ones.
   const sharding::RangeMap& map() const { return map_; }
   // The local replica that has the slot. Null: there is none, or the range is not known yet.

@@ -100,11 +100,6 @@ RequestParser::Line RequestParser::read_bulk_header(std::string_view in, size_t&
   return Line::kDone;
 }
 
-// No command has begun, and no limit is so low that a usual command could reach it.
-inline bool RequestParser::takes_usual() const {
-  return arguments_left_ < 0 && at_ == 0 && authenticated_ && usual_fits_;
-}
-
 RequestParser::RequestParser(const ParserLimits& limits)
     : limits_(limits),
       usual_fits_(std::cmp_greater_equal(limits.arguments_max, kUsualWordsMax) &&

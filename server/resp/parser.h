@@ -59,6 +59,12 @@ class RequestParser {
   template <class Word>
   static size_t read_usual(std::string_view input, Word word);
 
+  // Whether read_usual() may be used in place of next(): no command has begun, and no limit is so low that a usual
+  // command could reach it.
+  bool takes_usual() const { return arguments_left_ < 0 && at_ == 0 && authenticated_ && usual_fits_; }
+  // Does what next() does, for a command that read_usual() has read. Requires: takes_usual().
+  void adopt(std::span<const std::string_view> words) { argv_.assign(words.begin(), words.end()); }
+
   // Valid after kCommand until the next call, while the input stays where it is.
   std::span<const std::string_view> argv() const { return long_ ? long_->argv() : argv_; }
   // After kCommand, if it is a long one.
@@ -90,7 +96,6 @@ class RequestParser {
 
   static constexpr size_t kUsualWordsMax = 99, kUsualBytesMax = 9999;  // the latter of one word
   static const char* read_usual_number(const char* at, const char* end, char type, size_t& number);
-  inline bool takes_usual() const;
   Step read_any(std::string_view input);
   // Reads the number between `at` and the next line end. On kDone `at` is behind the line end.
   Line read_number(std::string_view in, size_t& at, int64_t& value) const;

@@ -1,51 +1,90 @@
 #include "server/session/pipeline_prefetcher.h"
 
-#include <array>
-
 #include "server/resp/parser.h"
 
 namespace cairn::server {
+namespace {
+[[gnu::always_inline]] inline bool begins_with_key(const CommandSpec* spec) {
+  return spec != nullptr && spec->place == CommandPlace::kRange && spec->first_key == 1 && !has_subcommands(*spec);
+}
 
-void PipelinePrefetcher::look(bool on_followers) {
-  std::array<std::string_view, kCommandsMax> keys;
-  std::array<uint16_t, kCommandsMax> slots{};
+// These commands replace their key without reading it, unless they have options.
+bool overwrites_unread(const CommandSpec& spec) {
+  return spec.name == "SET" || spec.name == "SETEX" || spec.name == "PSETEX";
+}
+}  // namespace
+
+void PipelinePrefetcher::prepare(PreparedRun& run) {
+  run.next_ = run.count_ = 0;
+  const bool by_slot = places_.by_slot_alone();
+  if (by_slot && input_.consumed() >= read_ahead_ && sink_.reads_ahead() && read_blocks_ahead()) return;
+  // The commands behind those whose blocks were read get a look of their own.
+  const bool was_read = input_.consumed() < read_ahead_;
+  const std::string_view all = input_.view().substr(0, was_read ? read_ahead_ - input_.consumed() : input_.size());
+  std::string_view rest = all;
+  std::string_view* words = run.words_.data();
   size_t count = 0;
-  std::array<std::string_view, kCommandsMax> members;  // of `collection`
+  while (count < PreparedRun::kCommandsMax && !rest.empty()) {
+    const auto room = static_cast<size_t>(run.words_.data() + PreparedRun::kWordsMax - words);
+    size_t word_count = 0;
+    const size_t bytes = RequestParser::read_usual(rest, [&](size_t index, std::string_view word) {
+      if (index < room) std::construct_at(words + index, word);
+      word_count = index + 1;
+    });
+    if (bytes == 0 || word_count > room) break;
+    const PreparedRun::Command* before = count > 0 ? &run.commands_[count - 1] : nullptr;
+    const CommandSpec* spec = before != nullptr && before->words[0] == words[0] ? before->spec : find_command(words[0]);
+    const uint16_t slot = word_count > 1 && begins_with_key(spec) ? sharding::key_slot(words[1]) : PreparedRun::kNoSlot;
+    run.commands_[count++] = {rest.data(), bytes, spec, words, static_cast<uint16_t>(word_count), slot};
+    words += word_count;
+    rest.remove_prefix(bytes);
+  }
+  run.count_ = count;
+  seen_ = input_.consumed() + all.size() - rest.size();
+  if (count > 1 && by_slot) name_rows(std::span(run.commands_).first(count));
+}
+
+// The look ends at the first command of another kind, which may change what later ones mean or make them wait.
+bool PipelinePrefetcher::read_blocks_ahead() {
+  if (client_.transaction.open()) return false;
+  std::string_view rest = input_.view();
+  for (size_t count = 0; count < kColdCommandsMax && sink_.reads_ahead(); ++count) {
+    std::array<std::string_view, 2> words;
+    const size_t bytes = RequestParser::read_usual(rest, [&](size_t index, std::string_view word) {
+      if (index < words.size()) words[index] = word;
+    });
+    const CommandSpec* spec = bytes != 0 ? find_command(words[0]) : nullptr;
+    if (!begins_with_key(spec)) break;
+    rest.remove_prefix(bytes);
+    if (!overwrites_unread(*spec)) sink_.read_ahead(places_.of(words[1]), words[1], client_.read_only);
+  }
+  read_ahead_ = input_.consumed() + input_.size() - rest.size();
+  return awaits_blocks_ = sink_.await_blocks(client_.id);
+}
+
+void PipelinePrefetcher::name_rows(std::span<const PreparedRun::Command> commands) {
+  std::array<std::string_view, PreparedRun::kCommandsMax> keys;
+  std::array<uint16_t, PreparedRun::kCommandsMax> slots{};
+  size_t count = 0;
+  std::array<std::string_view, PreparedRun::kCommandsMax> members;  // of `collection`
   size_t member_count = 0;
   std::string_view collection;
-  std::string_view rest = places_.by_slot_alone() ? input_.view() : std::string_view();
-  std::string_view known_name;
-  std::string_view last_key;
-  const CommandSpec* spec = nullptr;  // of that name, if its first argument is a key
-  for (size_t command = 0; command < kCommandsMax; ++command) {
-    std::string_view name;
-    std::string_view key;
-    std::string_view last_word;
-    const size_t bytes = RequestParser::read_usual(rest, [&](size_t index, std::string_view word) {
-      if (index <= 1) (index == 0 ? name : key) = word;
-      last_word = word;
-    });
-    if (bytes == 0) break;
-    rest.remove_prefix(bytes);
-    if (name != std::exchange(known_name, name)) {
-      spec = find_command(name);
-      if (spec != nullptr && (spec->place != CommandPlace::kRange || spec->first_key != 1)) spec = nullptr;
-    }
-    if (spec == nullptr) continue;
-    if ((spec->flags & kEndsWithMember) != 0) {
+  for (const PreparedRun::Command& command : commands) {
+    if (command.slot == PreparedRun::kNoSlot) continue;
+    const std::string_view key = command.words[1];
+    if ((command.spec->flags & kEndsWithMember) != 0) {
       if (member_count <= 1 && key != std::exchange(collection, key)) member_count = 0;
-      if (key == collection) members.at(member_count++) = last_word;
+      if (key == collection) members[member_count++] = command.argv().back();
     }
-    if (key == std::exchange(last_key, key)) continue;
-    slots.at(count) = sharding::key_slot(key);
-    keys.at(count++) = key;
+    if (count > 0 && command.slot == slots[count - 1] && key == keys[count - 1]) continue;
+    slots[count] = command.slot;
+    keys[count++] = key;
   }
-  seen_ = input_.consumed() + input_.size() - rest.size();
   const KeyspaceId keyspace = places_.selection().keyspace;
-  if (count > 1) sink_.expect(keyspace, Argv(keys).first(count), slots, on_followers);
+  if (count > 1) sink_.expect(keyspace, Argv(keys).first(count), slots, client_.read_only);
   if (member_count <= 1) return;
   sink_.expect_members({keyspace, sharding::key_slot(collection)}, collection, Argv(members).first(member_count),
-                       on_followers);
+                       client_.read_only);
 }
 
 }  // namespace cairn::server

@@ -59,6 +59,7 @@ class CommandSender {
         places_(client, sink, hub_.keyspaces) {}
 
   const KeyLocator& places() const { return places_; }
+  KeyLocator& places() { return places_; }
   Barrier::Kind barrier() const { return barrier_.kind; }
   const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }

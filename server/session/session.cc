@@ -168,11 +168,13 @@ void Session::on_close() {
 }
 
 void Session::process() {
-  if (processing_ || yields_) return;  // a reply came while a command was being handed over, or others come first
+  // A reply has come while a command was being handed over, others come first, or the device is being read.
+  if (processing_ || yields_ || lookahead_.awaits_blocks()) return;
   processing_ = true;
   login_.new_input();
   leave_room();
   if (has_work() && may_run()) accounts_.begin_work();
+  PreparedRun run;
   while (has_work() && (may_run() || scatter_.under_way())) {
     if (accounts_.used_up()) {
       yields_ = true;
@@ -182,7 +184,7 @@ void Session::process() {
       scatter_.go_on(parser_.argv().subspan(sender_.prefixes().words), input_.view());
       if (!scatter_.under_way()) consume_command();
       sender_.traced().end_if_answered();
-    } else if (!step()) {
+    } else if (!step(run)) {
       break;
     }
   }
@@ -196,17 +198,23 @@ void Session::process() {
 }
 
 // One command.
-[[gnu::always_inline]] inline bool Session::step() {
+[[gnu::always_inline]] inline bool Session::step(PreparedRun& run) {
   if (sender_.barrier() != Barrier::Kind::kNone && replies_.empty()) {
     if (sender_.barrier() == Barrier::Kind::kHeld) return run_held();
     sender_.lift_barrier();
   }
   parser_.set_authenticated(client_.authenticated);
+  if (parser_.takes_usual()) {
+    if (lookahead_.has_news()) lookahead_.prepare(run);
+    if (lookahead_.awaits_blocks()) return false;
+    const PreparedRun::Command* prepared = run.take(input_.view());
+    if (prepared != nullptr && prepared->bytes <= options_.limits.parser.command_bytes_max)
+      return run_prepared(*prepared);
+  }
   const RequestParser::Step step = parser_.next(input_.view());
   command_bytes_ = step.consumed;
   if (step.status == ParseStatus::kCommand) {
-    if (client_.authenticated) lookahead_.before_command(step.consumed, client_.read_only);
-    if (!admit(parser_.argv())) return false;
+    if (!admit(look_up(parser_.argv()))) return false;
     if (scatter_.under_way()) return true;
   } else if (step.status == ParseStatus::kTooLarge) {
     sender_.refuse("ERR command too large: the limit is " + std::to_string(options_.limits.parser.command_bytes_max) +
@@ -222,6 +230,17 @@ void Session::process() {
   if (!upload_.seek_room() || !client_ended_) return false;
   refuse_room();  // what comes behind the command is read
   return true;
+}
+
+[[gnu::always_inline]] inline bool Session::run_prepared(const PreparedRun::Command& command) {
+  parser_.adopt(command.argv());
+  command_bytes_ = command.bytes;
+  const bool has_key = command.slot != PreparedRun::kNoSlot;
+  if (has_key) sender_.places().know_slot(command.words[1], command.slot);
+  const bool admitted = admit(has_key ? Invocation{command.spec, nullptr, parser_.argv()} : look_up(parser_.argv()));
+  sender_.places().know_slot({}, 0);
+  if (admitted && !scatter_.under_way()) consume_command();
+  return admitted;
 }
 
 [[gnu::always_inline]] inline void Session::consume_command() {
@@ -241,6 +260,12 @@ void Session::refuse_room() {
 void Session::room_granted(size_t bytes) {
   if (!upload_.wanted()) return;
   upload_.granted(bytes);
+  process();
+}
+
+void Session::blocks_came() {
+  lookahead_.blocks_came();
+  accounts_.begin_turn();
   process();
 }
 

@@ -97,18 +97,21 @@ class Session {
   bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest() || sender_.traced().holds(sequence); }
 
   // True: read nothing more from the client for now.
-  bool paused() const { return loaded() || awaits_replies() || yields_; }
+  bool paused() const { return loaded() || awaits_replies() || yields_ || lookahead_.awaits_blocks(); }
   // True: commands that were read wait until output() has left.
   bool resting() const {
     return output_.size() >= options_.limits.output_rest && !input_.empty() &&
            input_.size() < options_.limits.input_rest;
   }
   // True: nothing is to be answered or sent, whatever else may come.
-  bool idle() const { return replies_.empty() && output_.empty() && !postponed_ && !yields_; }
+  bool idle() const {
+    return replies_.empty() && output_.empty() && !postponed_ && !yields_ && !lookahead_.awaits_blocks();
+  }
   // Gives back what an idle connection keeps for the next command.
   void trim();
   // The memory that reserve_room() refused is there: read on.
   void room_granted(size_t bytes);
+  void blocks_came();  // See CommandSink::await_blocks().
   // Every quarter of a second: takes the room of a large command that comes slowly.
   void watch_upload();
   // True: close the connection as soon as output() is sent. Nothing more will be read or answered.
@@ -159,14 +162,15 @@ class Session {
            (!awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
   void process();
-  bool step();  // false: nothing more can be done now
+  bool step(PreparedRun& run);  // false: nothing more can be done now
+  bool run_prepared(const PreparedRun::Command& command);
   void consume_command();
   void leave_room() {
     if (upload_.has_begun()) upload_.leave_room(replies_.empty() && !postponed_ && !scatter_.under_way());
   }
   void refuse_room();
   // session_admission.cc
-  bool admit(Argv argv);
+  bool admit(Invocation command);
   bool run_held();
   std::string_view await_keyspace(const Invocation& command, bool has_token);
   void execute(const Invocation& sent, std::string_view refusal = {});
@@ -186,7 +190,7 @@ class Session {
   ScatterGather scatter_;
   TransactionCommands transactions_;
   LargeCommandUpload upload_;
-  PipelinePrefetcher lookahead_{input_, sender_.places(), sink_};
+  PipelinePrefetcher lookahead_{input_, sender_.places(), client_, sink_};
   LoginCheck login_{*this, client_, sink_, sender_};
   LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
 

@@ -196,8 +196,7 @@ std::string_view Session::await_keyspace(const Invocation& command, bool has_tok
 }
 
 // False: the command waits. It stays in the input, and is parsed again.
-bool Session::admit(Argv argv) {
-  Invocation command = look_up(argv);
+bool Session::admit(Invocation command) {
   const bool scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
   if (sender_.barrier() == Barrier::Kind::kScans && (!scan || replies_.size() >= kScansAtOnce)) return false;
   if (sender_.barrier() == Barrier::Kind::kAcross) {

@@ -8,6 +8,7 @@
 #include "storage/cache/page_cache_policy.h"
 #include "storage/io/async_reader.h"
 #include "storage/io/io_tokens.h"
+#include "storage/tablet/block_read_ahead.h"
 #include "storage/tablet/tablet_store.h"
 #include "storage/version/version.h"
 
@@ -16,24 +17,36 @@ namespace cairn::storage {
 // Thread safety: the loop.
 class BlockReads {
  public:
-  BlockReads(const TabletStore::Environment& env, const TabletStoreOptions& options,
+  // How the device is read for one block.
+  struct Way {
+    std::shared_ptr<const File> file;  // Null: the file is closed, and only a background thread may open it.
+    AsyncReader* reader = nullptr;
+    size_t alignment = 1;
+    size_t begin = 0, bytes = 0;  // So many bytes are read, and the block begins so far into them.
+    std::span<char> aligned_in(std::string& buffer) const;  // Returns where to read to. It enlarges the buffer.
+  };
+
+  BlockReads(StoreImpl& store, const TabletStore::Environment& env, const TabletStoreOptions& options,
              const std::shared_ptr<IoTokens>& tokens, std::function<uint64_t()> data_bytes)
       : page_cache_(env.cached_reader != nullptr ? *env.cached_reader : plain_page_cache_),
         policy_({env.reader != nullptr, env.direct_reader != nullptr, options.machine_memory_bytes},
                 std::move(data_bytes)),
         threads_(*env.background, *env.loop),
         buffered_(env.reader != nullptr ? *env.reader : threads_, *env.clock, tokens),
-        direct_(env.direct_reader != nullptr ? *env.direct_reader : threads_, *env.clock, tokens) {}
+        direct_(env.direct_reader != nullptr ? *env.direct_reader : threads_, *env.clock, tokens),
+        ahead_(store) {}
 
   // Returns a source of the blocks that can be had without waiting.
   CachedSource source(BlockCache& cache, TabletStoreMetrics& metrics) {
-    return {cache, page_cache_, point_reader_, metrics, &policy_, fetched_};
+    return {cache, page_cache_, point_reader_, metrics, &policy_, fetched_, lent_ahead_};
   }
   // Until the next call, sources also find these blocks, which may be null. Returns those of the call before.
   const FetchedBlocks* lend(const FetchedBlocks* blocks) { return std::exchange(fetched_, blocks); }
 
-  PageCachePolicy& policy() { return policy_; }
-  AsyncReader& reader(bool direct) { return direct ? direct_ : buffered_; }
+  BlocksAhead* lend(BlocksAhead* blocks) { return std::exchange(lent_ahead_, blocks); }
+
+  Way way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics);
+  BlockReadAhead& ahead() { return ahead_; }
 
  private:
   PlainCachedReader plain_page_cache_;
@@ -43,6 +56,8 @@ class BlockReads {
   BackgroundReader threads_;
   MeasuredReader buffered_, direct_;
   const FetchedBlocks* fetched_ = nullptr;
+  BlocksAhead* lent_ahead_ = nullptr;
+  BlockReadAhead ahead_;
 };
 
 }  // namespace cairn::storage

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/io/async_reader.h"
 
@@ -57,26 +56,16 @@ void RowFetch::look(bool may_answer) {
 void RowFetch::read(StoreImpl& store, const Place& place, FetchedBlock& held) {
   BlockReads& reads = store.block_reads();
   const BlockHandle handle = place.first->handle(place.second);
-  if (reads.policy().reads_directly()) held.file = place.first->direct_file();
-  const bool direct = held.file != nullptr;
-  if (direct) {
-    store.mutable_metrics().direct_reads.add_owned();
-  } else {
-    reads.policy().note_offered(handle.size);
-    held.file = place.first->file_if_open();
-    if (!held.file) return read_again(place);
-  }
-  const size_t alignment = held.file->read_alignment(), begin = handle.offset % alignment;
-  const size_t bytes = (begin + handle.size + alignment - 1) / alignment * alignment;
-  held.buffer = unfilled_string(bytes + alignment - 1);
-  void* first = held.buffer.data();
-  size_t space = held.buffer.size();
-  const std::span<char> into(static_cast<char*>(std::align(alignment, bytes, first, space)), bytes);
+  const BlockReads::Way way = reads.way_to(*place.first, handle, store.mutable_metrics());
+  if (!way.file) return read_again(place);
+  reads.ahead().note_cold_row();
+  held.file = way.file;
+  const std::span<char> into = way.aligned_in(held.buffer);
   ++reading_;
-  reads.reader(direct).read(*held.file, handle.offset - begin, into,
-                            [self = shared_from_this(), place, into, begin](Result<size_t> got) {
-                              self->was_read(place, into, begin, std::move(got));
-                            });
+  way.reader->read(*held.file, handle.offset - way.begin, into,
+                   [self = shared_from_this(), place, into, begin = way.begin](Result<size_t> got) {
+                     self->was_read(place, into, begin, std::move(got));
+                   });
 }
 
 void RowFetch::was_read(const Place& place, std::span<const char> into, size_t begin, Result<size_t> got) {

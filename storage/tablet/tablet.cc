@@ -202,7 +202,7 @@ Lookup TabletImpl::look_up(std::string_view row_key, uint64_t hash, BlockSource&
   // No memtable knows the key or hides it: what the tables hold is the answer.
   HotRows& hot = store_.hot_rows();
   if (HotRows::Found known = hot.find(hot_life_, row_key, hash); known.pin) {
-    store_.mutable_metrics().hot_row_hits.add_owned();
+    if (source.counts_as_read()) store_.mutable_metrics().hot_row_hits.add_owned();
     answer = {Lookup::State::kFound, known.value, std::move(known.pin)};
     return answer;
   }

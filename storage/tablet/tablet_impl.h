@@ -33,7 +33,7 @@ class IngestJob;
 
 // Thread safety: the loop. Jobs hold what they read by shared ownership and come back through a weak
 // reference.
-class TabletImpl final : public Tablet, private TabletReads, public std::enable_shared_from_this<TabletImpl> {
+class TabletImpl final : public Tablet, public TabletReads, public std::enable_shared_from_this<TabletImpl> {
  public:
   // `rows`: what its SSTables hold, if somebody has counted.
   TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shared_ptr<const Version> version,

@@ -83,7 +83,7 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
       cache_(options.block_cache_bytes),
       hot_rows_(options.hot_row_bytes),
       io_tokens_(std::make_shared<IoTokens>(options.io)),
-      block_reads_(env_, options, io_tokens_, [this] { return table_bytes(); }),
+      block_reads_(*this, env_, options, io_tokens_, [this] { return table_bytes(); }),
       jobs_({env_.background, env_.loop, env_.clock, io_tokens_, self_,
              [this](Duration wait) {
                metrics_.io_waits.add_owned();

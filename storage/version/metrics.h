@@ -37,6 +37,7 @@ struct TabletStoreMetrics {
   Counter corrupt_blocks;
   Counter scrubs;  // that were complete
   Counter scrubbed_bytes, scrub_errors;
+  Counter blocks_read_ahead = {};  // Blocks that were read before their lookups.
 };
 
 }  // namespace cairn::storage

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/cache/page_cache_policy.h"
+#include "storage/version/blocks_ahead.h"
 
 namespace cairn::storage {
 
@@ -183,6 +184,34 @@ Result<const BlockRows*> CachedSource::load_rows(const Sstable& table, uint32_t 
     const auto found = fetched_->find({&table, ordinal});
     if (found != fetched_->end() && found->second.block) return found->second.block.get();
   }
+  if (const StoredBlock* stored = ahead_ != nullptr ? ahead_->find(table, ordinal) : nullptr) {
+    if (const BlockRows* rows = unpack_ahead(table, ordinal, *stored)) return rows;
+  }
+  return probe(table, ordinal);
+}
+
+// Null: the block does not unpack. A fetch then reads it again, and finds out why.
+const BlockRows* CachedSource::unpack_ahead(const Sstable& table, uint32_t ordinal, const StoredBlock& stored) {
+  TableBlocks& blocks = *table.cached();
+  const BlockForm form = cache_.wants(blocks, ordinal);
+  if (form == BlockForm::kUnpacked) {
+    auto block = table.unpack(stored, cache_.memory());
+    if (!block) return nullptr;
+    held_ = std::move(*block);
+    cache_.insert(table.cached(), ordinal, held_, BlockUse::kPoint);
+    return held_.get();
+  }
+  const auto rows = table.unpack(stored, reader_);
+  if (!rows) return nullptr;
+  if (form == BlockForm::kPacked) {
+    cache_.insert(table.cached(), ordinal, stored, BlockUse::kPoint);
+  } else {
+    cache_.passed_by(blocks, ordinal);
+  }
+  return *rows;
+}
+
+Result<const BlockRows*> CachedSource::probe(const Sstable& table, uint32_t ordinal) {
   metrics_.cache_misses.add_owned();
   if (policy_ == nullptr) return read_rows(table, ordinal);
   if (!policy_->takes_probe()) {

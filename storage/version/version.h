@@ -109,20 +109,31 @@ struct FetchedBlock {
 using BlockPlace = std::pair<const Sstable*, uint32_t>;  // A table, and the ordinal of one of its blocks.
 using FetchedBlocks = std::map<BlockPlace, FetchedBlock>;
 
+class BlocksAhead;
+
 // The loop's: cache, then what the kernel holds.
 class CachedSource final : public BlockSource {
  public:
   // `reader` keeps what load_rows() gives. All outlive the source. Without a `policy`, load_rows() always asks the
-  // kernel. It looks into `fetched` before that.
+  // kernel. It looks into `fetched` and `ahead` before that.
   CachedSource(BlockCache& cache, CachedReader& files, PointReader& reader, TabletStoreMetrics& metrics,
-               PageCachePolicy* policy = nullptr, const FetchedBlocks* fetched = nullptr)
-      : cache_(cache), files_(files), reader_(reader), metrics_(metrics), policy_(policy), fetched_(fetched) {}
+               PageCachePolicy* policy = nullptr, const FetchedBlocks* fetched = nullptr, BlocksAhead* ahead = nullptr)
+      : cache_(cache),
+        files_(files),
+        reader_(reader),
+        metrics_(metrics),
+        policy_(policy),
+        fetched_(fetched),
+        ahead_(ahead) {}
   Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
   Result<const BlockRows*> load_rows(const Sstable& table, uint32_t ordinal) override;
   std::shared_ptr<const void> keep(const BlockRows* rows, std::string_view& value) override;
   void prefetch(const Sstable& table, uint32_t ordinal, int step) override;
+  // Asks the kernel for a block that the cache lacks, if the policy wants that. Null: the device has to be read.
+  Result<const BlockRows*> probe(const Sstable& table, uint32_t ordinal);
 
  private:
+  const BlockRows* unpack_ahead(const Sstable& table, uint32_t ordinal, const StoredBlock& stored);
   // Of a block that the cache has packed. Null: it does not unpack, for memory has rotted, and has to be read again.
   const BlockRows* unpack_rows(const Sstable& table, uint32_t ordinal);
   const Block* unpack(const Sstable& table, uint32_t ordinal, bool for_good);
@@ -143,6 +154,7 @@ class CachedSource final : public BlockSource {
   TabletStoreMetrics& metrics_;
   PageCachePolicy* const policy_;
   const FetchedBlocks* const fetched_;
+  BlocksAhead* const ahead_;
   std::shared_ptr<const Block> held_;  // read last; the cache need not have taken it
 };
 

@@ -116,6 +116,15 @@ void CommandRouter::client_closed(uint64_t session) {
   range_router_.forwarding().client_closed(session);
 }
 
+bool CommandRouter::await_blocks(uint64_t session) {
+  return hints_.await_blocks([this, session] {
+    Session* found = hub_.find(session);
+    if (found == nullptr) return;
+    found->blocks_came();
+    hub_.notify_owner(session);
+  });
+}
+
 bool CommandRouter::leads_here(KeyPlace place) const {
   const Replica* replica = ranges_.at(place);
   return replica != nullptr && replica->leads() && !replica->convergent();

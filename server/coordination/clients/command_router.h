@@ -51,6 +51,11 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
     hints_.expect_members(place, key, members, on_followers);
   }
+  bool reads_ahead() const override { return hints_.reads_ahead(); }
+  void read_ahead(KeyPlace place, std::string_view key, bool on_followers) override {
+    hints_.read_ahead(place, key, on_followers);
+  }
+  bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;

@@ -4,6 +4,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
+#include "storage/tablet/block_read_ahead.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -11,16 +12,32 @@ namespace {
 constexpr size_t kHintedBytesMax = 256;  // of a key and of a member: a longer one takes more time to copy than to fetch
 }  // namespace
 
-storage::Tablet* RowPrefetcher::tablet_at(KeyPlace place, bool on_followers) const {
+[[gnu::always_inline]] inline Replica* RowPrefetcher::replica_at(KeyPlace place, bool on_followers) const {
   Replica* replica = ranges_.at(place);
-  return replica != nullptr && (on_followers || replica->is_elected()) ? &replica->tablet() : nullptr;
+  return replica != nullptr && (on_followers || replica->is_elected()) ? replica : nullptr;
 }
+
+bool RowPrefetcher::reads_ahead() const {
+  if (ahead_ == nullptr && !ranges_.all().empty()) ahead_ = storage::BlockReadAhead::of(ranges_.store());
+  return ahead_ != nullptr && ahead_->pays();
+}
+
+void RowPrefetcher::read_ahead(KeyPlace place, std::string_view key, bool on_followers) {
+  const Replica* replica = replica_at(place, on_followers);
+  if (replica == nullptr || replica->convergent() || key.size() > kHintedBytesMax) return;
+  meta_key_.clear();
+  sharding::append_meta_key(meta_key_, place.keyspace, place.slot, key);
+  ahead_->add(replica->range(), meta_key_, hash64(meta_key_));
+}
+
+bool RowPrefetcher::await_blocks(Task done) { return ahead_->start(std::move(done)); }
 
 void RowPrefetcher::expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) {
   hashes_.clear();
   for (size_t i = 0; i < keys.size(); ++i) {
-    const storage::Tablet* tablet = tablet_at({keyspace, slots[i]}, on_followers);
-    if (tablet == nullptr) continue;
+    Replica* replica = replica_at({keyspace, slots[i]}, on_followers);
+    if (replica == nullptr) continue;
+    const storage::Tablet* tablet = &replica->tablet();
     meta_key_.clear();
     sharding::append_meta_key(meta_key_, keyspace, slots[i], keys[i]);
     tablet->expect(hashes_.emplace_back(tablet, hash64(meta_key_)).second, storage::Tablet::Hint::kPlace);
@@ -29,8 +46,9 @@ void RowPrefetcher::expect_keys(KeyspaceId keyspace, Argv keys, std::span<const 
 }
 
 void RowPrefetcher::expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) {
-  storage::Tablet* tablet = tablet_at(place, on_followers);
-  if (tablet == nullptr || key.size() > kHintedBytesMax) return;
+  Replica* replica = replica_at(place, on_followers);
+  if (replica == nullptr || key.size() > kHintedBytesMax) return;
+  storage::Tablet* tablet = &replica->tablet();
   meta_key_.clear();
   sharding::append_meta_key(meta_key_, place.keyspace, place.slot, key);
   const storage::Lookup found = tablet->get(meta_key_);

@@ -1,5 +1,5 @@
 // Tells the tablets which rows the next commands of a pipeline will read, so that the processor loads them into its
-// cache in parallel.
+// cache in parallel, and the device reads their blocks.
 #pragma once
 
 #include <span>
@@ -7,16 +7,19 @@
 #include <utility>
 #include <vector>
 
+#include "base/executor.h"
 #include "base/key_place.h"
 #include "server/commands/command.h"
 
 namespace cairn::storage {
+class BlockReadAhead;
 class Tablet;
 }  // namespace cairn::storage
 
 namespace cairn::server {
 
 class Ranges;
+class Replica;
 
 // See CommandSink::expect(). A wrong hint costs time, and changes no reply. Thread safety: on the range loop.
 class RowPrefetcher {
@@ -26,11 +29,16 @@ class RowPrefetcher {
   void expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
 
+  bool reads_ahead() const;
+  void read_ahead(KeyPlace place, std::string_view key, bool on_followers);  // Requires: reads_ahead().
+  bool await_blocks(Task done);  // False: no block is read, and `done` is dropped. Requires: reads_ahead() has held.
+
  private:
-  storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // Null: the command runs on another node.
+  Replica* replica_at(KeyPlace place, bool on_followers) const;  // Null: the command runs on another node.
 
   const Ranges& ranges_;
   const uint64_t members_min_;  // The members of a collection with fewer members than this are not prefetched.
+  mutable storage::BlockReadAhead* ahead_ = nullptr;  // It is null until the store is open.
   // These buffers are kept only to save allocations.
   std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
   std::string meta_key_;

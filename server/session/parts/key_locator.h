@@ -14,15 +14,24 @@ class KeyLocator {
   const Selection& selection() const {
     return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
   }
-  KeyPlace of(std::string_view key) const {
-    return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
+  KeyPlace of(std::string_view key) const { return of(key, sharding::key_slot(key)); }
+  KeyPlace of(std::string_view key, uint16_t slot) const {
+    return {choices_.keyspace_of(selection(), key), slot, selection().database};
+  }
+  // The slot of the next command's key is known. `key` must stay as it is until the next call.
+  void know_slot(std::string_view key, uint16_t slot) {
+    known_key_ = key;
+    known_slot_ = slot;
   }
   // Returns the common keyspace and slot of a command's keys, or nothing if they cannot be used together. The slot is
   // kAcrossRanges if the command needs a transaction across ranges.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
     const bool one_key =
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
-    return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
+    if (!one_key || argv.size() <= 1 || !choices_.published.empty()) return of_any_keys(spec, argv);
+    const std::string_view key = argv[1];
+    const bool is_known = key.data() == known_key_.data() && key.size() == known_key_.size() && !key.empty();
+    return of(key, is_known ? known_slot_ : sharding::key_slot(key));
   }
   // Whether the leader may return this write, to be run as a transaction across ranges, because it sets a UNIQUE field.
   // Its outcome then depends on other keys than its own.
@@ -54,6 +63,8 @@ class KeyLocator {
   const ClientState& client_;
   const CommandSink& sink_;
   const KeyspaceChoices& choices_;
+  std::string_view known_key_;
+  uint16_t known_slot_ = 0;
 };
 
 }  // namespace cairn::server

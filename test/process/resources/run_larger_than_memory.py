@@ -100,7 +100,7 @@ def larger(workspace, count):
             client("DEL", keys[i])
         expect(client("EXISTS", *keys[:7000]) == sum(1 for i in range(7000) if i % 7), "EXISTS after deletions")
     after = metrics(node.admin)
-    fetched = after["cairn_row_fetches_total"] - before["cairn_row_fetches_total"]
+    fetched = sum(after[name] - before[name] for name in ("cairn_row_fetches_total", "cairn_lsm_blocks_read_ahead_total"))
     node.kill()
     node.start()
     cluster.wait_ready()

@@ -55,14 +55,21 @@ struct Pipeline {
   KeyLocator places{client, sink, choices};
   InputMemory memory;
   InputBuffer input{memory};
-  PipelinePrefetcher lookahead{input, places, sink};
+  PipelinePrefetcher lookahead{input, places, client, sink};
+  std::vector<std::string> prepared;  // The commands that needed no second parsing.
 
   // The commands arrive together, with `rest` behind them, and run one after another.
   Hints run(const std::vector<std::string>& commands, std::string_view rest = {}) {
     for (const std::string& command : commands) input.append(command);
     input.append(rest);
+    PreparedRun run;
     for (const std::string& command : commands) {
-      lookahead.before_command(command.size(), client.read_only);
+      if (lookahead.has_news()) lookahead.prepare(run);
+      if (const PreparedRun::Command* ready = run.take(input.view())) {
+        CHECK(request({ready->argv().begin(), ready->argv().end()}) == command);
+        CHECK((ready->bytes == command.size() && ready->spec == find_command(ready->words[0])));
+        prepared.push_back(command);
+      }
       input.consume(command.size());
     }
     return std::exchange(sink.hints, {});
@@ -111,4 +118,13 @@ TEST_CASE("looking ahead stops at an unusual or unfinished command, and goes on 
   const std::string unfinished = get("f").substr(0, get("f").size() - 1);
   CHECK(Pipeline().run({get("a"), get("b"), "GET c\r\n", get("d"), get("e")}, unfinished) ==
         Hints{{"a", "b"}, {"d", "e"}});
+}
+
+TEST_CASE("commands are prepared however their words fill a run") {
+  std::vector<std::string> commands;
+  for (const size_t words : {2, 99, 29, 1, 99, 99, 2})
+    commands.push_back(request(std::vector<std::string>(words, "DEL")));
+  Pipeline pipeline;
+  pipeline.run(commands);
+  CHECK(pipeline.prepared == commands);
 }
