@@ -6,11 +6,13 @@
 #include "base/codec.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
+#include "sharding/slot.h"
 #include "test/bench/counts/meter.h"
 
 namespace cairn::bench {
 namespace {
 constexpr size_t kLengthInBatch = 4;  // docs/internals/formats/log.md
+constexpr uint64_t kColdCacheBytes = 64U << 10U;
 constexpr int kIdleTurnsMax = 8;
 constexpr Duration kPatience = 10 * kSecond;
 constexpr uint64_t kSegmentBytes = 16u << 20;  // One segment holds all that is written.
@@ -36,6 +38,12 @@ CountedNodes::CountedNodes(const Layout& layout) {
     options.replication_factor = layout.copies;
     options.ranges = layout.ranges;
     if (layout.memtable_bytes != 0) options.store.memtable_bytes = layout.memtable_bytes;
+    if (layout.cold) {
+      options.store.block_cache_bytes = kColdCacheBytes;
+      options.store.hot_row_bytes = 0;
+      harness_.fs.set_cold(true);
+      harness_.reader = this;
+    }
     options.balance = false;
     options.log.first_segment_bytes = options.log.segment_bytes = kSegmentBytes;
     harness_.writers[name] = this;
@@ -60,7 +68,7 @@ test::HarnessNode* CountedNodes::leader() {
   return nullptr;
 }
 
-void CountedNodes::write(storage::File& file, uint64_t offset, std::string_view data, Done done) {
+void CountedNodes::write(storage::File& file, uint64_t offset, std::string_view data, DurableWriter::Done done) {
   log_bytes_ += get_fixed<uint32_t>(data.data() + kLengthInBatch);
   Result<void> result;
   const auto work = [&] { result = file.write_durable(offset, data); };
@@ -68,10 +76,37 @@ void CountedNodes::write(storage::File& file, uint64_t offset, std::string_view 
   done(std::move(result));
 }
 
+void CountedNodes::read(const storage::File& file, uint64_t offset, std::span<char> out, AsyncReader::Done done) {
+  reads_.emplace_back(&file, offset, out, std::move(done));
+}
+
+bool CountedNodes::end_reads() {
+  if (reads_.empty()) return false;
+  ending_reads_.swap(reads_);
+  for (Read& read : ending_reads_) {
+    Result<size_t> got = 0;
+    const auto work = [&] { got = read.file->read_at(read.offset, read.out); };
+    cairn_not_counted(std::cref(work));
+    read.done(std::move(got));
+  }
+  ending_reads_.clear();
+  return true;
+}
+
+bool CountedNodes::is_forwarded(std::string_view key) const {
+  const server::Node& node = *door_->node;
+  const auto found = node.replicas().find(node.directory().range_map().find({{}, sharding::key_slot(key)}));
+  return found == node.replicas().end() || !found->second->leads();
+}
+
 // False if there was nothing to do.
 bool CountedNodes::turn() {
   bool worked = false;
-  while (harness_.machine.step()) worked = true;
+  for (bool more = true; more; worked = worked || more) {
+    const auto in_background = [&] { more = harness_.machine.background.run_one(); };
+    more = harness_.machine.loop.run_one() || end_reads();
+    if (!more) cairn_not_counted(std::cref(in_background));
+  }
   for (auto& [address, n] : harness_.nodes) n.node->data_plane().end_turn();
   return worked;
 }

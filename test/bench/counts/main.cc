@@ -7,6 +7,7 @@
 #include <stdexcept>
 
 #include "base/random.h"
+#include "server/lua/vm/engine.h"
 #include "test/bench/counts/counted_nodes.h"
 
 namespace cairn::bench {
@@ -16,6 +17,9 @@ using Words = std::vector<std::string>;
 constexpr size_t kDepth = 16;
 constexpr size_t kWarmPipelines = 16, kCountedPipelines = 64;
 constexpr uint64_t kKeys = 2048, kMembers = 16384, kMembersAtOnce = 128, kScores = 1'000'000'000;
+
+constexpr uint64_t kSmallMemtable = 512U << 10U, kScriptBytes = 16U << 10U, kQueues = 64;
+constexpr uint64_t kColdKeys = 8192, kColdValueBytes = 1024, kKeysInMemory = 1024;
 
 std::string digits(uint64_t number) { return fmt::format("{:012}", number); }
 
@@ -159,23 +163,78 @@ void fill(CountedNodes& nodes, Random& random, const std::string& value) {
   }
 }
 
+// The script has the length and the kind of work of those that job queues send.
+std::function<Words()> load_script(CountedNodes& nodes, Random& random, const std::string& value) {
+  const std::string text = "-- " + std::string(kScriptBytes, 'x') + R"(
+    local job = cjson.decode(ARGV[1])
+    local id = redis.call('INCR', KEYS[1])
+    redis.call('HSET', KEYS[2], 'name', job.name, 'data', cjson.encode(job), 'id', tostring(id))
+    return redis.call('EXISTS', KEYS[2]) == 1 and id or 0)";
+  nodes.run(std::array{test::request({"SCRIPT", "LOAD", text})}, 1);
+  return [&random, sha = server::lua::sha1_hex(text), job = R"({"name":"mail","text":")" + value + "\"}"] {
+    const std::string tag = "{" + digits(random.below(kQueues)) + "}";
+    return Words{"EVALSHA", sha, "2", tag + "id", tag + "job", job};
+  };
+}
+
+// Values of 1 KB that do not shrink, in SSTables far larger than the cache.
+std::function<Words()> fill_cold(CountedNodes& nodes, Random& random) {
+  uint64_t next = 0;
+  const auto set = [&] {
+    std::string value(kColdValueBytes, '\0');
+    for (char& byte : value) byte = static_cast<char>(random.next());
+    return Words{"SET", "cold:" + digits(next++), value};
+  };
+  nodes.run(pipelines(kColdKeys / kDepth, set), kDepth);
+  return [&random] { return Words{"GET", "cold:" + digits(random.below(kColdKeys - kKeysInMemory))}; };
+}
+
+void print_row(std::string_view name, bool forwarded, CountedNodes& nodes, const std::function<Words()>& draw) {
+  nodes.run(pipelines(kWarmPipelines, draw), kDepth);
+  const Counts counts = nodes.count(pipelines(kCountedPipelines, draw), kDepth);
+  fmt::print("{},{},{},{},{}\n", name.empty() ? draw()[0] : std::string(name), forwarded ? "forwarded" : "local",
+             kCountedPipelines * kDepth, counts.allocations, counts.log_bytes);
+}
+
 void print_counts(bool forwarded) {
-  CountedNodes nodes({.nodes = forwarded ? 2U : 1U});
+  const uint32_t count = forwarded ? 2 : 1;
   SeededRandom random(1);
   const std::string value(64, 'x');
+  CountedNodes nodes({.nodes = count});
   fill(nodes, random, value);
-  for (const auto& draw : commands(random, value)) {
-    nodes.run(pipelines(kWarmPipelines, draw), kDepth);
-    const Counts counts = nodes.count(pipelines(kCountedPipelines, draw), kDepth);
-    fmt::print("{},{},{},{},{}\n", draw()[0], forwarded ? "forwarded" : "local", kCountedPipelines * kDepth,
-               counts.allocations, counts.log_bytes);
-  }
+  for (const auto& draw : commands(random, value)) print_row({}, forwarded, nodes, draw);
+  print_row({}, forwarded, nodes, load_script(nodes, random, value));
+
+  CountedNodes cold({.nodes = count, .memtable_bytes = kSmallMemtable, .cold = true});
+  print_row("GET-cold", forwarded, cold, fill_cold(cold, random));
+
+  CountedNodes spread({.nodes = count, .ranges = 16 * count});
+  uint64_t next = 0;
+  spread.run(pipelines(kKeys / kDepth, [&] { return Words{"SET", "key:" + digits(next++), value}; }), kDepth);
+  print_row("GET-16", forwarded, spread, [&] {
+    for (;;) {
+      const std::string key = "key:" + digits(random.below(kKeys));
+      if (spread.is_forwarded(key) == forwarded) return Words{"GET", key};
+    }
+  });
+}
+
+void train_side_ways(size_t pipeline_count) {
+  SeededRandom random(1);
+  const std::string value(64, 'x');
+  CountedNodes cold({.memtable_bytes = kSmallMemtable, .cold = true});
+  cold.run(pipelines(2 * pipeline_count, fill_cold(cold, random)), kDepth);
+
+  CountedNodes cache({.ranges = 4});
+  cache.run(std::array{test::request({"CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru"})}, 1);
+  const auto set = [&] { return Words{"SET", "key:" + digits(random.below(kScores)), value}; };
+  cache.run(pipelines(4 * pipeline_count, set), kDepth);
 }
 
 // The compiler optimizes `scripts/build tuned` for this. It sends the same commands in each run.
 void train() {
   constexpr size_t kPipelines = 400;
-  constexpr uint64_t kSmallMemtable = 512U << 10U;
+  train_side_ways(kPipelines);
   for (const Layout& layout : {Layout{.ranges = 4}, Layout{.ranges = 4, .memtable_bytes = kSmallMemtable},
                                Layout{.nodes = 3, .copies = 3, .ranges = 6}}) {
     CountedNodes nodes(layout);
@@ -188,6 +247,7 @@ void train() {
     }
     fill_more(nodes, random, value);
     for (const auto& draw : further_commands(random, value)) nodes.run(pipelines(kPipelines / 2, draw), kDepth);
+    nodes.run(pipelines(kPipelines / 2, load_script(nodes, random, value)), kDepth);
     const auto transaction = [&] {
       const std::string tag = "{" + digits(random.below(kKeys)) + "}";
       return test::request({"MULTI"}) + test::request({"SET", tag + "a", value}) + test::request({"INCR", tag + "b"}) +
