@@ -1,53 +1,63 @@
 """Writes results into the page on performance, the README and its chart."""
 import dataclasses
 import pathlib
+import re
 from statistics import geometric_mean
 
 from . import tables
 from .chart import Panel, chart
 from .markdown import number, rows_of, table, with_block
-from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
+from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
 PERFORMANCE, README, CHART = "docs/operating/performance.md", "README.md", "docs/pictures/speed.svg"
+OF_PACKAGE = "ratio of the package"
 TITLE = "Cairn's speed beside Redis, Valkey and etcd"
 RATIO = ("A ratio is Cairn's commands a second divided by the other server's, so below 1 Cairn is slower. The servers take turns\n"
-         "in rounds, and each figure is the median of the rounds' ratios.")
+         "in rounds, and each figure is the median of the rounds' ratios. A row is a win or a loss only if all its rounds agree.\n"
+         "The lines of the chart reach from the lowest round to the highest.")
+
+
+def panel_of(title: str, other: str, cells: dict[str, str]) -> Panel:
+    """Reads the cells that tables.with_spread() has written."""
+    numbers = {name: [float(word.replace(",", "")) for word in re.findall(r"[\d.,]+", cell)] for name, cell in cells.items()}
+    return Panel(title, other, {name: found[0] for name, found in numbers.items()}, {name: (min(found), max(found)) for name, found in numbers.items()})
 
 
 def commands(page: str, places: tuple[str, ...], title: str, column: str = "ratio") -> Panel:
     rows = [row for place in places for row in rows_of(page, place) if row.get(column)]
     rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(side) for row in rows)]
-    return Panel(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals),
-                 {row["command"]: float(row[column]) for row in rows})
+    return panel_of(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals), {row["command"]: row[column] for row in rows})
 
 
-def writes(page: str, title: str) -> Panel:
-    names = {f"{CAIRN}, {tables.ON_ONE_NODE}": "all on one node", f"{CAIRN}, {tables.KNOWING_LEADERS}": "cluster clients"}
-    return Panel(title, ETCD, {names[row["three nodes"]]: float(row["ratio"]) for row in rows_of(page, "etcd")
-                               if row["three nodes"] in names and row.get("ratio")})
+def writes(page: str, title: str, side: str = CAIRN) -> Panel:
+    names = {f"{side}, {tables.ON_ONE_NODE}": "all on one node", f"{side}, {tables.KNOWING_LEADERS}": "cluster clients"}
+    return panel_of(title, ETCD, {names[row["three nodes"]]: row["ratio"] for row in rows_of(page, "etcd") if row["three nodes"] in names and row.get("ratio")})
 
 
 def spread(panel: Panel) -> list[str]:
     ends = [f"{number(panel.ratios[name])} ({name})" for name in (pick(panel.ratios, key=panel.ratios.__getitem__) for pick in (min, max))]
-    values = panel.ratios.values()
-    return [panel.title, panel.other, *ends, f"{sum(value < 1 for value in values)} of {len(values)}", f"{geometric_mean(values):.2f}"]
+    wins, losses = len(panel.wins()), len(panel.losses())
+    return [panel.title, panel.other, f"{geometric_mean(panel.ratios.values()):.2f}", *ends, f"{wins}, {len(panel.ratios) - wins - losses}, {losses}"]
 
 
 def headline(page: str) -> str:
     """The range of every table in which the page on performance compares Cairn with another server."""
-    panels = [commands(page, ("one-node",), f"one node, common commands under `{REDIS_BENCHMARK}`"),
-              commands(page, ("more",), "one node, further commands"),
-              commands(page, ("one-node", "more"), "all of these with the Debian package", "ratio of the package"),
-              writes(page, "three nodes, 64 clients that write")]
-    figures = table(["what", "beside", "lowest ratio", "highest ratio", "Cairn is slower in", "geometric mean"],
+    panels = [writes(page, "the package on three nodes, 64 clients that write", PACKAGE),
+              commands(page, ("one-node", "more"), "the package on one node, all commands below", OF_PACKAGE),
+              writes(page, "the plain build on three nodes"),
+              commands(page, ("one-node",), f"the plain build on one node, common commands under `{REDIS_BENCHMARK}`"),
+              commands(page, ("more",), "the plain build on one node, further commands")]
+    figures = table(["what", "beside", "geometric mean", "lowest ratio", "highest ratio", "wins, ties, losses"],
                     [spread(panel) for panel in panels if panel.ratios])
     return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
 
 
 def summaries(page: str, readme: str) -> dict[str, str]:
     """The README and its chart, with the figures of the page on performance. There are none if a panel of the chart lacks figures."""
-    drawn = [commands(page, ("one-node",), "One node, 50 clients, pipeline 16; every write is synced"),
-             writes(page, "Three nodes, 64 clients that write")]
+    three, one = "three nodes, 64 clients that write", "one node, 50 clients, pipeline 16; every write is synced"
+    drawn = [package if package.ratios else plain for package, plain in (
+        (writes(page, f"The package on {three}", PACKAGE), writes(page, three.capitalize())),
+        (commands(page, ("one-node",), f"The package on {one}", OF_PACKAGE), commands(page, ("one-node",), one.capitalize())))]
     if not all(panel.ratios for panel in drawn):
         return {}
     return {README: with_block(readme, "headline", headline(page)), CHART: chart(TITLE, drawn)}

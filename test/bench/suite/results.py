@@ -49,10 +49,6 @@ def fastest(cell: Cell, sides: tuple[str, ...] = (REDIS_8, VALKEY_9)) -> str | N
     return max(rates, key=rates.__getitem__) if rates else None
 
 
-def beside_fastest(cell: Cell, ours: str = CAIRN) -> float | None:
-    return ratio(cell, ours, fastest(cell))
-
-
 @dataclasses.dataclass
 class Result:
     section: str

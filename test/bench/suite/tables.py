@@ -3,8 +3,8 @@ from statistics import median
 from typing import Callable, Iterator
 
 from .markdown import Row, number, significant, table
-from .results import (BEFORE, CAIRN, ETCD, NO_URING, PACKAGE, REDIS_7, REDIS_8, VALKEY_9, Cell, Result, beside_fastest, cell_name, knowing_leaders,
-                      middle, parts_of, ratio, ratios)
+from .results import (BEFORE, CAIRN, ETCD, NO_URING, PACKAGE, REDIS_7, REDIS_8, VALKEY_9, Cell, Result, cell_name, fastest, knowing_leaders,
+                      middle, parts_of, ratios)
 from .standard import engine
 from .standard.counts import WAYS
 from .standard.three_nodes import ALONE, DEEP, FORWARDED, MANY, SHALLOW, at_depth
@@ -21,6 +21,14 @@ def rate_and_time(cell: Cell, side: str) -> list[str | None]:
     return [thousands(cell, side), number(middle(cell, side, "cpu_us"))]
 
 
+def with_spread(cell: Cell, ours: str, theirs: str | None, figure: str = "rps") -> str | None:
+    """The median of the rounds' ratios, and behind it the lowest and the highest of them."""
+    values = ratios(cell, ours, theirs, figure) if ours in cell and theirs is not None and theirs in cell else []
+    if len(values) < 2:
+        return number(values[0]) if values else None
+    return f"{number(median(values))} ({number(min(values))} to {number(max(values))})"
+
+
 def by_command(result: Result) -> Iterator[tuple[str, Cell]]:
     """Yields the cells under the titles of their rows. A title names its load program only if the table has several."""
     several = len({parts_of(name)[2] for name in result.cells}) > 1
@@ -31,29 +39,29 @@ def by_command(result: Result) -> Iterator[tuple[str, Cell]]:
 
 def beside_redis(result: Result) -> str:
     sides = (CAIRN, REDIS_8, VALKEY_9, REDIS_7)
-    return table(["command", "ratio", "ratio of the package", *sides],
-                 [[title, number(beside_fastest(cell)), number(beside_fastest(cell, PACKAGE)), *(thousands(cell, side) for side in sides)]
+    return table(["command", "ratio of the package", "ratio", *sides],
+                 [[title, *(with_spread(cell, ours, fastest(cell)) for ours in (PACKAGE, CAIRN)), *(thousands(cell, side) for side in sides)]
                   for title, cell in by_command(result)])
 
 
 def pairs(result: Result, ours: str, theirs: str, their_title: str) -> str:
     return table(["command", "ratio", ours, "us", their_title, "us"],
-                 [[title, number(ratio(cell, ours, theirs)), *rate_and_time(cell, ours), *rate_and_time(cell, theirs)] for title, cell in by_command(result)])
+                 [[title, with_spread(cell, ours, theirs), *rate_and_time(cell, ours), *rate_and_time(cell, theirs)] for title, cell in by_command(result)])
 
 
 def beside_etcd(result: Result) -> str:
     many, alone = (result.cell(cell_name(name, 1)) for name in (MANY, ALONE))
     titles = {ETCD: ETCD}
-    for side in (CAIRN, BEFORE):
+    for side in (PACKAGE, CAIRN, BEFORE):
         titles |= {side: f"{side}, {ON_ONE_NODE}", knowing_leaders(side): f"{side}, {KNOWING_LEADERS}"}
-    rows = [[title, None if side == ETCD else number(ratio(many, side, ETCD)), *rate_and_time(many, side), number(middle(alone, side, "p50_ms"))]
+    rows = [[title, None if side == ETCD else with_spread(many, side, ETCD), *rate_and_time(many, side), number(middle(alone, side, "p50_ms"))]
             for side, title in titles.items() if side in many or side in alone]
     return table(["three nodes", "ratio", "64 clients", "us", "median ms of one client"], rows)
 
 
 def forwarded(result: Result) -> str:
     cell = result.cell(FORWARDED)
-    rows = [[side, number(ratio(cell, at_depth(side, DEEP), at_depth(side, SHALLOW), "first_cpu_us")),
+    rows = [[side, with_spread(cell, at_depth(side, DEEP), at_depth(side, SHALLOW), "first_cpu_us"),
              *(number(middle(cell, at_depth(side, depth), figure)) for figure in ("first_cpu_us", "cpu_us") for depth in (SHALLOW, DEEP))]
             for side in (CAIRN, BEFORE) if at_depth(side, DEEP) in cell]
     return table(["us for a forwarded GET", "ratio", f"the client's node, pipeline {SHALLOW}", f"{DEEP:,}",
@@ -62,8 +70,9 @@ def forwarded(result: Result) -> str:
 
 def engines(result: Result) -> str:
     sides = tuple(engine.ENGINES.values())
+    others = tuple(side for side in sides if side != CAIRN)
     return table(["load", "name", "ratio", *sides],
-                 [[text, f"`{name}`", number(engine.beside_better(result.cell(name))), *(thousands(result.cell(name), side) for side in sides)]
+                 [[text, f"`{name}`", with_spread(result.cell(name), CAIRN, fastest(result.cell(name), others)), *(thousands(result.cell(name), side) for side in sides)]
                   for name, text in engine.WORKLOADS.items() if name in result.cells])
 
 

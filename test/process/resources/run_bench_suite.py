@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """scripts/bench: what it makes of its options and of given figures, how it judges counts, and how sides take turns. No check depends on speed."""
 import contextlib
+import dataclasses
 import io
 import os
 import pathlib
@@ -13,8 +14,8 @@ import folders  # noqa: F401
 from cluster import ROOT, Failure, Runner, expect
 
 sys.path.insert(0, os.path.join(ROOT, "test", "bench"))
-from suite import loads, options, pages, tables, turns  # noqa: E402
-from suite.results import BEFORE, CAIRN, ETCD, GENERATORS, REDIS_7, REDIS_8, VALKEY_9, Result, cell_name, knowing_leaders  # noqa: E402
+from suite import loads, markdown, options, pages, tables, turns  # noqa: E402
+from suite.results import BEFORE, CAIRN, ETCD, GENERATORS, PACKAGE, REDIS_7, REDIS_8, VALKEY_9, Result, cell_name, knowing_leaders  # noqa: E402
 from suite.sections import SECTIONS, STANDARD  # noqa: E402
 from suite.standard import counts  # noqa: E402
 from suite.standard.three_nodes import MANY  # noqa: E402
@@ -56,14 +57,14 @@ def writing(workspace):
     kept = [Result.load(tree / "kept", name) for name in ("one-node", "etcd", "engine")]
     pages.write(tree, kept)
     page, readme = ((tree / name).read_text() for name in (pages.PERFORMANCE, pages.README))
-    expect(page.count("| SET | 1.25 | 300 | 100 | 200 |\n") == 1, "the row of SET")
+    expect(page.count("| SET | 1.25 (1.00 to 2.00) | 300 | 100 | 200 |\n") == 1, "the row of SET")
     expect("| before, all" in tables.table_of(kept[1]) and "| before, all" not in page, "an older build is printed, but not written")
     expect("| Cairn, clients that know the leaders | 7.00 | 56.0 | 17.86 |\n" in page, "the row of cluster clients")
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
-    expect("| 1.25 (SET) | 1.25 (SET) | 0 of 3 |" in readme and "| etcd | 4.00 (all on one node) | 7.00 (cluster clients) | 0 of 2 |" in readme,
-           "the headline")
+    expect("| 1.25 | 1.25 (SET) | 1.25 (SET) | 0, 3, 0 |" in readme, "a ratio whose spread reaches 1 is a tie")
+    expect("| etcd | 5.29 | 4.00 (all on one node) | 7.00 (cluster clients) | 2, 0, 0 |" in readme, "the headline")
     widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
-    expect(len(widths) == 5 and abs(widths[4] / widths[3] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
+    expect(len(widths) == 5 and abs(widths[1] / widths[0] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
     pages.write(tree, kept)
     expect((tree / pages.PERFORMANCE).read_text() == page, "writing twice changes the page")
     del kept[0].cells[cell_name("GET", 16)]
@@ -85,11 +86,22 @@ def headline_has_the_range(workspace):
     pages.write(tree, [measured("one-node", REDIS_8, VALKEY_9)])
     pages.write(tree, [measured("more", VALKEY_9)])
     readme = (tree / pages.README).read_text()
-    spread = " | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2 of 5 | 1.10 |\n"
+    spread = " | 1.10 | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2, 1, 2 |\n"
     expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in readme, "the ranges")
     expect("the median of the rounds' ratios" in readme, "what a ratio is")
     said = pages.write(tree, [measured("one-node", REDIS_7)])
     expect("README.md is not written" in said[0] and (tree / pages.README).read_text() == readme, "a headline without a rival: %s" % said)
+
+
+def package_comes_first(workspace):
+    tree = copy_of_pages(workspace)
+    one_node, etcd = results()
+    for rates in one_node.cells.values():
+        rates.update(cell({PACKAGE: [100, 150, 150]}))
+    etcd.cells[cell_name(MANY, 1)].update(cell({PACKAGE: [48]}))
+    pages.write(tree, [one_node, etcd, dataclasses.replace(one_node, section="more")])
+    rows = markdown.rows_of((tree / pages.README).read_text(), "headline")
+    expect([(row["geometric mean"], row["wins, ties, losses"]) for row in rows[:2]] == [("6.00", "1, 0, 0"), ("0.50", "0, 0, 3")], rows)
 
 
 def readme_follows_the_tables(_):
@@ -158,7 +170,8 @@ def taking_turns(_):
 
 def main():
     runner = Runner(__doc__)
-    for check in (writing, headline_has_the_range, readme_follows_the_tables, table_of_a_feature, choosing, commands_of_the_manual, comparing, taking_turns):
+    for check in (writing, headline_has_the_range, package_comes_first, readme_follows_the_tables, table_of_a_feature, choosing,
+                  commands_of_the_manual, comparing, taking_turns):
         runner.check("bench_suite_" + check.__name__, check)
     runner.finish()
 

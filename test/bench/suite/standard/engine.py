@@ -8,7 +8,7 @@ import time
 from cluster import expect
 
 from ..programs import TOOLS
-from ..results import CAIRN, Cell, fastest, ratio
+from ..results import CAIRN, Cell
 from ..run import Run
 
 ROCKSDB, LEVELDB = "RocksDB", "LevelDB"
@@ -29,10 +29,6 @@ WORKLOADS = {
     "readreverse": "scans backwards",
     "seekrandom": "ten rows from a random key on",
 }
-
-
-def beside_better(cell: Cell) -> float | None:
-    return ratio(cell, CAIRN, fastest(cell, (ROCKSDB, LEVELDB)))
 
 
 def one_round(run: Run, directory: str, workloads: list[str], engines: list[str]) -> list[dict[str, str]]:
