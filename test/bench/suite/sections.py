@@ -90,6 +90,7 @@ FEATURES = {
     "writes": Section(placement.writes, rounds=3, seconds=60),
     "sharding": Section(sharding.sharding, keys=10_000),
     "queue-rates": Section(job_queues.rates, rounds=3, seconds=4),
+    "queue-costs": Section(job_queues.costs, rounds=3, seconds=4, before=None),
     "queue-faults": Section(job_queues.faults, seconds=45),
 }
 SECTIONS = STANDARD | FEATURES

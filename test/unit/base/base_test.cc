@@ -146,6 +146,9 @@ TEST_CASE("a varint has the length that was told, and is not read if it is cut")
       const std::string_view written(room.data(), write_varint(room.data(), value));
       REQUIRE(written.size() == varint_bytes(value));
       REQUIRE(Decoder(written).varint() == value);
+      const std::string followed = std::string(written) + std::string(9, '\xFF');
+      Decoder first(followed);
+      REQUIRE((first.varint() == value && first.remaining() == 9));
       Decoder cut(written.substr(0, written.size() - 1));
       REQUIRE((cut.varint() == 0 && !cut.ok()));
     }

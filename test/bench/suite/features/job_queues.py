@@ -5,15 +5,17 @@ import os
 import signal
 import subprocess
 import time
+from functools import partial
 from typing import Callable
 
-from cluster import Cluster, expect, wait_for
+from cluster import Cluster, expect, metrics, wait_for
 from run_libraries import MODULES, PROGRAMS, install_modules
 
 from ..clients import checked
-from ..results import Cell, Figures
+from ..processes import processor_seconds
+from ..results import BEFORE, CAIRN, Cell, Figures
 from ..run import Run
-from ..servers import DEFAULT_RANGES, DURABLE
+from ..servers import DEFAULT_RANGES, DURABLE, FOLLOWING, follower_of, pids_of
 
 QUEUES = {"BullMQ": ["node", "bullmq_load.js", "10"], "BullMQ with single adds": ["node", "bullmq_load.js", "1"],
           "RQ": ["/usr/bin/python3", "-B", "rq_load.py"]}
@@ -50,9 +52,13 @@ def rates_of(run: Run, name: str) -> Cell:
         return lambda: {"jobs a second": outcome(start_queue(run, name, next(entries), seconds))["jobs"] / seconds}
     run.servers.end_servers()
     default, whole = run.servers.cluster(3, DEFAULT_RANGES), run.servers.cluster(3, {**DEFAULT_RANGES, "cluster.sharding": "whole"})
-    outcome(start_queue(run, name, default.ports()[0], WARM_SECONDS))
+    following = run.servers.cluster(3, {**DEFAULT_RANGES, **FOLLOWING})
+    for queue in [start_queue(run, name, cluster.ports()[0], WARM_SECONDS) for cluster in (default, following)]:
+        outcome(queue)
     print(f"  {name} has {len(default.ranges())} ranges after {WARM_SECONDS} s", flush=True)
-    return run.turns.alternate({"default": side(leader_first(default)), "whole": side(leader_first(whole)), "Redis": side([run.servers.redis(*DURABLE).port])})
+    redis = side([run.servers.redis(*DURABLE).port])
+    run.compare(f"{name}, clients stay on one node", {"default": side(following.ports()[:1]), "Redis": redis})
+    return run.turns.alternate({"default": side(leader_first(default)), "whole": side(leader_first(whole)), "Redis": redis})
 
 
 def rates(run: Run) -> None:
@@ -60,6 +66,36 @@ def rates(run: Run) -> None:
     install_modules()
     for name in QUEUES:
         run.cell(name, lambda: rates_of(run, name))
+
+
+def costs(run: Run) -> None:
+    """what a job of BullMQ costs three nodes if its node forwards every command, beside a Redis that syncs every write"""
+    install_modules()
+    counted: Cell = {}
+
+    def cost_of_job(port: int, pids: list[int]) -> tuple[float, Figures]:
+        before = processor_seconds(*pids)
+        jobs = outcome(start_queue(run, "BullMQ", port, run.options.seconds))["jobs"]
+        return jobs, {"us": 1e6 * (processor_seconds(*pids) - before) / jobs}
+
+    def forwarded(side: str, program: str) -> Callable[[], Figures]:
+        cluster = run.servers.cluster(3, {**DEFAULT_RANGES, "cluster.sharding": "whole"}, program)
+        door, leader = follower_of(cluster, "b"), cluster.leader_of("b")
+        counters = {"bytes that the client's node sends": (door, "cairn_peer_sent_bytes_total"), "evaluations": (leader, "cairn_evaluations_total"),
+                    "flushes": (leader, "cairn_lsm_flushes_total")}
+
+        def turn() -> Figures:
+            before = {name: metrics(node.admin)[metric] for name, (node, metric) in counters.items()}
+            jobs, figures = cost_of_job(door.client, pids_of(cluster))
+            counted.setdefault(side, []).append(
+                {name: (metrics(node.admin)[metric] - before[name]) / jobs for name, (node, metric) in counters.items()})
+            return figures
+        return turn
+    redis = run.servers.redis(*DURABLE)
+    sides = {side: forwarded(side, program) for side, program in run.programs.of(CAIRN, BEFORE).items()}
+    run.compare("processor time of a job", {**sides, "Redis": lambda: cost_of_job(redis.port, redis.pids)[1]})
+    for side, rounds in counted.items():
+        run.cell(f"{side}, for a job", partial(dict, {side: rounds}))
 
 
 def faults(run: Run) -> None:
