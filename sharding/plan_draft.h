@@ -55,6 +55,7 @@ struct PlanDraft {
   std::vector<Range> ranges;
   std::unordered_map<uint64_t, size_t> places;  // in `nodes`, by id
   size_t staying = 0;                           // nodes
+  uint64_t bytes_per_node = 0;                  // The mean of what the staying nodes have.
   std::vector<Order> orders;
   size_t busy_destinations = 0;  // How often the best node for a copy had no move to spare.
 };
@@ -65,6 +66,7 @@ void plan_room(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);
 void plan_machines(PlanDraft& draft);
 void plan_shapes(PlanDraft& draft);
+void plan_copies_for_leaders(PlanDraft& draft);
 void plan_weights(PlanDraft& draft);
 void plan_ring(PlanDraft& draft);
 void plan_leaders(PlanDraft& draft);

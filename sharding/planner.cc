@@ -164,6 +164,7 @@ PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
       node(id).incoming_bytes -= static_cast<int64_t>(condition.bytes);
     }
   }
+  for (const Node& holder : nodes) bytes_per_node += holder.bytes / std::max<size_t>(staying, 1);
 }
 
 Crowding PlanDraft::crowding(const Range& range, const Node& node, const Node* without) {
@@ -272,6 +273,9 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
     plan_zones(draft);
     plan_machines(draft);
     plan_shapes(draft);
+  }
+  if (!draft.merges_down) plan_copies_for_leaders(draft);
+  if (options.balance) {
     if (options.policy == Rebalancing::kProportional) plan_ring(draft);
     if (!draft.merges_down) plan_weights(draft);
   }

@@ -28,6 +28,8 @@ struct NodeCondition {
   std::string machine = {};          // Empty: the node shares its machine with no other.
   uint64_t room_bytes = UINT64_MAX;  // What is left on its disk for more data.
   uint64_t disk_bytes = 0;           // Shares of its disk refer to this. 0: the room is not known.
+  bool may_lead = true;              // False: it is silent, drained, slow or out of space, or was so a moment ago.
+  bool loop_is_full = false;         // It gives away the leaderships that clients have drawn to it.
   friend bool operator==(const NodeCondition&, const NodeCondition&) = default;
 };
 
@@ -47,6 +49,10 @@ struct RangeCondition {
   uint32_t hot_split = 0;     // it has been too busy for long, and this slot halves its load; 0: no
   bool was_split = false;     // Its last change of bounds was a split.
   bool merge_failed = false;  // A merge with its right neighbour has just been given up.
+  // Most of its commands come through this node, and from this zone. Either is empty if there is none.
+  NodeId clients_node = {};
+  std::string clients_zone = {};
+  std::vector<std::string> leader_zones = {};  // Its keyspace wants leaders there, in the order of preference.
 };
 
 // What the commands of a keyspace are like. A command *crosses* if it uses several slots or lists keys. The leader of a
@@ -70,7 +76,7 @@ struct ClusterFacts {
 struct PlannerOptions {
   Rebalancing policy = Rebalancing::kDynamic;
   uint32_t copies = 3;
-  bool balance = true;  // false: repairs and leaving nodes only
+  bool balance = true;  // false: repairs, leaving nodes and leader_zones only
   uint64_t split_bytes = uint64_t{1} << 30;
   uint64_t split_load = 20'000;
   uint32_t ranges_min = 16;       // kDynamic merges no further

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "sharding/hash_ring.h"
+#include "sharding/leader_places.h"
 #include "sharding/placement.h"
 #include "sharding/plan_draft.h"
 
@@ -27,6 +28,7 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
     if (!range.free() || range.on(to.is->id) || 3 * range.weight > 2 * (from.weight - to.weight)) continue;
     if (!to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
     if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
+    if (strands_leader(draft, range, from, to)) continue;
     if (best == nullptr || distance(range.weight, wanted) < distance(best->weight, wanted)) best = &range;
   }
   return best;
@@ -59,9 +61,16 @@ void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& ow
       if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;
       if (static_cast<double>(from.weight) <= share) continue;
       if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
+      if (strands_leader(draft, range, from, to)) continue;
       return draft.move(range, &from, &to, node_text(id) + " is next on the ring");
     }
   }
+}
+
+// Whether `other` is in a zone that the keyspace prefers to that of the range's leader.
+bool is_outside_zones(PlanDraft& draft, const Range& range, NodeId other) {
+  const auto rank = [&](NodeId id) { return std::ranges::find(range.is->leader_zones, draft.node(id).is->zone); };
+  return !range.on(range.preferred) || rank(other) < rank(range.preferred);
 }
 
 // The weights of plan_leaders() rise in steps, so a load that wavers about a step would send leaders to and fro. This
@@ -160,7 +169,7 @@ void plan_ring(PlanDraft& draft) {
   }
 }
 
-// A busy range counts for several.
+// Leaders spread evenly over the nodes that choose_leaders() allows. A busy range counts for several.
 void plan_leaders(PlanDraft& draft) {
   const auto weight_of = [&](const Range& range) {
     return 1 + 2 * range.is->load / std::max<uint64_t>(draft.options.split_load, 1);
@@ -173,17 +182,24 @@ void plan_leaders(PlanDraft& draft) {
   for (Range& range : draft.ranges) {
     if (changed == draft.options.leaders_max) return;
     if (range.busy) continue;
-    const NodeId best = std::ranges::min(range.replicas, {},
+    const LeaderChoice choice = choose_leaders(draft, range);
+    if (choice.nodes.empty()) continue;
+    const NodeId best = std::ranges::min(choice.nodes, {},
                                          [&](NodeId id) { return std::pair(!draft.node(id).takes(), led[id.value]); });
     if (!draft.node(best).takes()) continue;
     const uint64_t weight = weight_of(range), had = led[range.preferred.value], has = led[best.value];
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
-    if (!must && (!balances || !range.free() || had <= has + weight || !smooth.gains(range, best))) continue;
+    // The zones of a keyspace count for more than an earlier order by hand, and its clients for less.
+    const bool strays = std::ranges::count(choice.nodes, range.preferred) == 0 && range.is->led &&
+                        (!range.is->pinned || is_outside_zones(draft, range, best));
+    const bool evens = balances && range.free() && had > has + weight && smooth.gains(range, best);
+    if (!must && !strays && !evens) continue;
     draft.orders.push_back({.kind = Order::Kind::kLead,
                             .range = range.is->id,
                             .nodes = {best},
-                            .reason = must ? node_text(range.preferred) + " leads nothing any more"
-                                           : smooth.text_of(range.preferred) + ", " + smooth.text_of(best)});
+                            .reason = must     ? node_text(range.preferred) + " leads nothing any more"
+                                      : strays ? choice.reason
+                                               : smooth.text_of(range.preferred) + ", " + smooth.text_of(best)});
     smooth.hand_over(range, best);
     led[range.preferred.value] -= weight;
     led[best.value] += weight;

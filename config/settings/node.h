@@ -25,6 +25,9 @@ struct NodeSettings {
   uint64_t split_load = 20'000;  // commands a second
   Duration split_load_time = 60 * kSecond;
   Duration settle_time = 3600 * kSecond;  // after a decision: no merge, and an operator's choice stands
+  // Leaders go to the node or zone through which most commands have come for this time. Each leader goes by its own.
+  bool follow_clients = true;
+  Duration follow_clients_time = 20 * kSecond;
 
   std::string zone;
   uint64_t snapshot_bytes_per_second = 64u << 20;  // that this node sends; 0: no limit

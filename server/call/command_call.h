@@ -44,6 +44,7 @@ struct ReplyTarget : ReplyAddress {
   bool no_touch = false;       // CLIENT NO-TOUCH: the command counts as no use of its keys.
   TraceId trace = 0;           // Each node that works for the call notes its steps under this id.
   Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
+  bool follows_map = false;    // The client is one of this node that goes where the slot map sends it.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };

@@ -36,6 +36,7 @@ struct ReplySlot {
   TraceId trace = 0;
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
   bool no_touch = false;         // See ReplyTarget.
+  bool follows_map = false;      // See ReplyTarget.
 };
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.

@@ -9,6 +9,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
+#include "server/cluster/planner/leader_zones.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"
 #include "server/node/node_admin.h"
@@ -153,7 +154,9 @@ Advice NodeAdmin::advice() const {
   }
   facts.backups = BackupCatalog::of(directory());
   facts.wall_ms = wall_ms();
-  return advise(facts);
+  Advice advice = advise(facts);
+  std::ranges::move(leader_zone_notes(planned), std::back_inserter(advice.notes));
+  return advice;
 }
 
 }  // namespace cairn::server

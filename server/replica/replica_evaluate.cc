@@ -158,6 +158,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
     if (replica_.load.count(call.place.slot) && is_ordered(replica_.shape.keyspace_id))
       replica_.load.note_key(ordering_key(call));
     if ((call.spec->flags & kWrite) != 0) replica_.load.count_write();
+    replica_.load.origins().count(call.target, is_attempt(*call.spec));
   }
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
   if ((call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom && !can_store()) {

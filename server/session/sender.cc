@@ -105,7 +105,10 @@ ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, In
   const bool writes = (spec.flags & kWrite) != 0;
   const Consistency level = prefixes_.with.value_or(writes ? client_.writes : client_.reads);
   if (writes && level == Consistency::kOne) written_.add_early();
-  return {client_.id, sequence, level, traced_.id(), served_at, client_.no_touch && sink_.level() >= kEvictionLevel};
+  const bool follows_map = client_.cluster_port || client_.cluster_client ||
+                           (!hub_.cluster_clients.empty() && is_cluster_client(client_, sink_));
+  return {client_.id, sequence, level, traced_.id(), served_at, client_.no_touch && sink_.level() >= kEvictionLevel,
+          follows_map};
 }
 
 // A script counts as a read of the keys that it names.

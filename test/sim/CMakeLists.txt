@@ -40,6 +40,8 @@ cairn_lives(directed 1 96 8 QUICK)
 cairn_lives(traces 1 20 2 QUICK)
 cairn_lives(backups 1 12 3 QUICK)
 cairn_lives(backups 13 100 20 REST)
+cairn_lives(steady 1 12 20 REST)
+cairn_lives(steady 25 25 3 REST)  # A split multiplies the looks of workers that wait at two queues.
 cairn_lives(stays 1 6 3 QUICK)
 cairn_lives(stays 7 66 30 REST)
 cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.

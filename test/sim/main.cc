@@ -18,6 +18,7 @@
 #include "test/sim/plants.h"
 #include "test/sim/sizes/sizes.h"
 #include "test/sim/stays/life.h"
+#include "test/sim/steady/life.h"
 #include "test/sim/traces/traces.h"
 
 using namespace cairn;
@@ -39,7 +40,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|addresses|directed|traces|backups|stays] [--fault list|NAME[,NAME]] [--resting] [--pairs] "
+               "|addresses|directed|traces|backups|stays|steady] [--fault list|NAME[,NAME]] [--resting] [--pairs] "
                "[--trace-hash] [--verbose]%s\n"
                "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "", name);
@@ -95,7 +96,8 @@ bool parse(int argc, char** argv, Arguments& a) {
     }
   }
   const std::string& mode = a.life.mode;
-  const bool has_own_cluster = mode == "crossing" || mode == "directed" || mode == "traces" || mode == "backups";
+  const bool has_own_cluster =
+      mode == "crossing" || mode == "directed" || mode == "traces" || mode == "backups" || mode == "steady";
   if (a.life.resting && has_own_cluster) return false;
   if (!a.life.fault.empty() && mode != "stays") return false;
   return a.sizes.nodes.empty() ? a.first <= a.last && !a.sizes.all_to_all : a.first == a.last;
@@ -153,6 +155,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "steady"   ? sim::steady::run_life(seed, a.life.verbose)
                                    : a.life.mode == "stays"    ? sim::stays::run_life(seed, a.life)
                                                                : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);

@@ -77,6 +77,7 @@ class NodeHarness {
     o.reserve_bytes = 0;
     o.log.segment_bytes = 1 << 20;
     o.log.first_segment_bytes = 1 << 20;
+    o.follow_clients = false;  // Most tests choose their nodes by their roles.
     return o;
   }
 

@@ -75,6 +75,15 @@ const FIELDS = [
     applies: (k) => k.consensus === "raft" && k.sharding !== "whole",
   },
   {
+    name: "leader_zones",
+    label: "Zones of the leaders",
+    usual: "any, or east, west",
+    nullable: true,
+    read: (k) => k.leader_zones?.join(", "),
+    write: (text) => (text.trim() === "" ? null : text.split(",").map((zone) => zone.trim())),
+    applies: (k) => !convergent(k),
+  },
+  {
     name: "compaction",
     label: "Compaction",
     choices: ["", "stcs", "lcs", "twcs", "ics"],

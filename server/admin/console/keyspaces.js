@@ -30,6 +30,9 @@ function deleteKeyspace({ name, ranges }) {
 const copiesText = ({ replication_factor: wanted }) =>
   state.nodes.length < wanted ? `${state.nodes.length} of ${wanted}` : wanted;
 
+const consensusCell = ({ consensus, leader_zones: zones }) =>
+  zones?.length ? make("td", "bounds wide", `${consensus}, led in ${zones.join(", else ")}`) : make("td", "", consensus);
+
 function limitCell(k) {
   const used = typeof k.used_bytes === "number" ? sizeText(k.used_bytes) + " of " : "";
   return make("td", "bounds wide", k.max_bytes ? `${used}${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
@@ -49,7 +52,7 @@ function keyspaceRow(k) {
     "",
     holding("td", "id bounds", k.number === null ? k.name : linkTo("#keys/" + encodeURIComponent(k.name), k.name)),
     make("td", "num", k.number ?? "–"),
-    make("td", "", k.consensus),
+    consensusCell(k),
     make("td", "num", copiesText(k)),
     make("td", "bounds wide", waitsFor(k)),
     make("td", "", k.sharding),

@@ -46,6 +46,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"replication_factor", facts.replication_factor},
           {"ranges", facts.ranges},
           {"ranges_min", chosen(facts.ranges_min)},
+          {"leader_zones", facts.chosen.leader_zones},
           {"rebalancing", sharding::to_string(facts.rebalancing)},
           {"durability", durability_name(replication)},
           {"durability_followers", chosen(gate.mode == Durability::kSemiSync ? gate.followers : 0)},
@@ -148,6 +149,10 @@ void take_choices(const json& body, KeyspaceRecord& record) {
     record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
   record.replication_factor = body.value("replication_factor", record.replication_factor);
   record.ranges_min = body.value("ranges_min", record.ranges_min);
+  if (body.contains("leader_zones")) {
+    const json& zones = body.at("leader_zones");
+    record.leader_zones = zones.is_null() ? std::vector<std::string>() : zones.get<std::vector<std::string>>();
+  }
   if (body.contains("max_bytes"))
     record.limit.max_bytes = body.at("max_bytes").is_null() ? 0 : body.at("max_bytes").get<uint64_t>();
   if (body.contains("eviction"))
@@ -213,6 +218,8 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     }
     if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
       return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
+    if (const std::string why = leader_zones_objection(record_, s_.node->directory().level()); !why.empty())
+      return done_(conflict(why, "leader_zones"));
     if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
       return done_(conflict(why, "max_bytes"));
     // What this node would refuse, or does not find in time, the leader decides: it knows more.
@@ -306,6 +313,8 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(why, "durability"));
   if (const std::string why = ranges_min_objection(record, directory.whole(), directory.level()); !why.empty())
     return done(conflict(why, "ranges_min"));
+  if (const std::string why = leader_zones_objection(record, directory.level()); !why.empty())
+    return done(conflict(why, "leader_zones"));
   if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
     return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
   if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
@@ -331,7 +340,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return done(Problem{.status = 400,
                         .detail = "nothing is chosen",
                         .hint = "Name compaction, retention, compression, rebalancing, ranges_min, replication_factor, "
-                                "prefixes, max_bytes, eviction, durability or a quorum.",
+                                "leader_zones, prefixes, max_bytes, eviction, durability or a quorum.",
                         .field = "compaction"}
                     .reply());
   }

@@ -14,6 +14,7 @@
 #include "server/client/retry.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/replication_rules.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
@@ -238,6 +239,11 @@ class Restoration {
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
+      // The row of `default` is written without a request, so nobody else would check its level.
+      if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
+        if (const std::string why = leader_zones_objection(saved_.keyspace(), live_.level()); !why.empty())
+          return objection("the keyspace default cannot be made as it was: {}", why);
+      }
       if (order_.as.empty()) CAIRN_TRY_VOID(check_prefixes_free(id));
       if (const auto live = live_.keyspace_named(name)) {
         CAIRN_TRY_VOID(check_existing(id, *live));

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/text.h"
 #include "server/cli/operator/operator_call.h"
@@ -29,6 +30,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
       {{"--replication-factor", "N", "copies of each range"}, "/replication_factor"},
       {choice("--rebalancing", "how its ranges split and move", {"fixed", "dynamic", "proportional"}), "/rebalancing"},
       {{"--ranges-min", "N", "the fewest ranges that dynamic leaves it"}, "/ranges_min"},
+      {{"--leader-zones", "ZONE,...|default", "where its leaders belong, in the order of preference"}, "/leader_zones"},
       {choice("--durability", "what a write waits for", {"always", "quorum", "all", "semi-sync", "own-disk", "memory"}),
        "/durability"},
       {{"--durability-followers", "N", "that semi-sync waits for"}, "/durability_followers"},
@@ -56,12 +58,20 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
   return options;
 }
 
+// An empty name stays in the list, and the node refuses it.
+json zones_value(std::string_view text) {
+  json zones = json::array();
+  for (const auto zone : std::views::split(text, ',')) zones.push_back(std::string_view(zone));
+  return zones.empty() ? json::array({""}) : zones;
+}
+
 // What is no number stays text, and the node names it.
 json option_value(const CliArgument& argument, const CliInput& input) {
   if (argument.many) return input.given.find(argument.name)->second;
   if (argument.value.empty()) return true;
   const std::string text = input.text(argument.name);
   if (text == "default") return nullptr;
+  if (argument.value.starts_with("ZONE")) return zones_value(text);
   uint64_t number = 0;
   // The configuration writes 1GiB for what Redis calls 1gb.
   const std::string size = text.ends_with("iB") ? text.substr(0, text.size() - 2) + 'b' : text;
@@ -103,6 +113,7 @@ std::string keyspaces_view(const json& keyspaces) {
                      {"COMPRESSION", "/compression/algorithm"},
                      {"RETENTION", "/retention"},
                      {"LIMIT", "", size_limit_cell},
+                     {"LEADERS", "/leader_zones"},
                      {"PREFIXES", "/prefixes"}})(keyspaces);
 }
 

@@ -392,7 +392,9 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
       if (led == nullptr) continue;
       keyspace.bytes += led->bytes;
       keyspace.largest_bytes = std::max(keyspace.largest_bytes, led->bytes);
-      if (led->hot_split != 0 && led->healthy && !directory.with_orders().contains(span.range))
+      // A range that is led where its clients are stays whole on purpose, until that node's loop is full.
+      const bool is_at_clients = led->clients.node == led->leader && !planner.node(led->leader).loop_is_full;
+      if (led->hot_split != 0 && led->healthy && !is_at_clients && !directory.with_orders().contains(span.range))
         keyspace.hot_load = std::max(keyspace.hot_load, led->load);
     }
     facts.keyspaces.push_back(std::move(keyspace));

@@ -225,7 +225,20 @@ class Grant {
     CAIRN_TRY_VOID(check_destination(request_.node));
     if (row.replica_on(request_.node).value == 0)
       return refusal("node {} has no copy of range {}", request_.node.value, row.id.value);
+    CAIRN_TRY_VOID(check_leader_zones(row));
     edits_.prefer(row, request_.node, {});
+    return {};
+  }
+
+  // The planner would take back a transfer out of the zone that the keyspace prefers.
+  Result<void> check_leader_zones(const sharding::RangeDescriptor& row) const {
+    const std::vector<std::string>& zones = directory_.keyspace(row.keyspace_id).leader_zones;
+    const auto rank = [&](NodeId node) { return std::ranges::find(zones, directory_.nodes().at(node).zone); };
+    for (const auto& [node, replica] : row.members) {
+      if (!facts_.can_lead(node) || rank(node) >= rank(request_.node)) continue;
+      return refusal("keyspace {} wants its leaders in the zone {}; `cairnd keyspace set --leader-zones` changes that",
+                     row.keyspace, sharding::quoted(*rank(node)));
+    }
     return {};
   }
 

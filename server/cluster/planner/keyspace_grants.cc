@@ -211,6 +211,9 @@ class KeyspaceGrant {
     const bool whole = record.sharding == Sharding::kWhole;
     if (const std::string why = ranges_min_objection(record, whole, directory_.level()); !why.empty())
       return objection("{}", why);
+    record.leader_zones = wanted_.leader_zones;
+    if (const std::string why = leader_zones_objection(record, directory_.level()); !why.empty())
+      return objection("{}", why);
     record.window_ms = wanted_.window_ms;
     record.retention_ms = wanted_.retention_ms;
     if (const std::string why = retention_objection(record, has_retention(id), directory_.level()); !why.empty())

@@ -30,6 +30,8 @@ struct PlannedNode {
   bool on_probation = false;                         // See NetworkDiagnosis.
   bool heard = false;                                // The node runs, even if it is not reachable.
   uint64_t room_bytes = UINT64_MAX, disk_bytes = 0;  // See sharding::NodeCondition.
+  bool has_slow_disk = false;
+  bool loop_is_full = false;  // See LoopRelief.
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }
@@ -64,6 +66,13 @@ struct PlannerFacts {
   }
   bool reaches(NodeId id) const { return id == self || node(id).reachable; }
   bool is_dead(NodeId id) const { return node(id).silent_for >= settings->replace_after; }
+  // Whether the node would get and keep a leadership just now.
+  bool can_lead(NodeId id) const {
+    const PlannedNode& seen = node(id);
+    const auto record = directory->nodes().find(id);
+    return record != directory->nodes().end() && record->second.membership == Membership::kUp && reaches(id) &&
+           seen.has_room && !seen.leaving && !seen.on_probation && !seen.has_slow_disk;
+  }
   // The facts that the range's leader has reported. Null: no reachable leader has reported the range in its present
   // generation.
   const RangeFacts* led(const sharding::RangeDescriptor& row) const {

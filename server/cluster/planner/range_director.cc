@@ -25,6 +25,7 @@ constexpr Duration kFrozenAtMost = kSecond, kPreparesAtMost = 10 * kSecond;
 constexpr Duration kPreparesAtLeast = 100 * kMillisecond;
 constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
 constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
+constexpr Duration kUnfitAfter = kSecond, kFitAfter = 5 * kSecond;
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
 constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
 constexpr size_t kRangesAPause = 500;  // both are as much longer as there are more ranges
@@ -40,6 +41,7 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
     const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.is_located_by(record);
     nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room,
                      record.machine, node.room_bytes, node.disk_bytes});
+    nodes.back().loop_is_full = node.loop_is_full;
   }
   return nodes;
 }
@@ -68,6 +70,8 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
   std::set<RangeId> awaited;  // by a neighbour that comes to merge
   for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
   const auto spans = directory.range_map().spans(keyspace);
+  // An import or a restore is no lasting client.
+  const bool follows_clients = facts.settings->follow_clients && directory.import_of(keyspace) == 0;
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
     const RangeFacts* led = facts.led(row);
@@ -91,7 +95,10 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
          .bytes = last.bytes,
          .load = last.load,
          .hot_split = static_cast<uint32_t>(last.hot_split),
-         .was_split = row.generation > 1 && row.made_from.empty()});
+         .was_split = row.generation > 1 && row.made_from.empty(),
+         .clients_node = follows_clients ? last.clients.node : NodeId{},
+         .clients_zone = follows_clients ? last.clients.zone : "",
+         .leader_zones = directory.keyspace(keyspace).leader_zones});
     if (!is_ordered(keyspace)) continue;
     const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
     stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
@@ -282,6 +289,18 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
   edits.change.ranges[left.id] = edits.change.ranges[right.id] = std::nullopt;
 }
 
+void RangeDirector::judge_fitness(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes) {
+  // What this node has seen in an earlier term as leader of the system range is outdated.
+  if (facts.now > std::exchange(judged_at_, facts.now) + kFitAfter) fitness_.clear();
+  for (sharding::NodeCondition& node : nodes) {
+    const bool can_lead = facts.can_lead(node.id);
+    Fitness& known = fitness_.try_emplace(node.id, can_lead, facts.now).first->second;
+    if (can_lead == known.may_lead || facts.now >= known.confirmed_at + (can_lead ? kFitAfter : kUnfitAfter))
+      known = {can_lead, facts.now};
+    node.may_lead = known.may_lead;
+  }
+}
+
 bool RangeDirector::plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes) {
   const Duration pause = (facts.ranges_version != planned_facts_ ? kPlanAfterFacts : kPlanAtLeastEvery) *
                          std::max<size_t>(1, facts.directory->ranges().size() / kRangesAPause);
@@ -307,6 +326,7 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   if (!edits.change.empty()) return std::move(edits.change);
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
+  judge_fitness(facts, cluster.nodes);
   if (!plan_is_due(facts, cluster.nodes)) return {};
   shed_given_up(directory, edits);
   if (edits.change.empty()) follow_rules(directory, edits);

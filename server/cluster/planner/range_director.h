@@ -32,6 +32,13 @@ class RangeDirector {
     Instant until = 0;
     Duration length = 0;
   };
+  // Whether a node counts as able to lead. That follows PlannerFacts::can_lead() with a delay, so that a short fault
+  // gives no orders.
+  struct Fitness {
+    bool may_lead = true;
+    Instant confirmed_at = 0;  // The facts have last agreed with `may_lead` at this time.
+  };
+  void judge_fitness(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes);
   bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
   bool gathers_moves(const PlannerFacts& facts);
   void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
@@ -42,7 +49,9 @@ class RangeDirector {
 
   std::map<RangeId, Progress> progress_;
   std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.
-  Instant gathering_since_ = kNever;            // Since then a move has ended, and waits for others.
+  std::map<NodeId, Fitness> fitness_;
+  Instant judged_at_ = 0;
+  Instant gathering_since_ = kNever;  // Since then a move has ended, and waits for others.
   Instant planned_at_ = 0;
   // The versions of the range metadata and of the reported range statistics when the last plan was made.
   uint64_t planned_rows_ = 0, planned_facts_ = 0;

@@ -44,7 +44,13 @@ void WorkloadHistory::add(History& history, const Second& second, Instant now) {
   const size_t before = std::exchange(history.ranges, second.ranges);
   history.has_split = history.has_split || (before != 0 && second.ranges > before);
   if (second.ranges < before && history.has_split && history.mostly_crossed_at &&
-      now < *history.mostly_crossed_at + kMergeTakesAtMost)
+      now < *history.mostly_crossed_at + kMergeTakesAtMost) {
+    history.split_undone_at = now;
+    history.undone_load = std::ranges::max(history.seconds, {}, &Counts::load).load;
+  }
+  // A split can multiply the commands that cross, as it does those of workers that wait at several queues. Under the
+  // same load the next split would be undone too.
+  if (history.split_undone_at && crossing > kCrossingSeconds && load <= 2 * kCrossingSeconds * history.undone_load)
     history.split_undone_at = now;
 }
 

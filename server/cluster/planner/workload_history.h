@@ -50,7 +50,9 @@ class WorkloadHistory {
     size_t ranges = 0;
     bool has_split = false;
     std::optional<Instant> mostly_crossed_at = {};
-    std::optional<Instant> split_undone_at = {};  // Ranges have last merged for crossing commands after a split.
+    // Ranges have merged for crossing commands after a split, and at this time the load was last like the one then.
+    std::optional<Instant> split_undone_at = {};
+    uint64_t undone_load = 0;  // The most commands in one of the seconds before that merge.
   };
   static bool mostly_crosses(const History& history);
   static void add(History& history, const Second& second, Instant now);

@@ -58,7 +58,7 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  const bool has_limit = limit != SizeLimit();
+  const bool has_limit = limit != SizeLimit() || !leader_zones.empty();  // Each field needs those before it.
   const bool has_tail = window_ms != 0 || retention_ms != 0 || ranges_min != 0 || has_limit;
   const bool plain = replication == Replication() && !has_tail;
   if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;
@@ -83,6 +83,9 @@ std::string KeyspaceRecord::encode() const {
   if (!has_limit) return out;
   put_varint(out, limit.max_bytes);
   put_u8(out, static_cast<uint8_t>(limit.policy));
+  if (leader_zones.empty()) return out;
+  put_varint(out, leader_zones.size());
+  for (const std::string& zone : leader_zones) put_bytes(out, zone);
   return out;
 }
 
@@ -113,6 +116,8 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
   }
   if (in.ok() && !in.at_end()) r.ranges_min = static_cast<uint32_t>(in.varint());
   if (in.ok() && !in.at_end()) r.limit = {in.varint(), static_cast<EvictionPolicy>(in.u8())};
+  for (uint64_t left = in.ok() && !in.at_end() ? in.varint() : 0; left > 0 && in.ok(); --left)
+    r.leader_zones.emplace_back(in.bytes());
   if (!in.ok() || r.limit.policy > EvictionPolicy::kVolatileTtl) return std::nullopt;
   return r;
 }

@@ -79,6 +79,9 @@ struct KeyspaceRecord {
 
   SizeLimit limit = {};  // It is stored from kEvictionLevel on.
 
+  // The zones in which its leaders belong, in the order of preference. They are stored from kLeaderZonesLevel on.
+  std::vector<std::string> leader_zones = {};
+
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);
   friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;

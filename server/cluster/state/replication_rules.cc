@@ -58,6 +58,27 @@ std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint3
   return fmt::format("the ranges of {} keep their bounds, so it has no ranges_min", to_string(protocol));
 }
 
+std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level) {
+  constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven copies.
+  const std::vector<std::string>& zones = record.leader_zones;
+  if (zones.empty()) return {};
+  if (level < kLeaderZonesLevel) {
+    return fmt::format("leader_zones needs level {}; docs/operating/upgrading.md tells when the level rises",
+                       kLeaderZonesLevel);
+  }
+  const Protocol protocol = record.replication.protocol;
+  if (is_convergent(protocol))
+    return fmt::format("the ranges of {} have no leader, so it has no leader_zones", to_string(protocol));
+  if (zones.size() > kZonesMax) return fmt::format("leader_zones names at most {} zones", kZonesMax);
+  for (const std::string& zone : zones) {
+    if (zone.empty() || zone.size() > kZoneBytesMax)
+      return fmt::format("a zone of leader_zones has 1 to {} bytes", kZoneBytesMax);
+    if (std::ranges::count(zones, zone) > 1)
+      return fmt::format("leader_zones names the zone {} twice", sharding::quoted(zone));
+  }
+  return {};
+}
+
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};

@@ -16,4 +16,7 @@ std::string replication_objection(const KeyspaceRecord& record, const Directory&
 // setting `sharding: whole`.
 std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level);
 
+// Why the keyspace cannot have its leader_zones, or empty if it can. A zone that no node has yet is allowed.
+std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level);
+
 }  // namespace cairn::server

@@ -10,10 +10,35 @@ namespace {
 // The system range is never reported, so its id can end the middle keys and announce the mixes, tallies and machine.
 constexpr RangeId kMixesFollow{0};
 
+bool has_clients(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }
+
+bool tells_of_clients(const RangeFactsFrame& frame) {
+  return frame.loop_is_full || std::ranges::any_of(frame.ranges, has_clients);
+}
+
+void put_clients(std::string& out, const RangeFactsFrame& frame) {
+  put_u8(out, frame.loop_is_full ? 1 : 0);
+  put_varint(out, static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_clients)));
+  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_clients)) {
+    put_varint(out, range.value);
+    put_varint(out, facts.clients.node.value);
+    put_bytes(out, facts.clients.zone);
+  }
+}
+
+void get_clients(Decoder& in, RangeFactsFrame& frame) {
+  frame.loop_is_full = in.u8() != 0;
+  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
+    const auto facts = frame.ranges.find(in.number<RangeIdTag>());
+    if (facts == frame.ranges.end()) return void(in.fail());
+    facts->second.clients = {in.number<NodeIdTag>(), std::string(in.bytes())};
+  }
+}
+
 void put_mixes(std::string& out, const RangeFactsFrame& frame) {
   const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
   const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
-  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty()) return;
+  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty() && !tells_of_clients(frame)) return;
   put_varint(out, kMixesFollow.value);
   put_varint(out, mixes);
   for (const auto& [range, facts] : frame.ranges | std::views::filter(has_mix)) {
@@ -57,7 +82,8 @@ std::string RangeFactsFrame::encode() const {
     put_bytes(out, facts.middle);
   }
   put_mixes(out, *this);
-  if (!machine.empty()) put_bytes(out, machine);
+  if (!machine.empty() || tells_of_clients(*this)) put_bytes(out, machine);
+  if (tells_of_clients(*this)) put_clients(out, *this);
   return out;
 }
 
@@ -76,6 +102,7 @@ std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
     if (range == kMixesFollow) {
       get_mixes(in, f);
       if (in.ok() && !in.at_end()) f.machine = in.bytes();
+      if (in.ok() && !in.at_end()) get_clients(in, f);
       break;
     }
     const auto facts = f.ranges.find(range);

@@ -23,6 +23,13 @@ struct CommandMix {
   friend bool operator==(const CommandMix&, const CommandMix&) = default;
 };
 
+// Where most commands of a range come from. Leaders report this only from the cluster level kLoadOriginsLevel on.
+struct ClientPlace {
+  NodeId node = {};       // 0: no node has most of them.
+  std::string zone = {};  // Empty: no zone has most of them.
+  friend bool operator==(const ClientPlace&, const ClientPlace&) = default;
+};
+
 struct RangeFacts {
   uint64_t generation = 0;
   uint64_t bytes = 0;      // The size of the range's live rows, as they lie on the disk.
@@ -33,6 +40,7 @@ struct RangeFacts {
   std::string middle = {};
   NodeId leader = {};  // The node that has reported these facts. The receiver fills it in.
   CommandMix mix = {};
+  ClientPlace clients = {};
 };
 using FactsByRange = std::map<RangeId, RangeFacts>;
 
@@ -49,7 +57,8 @@ struct RangeFactsFrame {
   // The sender's counts of transactions, which the leader of each range adds to the range's load. They are sent from
   // the cluster level kCrossingMergesLevel on.
   TransactionTallies transactions = {};
-  std::string machine = {};  // The sender's machine. It is sent from the cluster level kMachinesLevel on.
+  std::string machine = {};   // The sender's machine. It is sent from the cluster level kMachinesLevel on.
+  bool loop_is_full = false;  // See LoopRelief. It is sent from the cluster level kLoadOriginsLevel on.
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);
 };

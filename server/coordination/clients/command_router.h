@@ -94,7 +94,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   static ReplyTarget target_of(ReplySlot where) {
     const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
-    return {address, where.consistency, false, where.no_touch, where.trace};
+    return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
   }
   bool answers_early(const WrittenSlots& written) const;
   bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.

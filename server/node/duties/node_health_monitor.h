@@ -44,6 +44,7 @@ class NodeHealthMonitor : NodePart {
   uint32_t level(NodeId node) const;
   Duration longest_report_interval() const;  // So rarely may a healthy peer report.
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
+  const std::optional<NodeFacts>& own_facts() const { return own_facts_; }
   std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
   void set_own_tls(TlsFacts facts);
 

@@ -157,11 +157,13 @@ PlannerFacts PlannerDriver::facts() const {
       node.disk_bytes = disk->scale_bytes;
     }
     node.on_probation = state_.on_probation(id);
+    node.has_slow_disk = state_.slow_disks.contains(id);
     node.heard = state_.hears(id) || heard_by_peers.contains(id);
     node.level = health_.level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
     if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {
       node.zone = told->second.zone;
+      node.loop_is_full = told->second.loop_is_full;
       if (state_.directory.level() >= kMachinesLevel) node.machine = told->second.machine;
     }
   }

@@ -50,6 +50,8 @@ void RangeStatsReporter::tick(Instant now) {
     told_machine_ = frame.machine;
     tell_all_at_ = 0;
   }
+  frame.loop_is_full = clients_.loop_is_full();
+  if (std::exchange(told_full_loop_, frame.loop_is_full) != frame.loop_is_full) tell_all_at_ = 0;
   if (now >= tally_at_) {
     tally_at_ = now + kTallyEvery;
     frame.transactions = take_tallies();
@@ -82,14 +84,16 @@ TransactionTallies RangeStatsReporter::take_tallies() {
     all[range].count += tally.count;
     all[range].key = std::move(tally.key);
   }
-  if (state_.level() < kCrossingMergesLevel) count_transactions(std::exchange(all, {}));
+  if (state_.level() < kCrossingMergesLevel) count_transactions(state_.identity.node, std::exchange(all, {}));
   return all;
 }
 
-void RangeStatsReporter::count_transactions(const TransactionTallies& tallies) {
+void RangeStatsReporter::count_transactions(NodeId origin, const TransactionTallies& tallies) {
   for (const auto& [range, tally] : tallies) {
     Replica* replica = data_plane_.ranges().find(range);
-    if (replica != nullptr && replica->leads()) replica->load().count_transactions(tally.count, tally.key);
+    if (replica == nullptr || !replica->leads()) continue;
+    replica->load().count_transactions(tally.count, tally.key);
+    replica->load().origins().of_peer(origin) += tally.count;
   }
 }
 
@@ -106,6 +110,7 @@ void RangeStatsReporter::sample_traffic(Instant now) {
     add_mix(second.mix, known->second.mix);
   }
   traffic_.sample(seconds, now);
+  clients_.sample_loop(now);
   if (std::ranges::any_of(seconds, [](const auto& keyspace) { return keyspace.second.load > 0; })) ++version_;
 }
 
@@ -148,6 +153,8 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
   const storage::TabletStats stats = replica.tablet().stats();
   RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
   anew ? inherit_rates(shape, facts) : measure_rates(replica, known, now, facts);
+  if (anew) known.clients = clients_.begin(replica, now);
+  facts.clients = clients_.look(replica, known.clients, now);
   facts.healthy = healthy(replica);
   const NodeOptions& options = state_.options;
   known.hot_since = !anew && facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
@@ -166,7 +173,8 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
   known.term = replica.core().term();
   const RangeFacts& told = known.told;
   if (anew || differ(facts.bytes, told.bytes) || differ(facts.load, told.load) || facts.healthy != told.healthy ||
-      facts.hot_split != told.hot_split || facts.middle != told.middle || differ(facts.mix, told.mix)) {
+      facts.hot_split != told.hot_split || facts.middle != told.middle || differ(facts.mix, told.mix) ||
+      facts.clients != told.clients) {
     news[replica.range()] = known.told = facts;
   }
 }
@@ -189,9 +197,9 @@ void RangeStatsReporter::on_frame(NodeId from, std::string_view frame) {
 }
 
 void RangeStatsReporter::take(NodeId from, RangeFactsFrame frame) {
-  count_transactions(frame.transactions);
+  count_transactions(from, frame.transactions);
   ++version_;
-  locations_[from] = {std::move(frame.zone), std::move(frame.machine)};
+  locations_[from] = {std::move(frame.zone), std::move(frame.machine), frame.loop_is_full};
   for (auto& [range, facts] : frame.ranges) {
     facts.leader = from;
     RangeFacts& known = facts_[range];

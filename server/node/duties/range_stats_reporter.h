@@ -7,6 +7,7 @@
 
 #include "server/cluster/planner/workload_history.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/node/duties/client_origin_watch.h"
 #include "server/node/duties/node_part.h"
 #include "server/replica/commit/load_sample.h"
 
@@ -16,9 +17,10 @@ class NodeHealthMonitor;
 
 class RangeStatsReporter : NodePart {
  public:
-  // Where a node has said that it runs.
+  // Where a node has said that it runs, and whether it wants relief from the ranges of its clients.
   struct Location {
     std::string zone, machine;
+    bool loop_is_full = false;
   };
 
   RangeStatsReporter(const NodePart& part, const NodeHealthMonitor& health) : NodePart(part), health_(health) {}
@@ -40,12 +42,13 @@ class RangeStatsReporter : NodePart {
     Instant hot_since = kNever;
     Term term;
     RangeFacts told;
+    ClientOriginWatch::Watched clients;
   };
   void measure(Replica& replica, Instant now, FactsByRange& news);
   void measure_rates(Replica& replica, Measured& known, Instant now, RangeFacts& facts) const;
   void inherit_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const;
   TransactionTallies take_tallies();
-  void count_transactions(const TransactionTallies& tallies);
+  void count_transactions(NodeId origin, const TransactionTallies& tallies);
   void sample_traffic(Instant now);
   bool healthy(const Replica& replica) const;
   void take(NodeId from, RangeFactsFrame frame);
@@ -56,7 +59,9 @@ class RangeStatsReporter : NodePart {
   WorkloadHistory traffic_;
   FactsByRange facts_;
   std::map<NodeId, Location> locations_;
+  ClientOriginWatch clients_{*this, health_, facts_};
   std::string told_machine_;
+  bool told_full_loop_ = false;
   uint64_t version_ = 0;
 };
 

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/replica/commit/origin_counts.h"
 #include "sharding/range_descriptor.h"
 
 namespace cairn::server {
@@ -26,6 +27,7 @@ class LoadSample {
     keys_[commands_ / kEvery % kKept] = key.substr(0, kKeyBytes);
   }
   void count_write() { ++writes_; }  // Notes that the command just counted is a write.
+  OriginCounts& origins() { return origins_; }
 
   // The totals since the replica began.
   struct Counts {
@@ -108,6 +110,7 @@ class LoadSample {
   uint64_t transactions_ = 0, writes_ = 0, crossing_ = 0, too_large_ = 0, crossing_samples_ = 0;
   std::array<uint16_t, kKept> slots_{};
   std::vector<std::string> keys_, crossing_keys_;
+  OriginCounts origins_;
 };
 
 }  // namespace cairn::server

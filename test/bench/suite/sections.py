@@ -2,8 +2,8 @@
 from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, console, documents, failover, ill_nodes, indexes, job_queues, large_commands,
-                       larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding, socket_threads,
-                       transfer)
+                       larger_than_memory, long_scripts, memory, messages, placement, regions, scripts, security, series, sharding,
+                       socket_threads, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -88,6 +88,7 @@ FEATURES = {
     "idle-ranges": Section(placement.idle_ranges, seconds=20, ranges=10_000),
     "crossing": Section(placement.crossing, rounds=3),
     "writes": Section(placement.writes, rounds=3, seconds=60),
+    "regions": Section(regions.three_regions, rounds=1, seconds=60, minutes=10),
     "sharding": Section(sharding.sharding, keys=10_000),
     "queue-rates": Section(job_queues.rates, rounds=3, seconds=4),
     "queue-faults": Section(job_queues.faults, seconds=45),

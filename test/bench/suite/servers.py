@@ -1,18 +1,21 @@
 """The servers that benchmarks start, and the programs of Redis and etcd that load them."""
 import contextlib
+import functools
 import os
 import pathlib
 import re
 import subprocess
 from typing import Any, Sequence
 
-from cluster import Cluster, Node, Workspace, expect, free_base, wait_for
+from cluster import BINARY, Cluster, Node, Workspace, expect, free_base, wait_for
 from connection_sections import KEYS
 from redis_server import RedisServer
 
 from .results import Figures
 
 DEFAULT_RANGES = {"cluster.ranges": None}  # Without this setting, a cluster of the tests has 16 ranges that never merge.
+# Without this setting, the leaders of a benchmark stay spread. Most sections choose their nodes by their roles, or measure forwarding.
+FOLLOWING = {"cluster.follow_clients": True}
 # A rewrite of the file would slow down Redis in some turns, and its child the other sides in the next ones.
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
 
@@ -46,6 +49,12 @@ class RedisTarget:
         rows = [r for r in lines if len(r) == 8 and r[0].upper().startswith(first)]
         expect(rows and done.returncode == 0, "%s: %s" % (self.name, (done.stdout + done.stderr)[-300:].strip()))
         return {"rps": float(rows[-1][1]), "p50_ms": float(rows[-1][4]), "p99_ms": float(rows[-1][6])}
+
+
+@functools.cache
+def can_follow_clients(binary: str) -> bool:
+    """An older build refuses a key that it does not know."""
+    return "cluster.follow_clients" in subprocess.run([binary, "dump", "keys"], capture_output=True, text=True, timeout=60).stdout
 
 
 def pids_of(cluster: Cluster) -> list[int]:
@@ -134,7 +143,10 @@ class Servers:
     def cluster(self, nodes: int = 3, settings: dict[str, Any] | None = None, binary: str | None = None, prefix: Sequence[str] = ()) -> Cluster:
         """`binary` is another cairnd, and `prefix` a program that becomes it."""
         folder = self.folder()
-        cluster = Cluster(str(folder), nodes, {**(settings or {}), **self.settings}, binary)
+        values = {"cluster.follow_clients": False, **(settings or {}), **self.settings}
+        if not can_follow_clients(binary or BINARY):
+            del values["cluster.follow_clients"]
+        cluster = Cluster(str(folder), nodes, values, binary)
         self.clusters.append((cluster, folder))
         self.ending.callback(cluster.kill)
         for node in cluster.nodes:

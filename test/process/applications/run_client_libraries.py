@@ -161,7 +161,7 @@ def cli_modes(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     for name in ("redis-py", "ioredis", "redis"):
         for mode in ("plain", "cluster"):
             runner.check("library_%s_%s" % (name, mode), library(name, mode))

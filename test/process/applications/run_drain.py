@@ -102,7 +102,7 @@ def rolling_restart(workspace, mode, rounds):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     for mode in ("cluster", "plain"):
         runner.check("rolling_restart_" + mode, lambda w, mode=mode: rolling_restart(w, mode, runner.rounds(1, 10)))
     runner.finish()

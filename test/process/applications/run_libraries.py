@@ -269,7 +269,7 @@ def check_name(layout, library):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     libraries = []
     install_modules()
     for library in LIBRARIES:

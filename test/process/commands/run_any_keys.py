@@ -341,7 +341,7 @@ def stay(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     full = runner.arguments.full
     sizes = SIZES if full else SIZES[:-1]
     runner.check("any_keys_range_equal", lambda w: equal(w, "range", 50_000 if full else 500, sizes))

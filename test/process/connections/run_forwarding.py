@@ -110,7 +110,7 @@ def unknown_outcome(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     runner.check("majority-lost", majority_lost)
     runner.check("long-replies", long_replies)
     runner.check("every-key-once", every_key_once)

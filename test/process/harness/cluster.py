@@ -474,7 +474,10 @@ def client_fields(port, sock):
 class Runner:
     """Runs named checks; prints PASS, FAIL or SKIP for each."""
 
-    def __init__(self, description):
+    def __init__(self, description, leaders_follow=True):
+        """`leaders_follow=False` is for checks that need commands to be forwarded, or every node to lead, under the load of one node."""
+        if not leaders_follow:
+            os.environ["CAIRN_CLUSTER__FOLLOW_CLIENTS"] = "false"
         parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
         parser.add_argument("--full", action="store_true", help="the full number of rounds")
         parser.add_argument("--only", default="", help="only checks whose name contains this")

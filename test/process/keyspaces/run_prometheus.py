@@ -11,7 +11,7 @@ from resp import Error
 from run_admin import TOKEN, ask, single
 
 PATH = "/v1/keyspaces/default/prometheus/"
-RUNNER = Runner(__doc__)
+RUNNER = Runner(__doc__, leaders_follow=False)
 
 
 def requests(workspace):

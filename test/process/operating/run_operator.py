@@ -206,6 +206,7 @@ def grow_and_shrink(workspace):
     expect(site.holders(2) == [2, 3, 4] and site.json("range show 2")["leader"]["node"] == 4, "the moved range")
     expect("an operator has cancelled" in site.recipe("placement: Placement"), "the decisions")
     site.recipe("placement: Policies")
+    site.recipe("placement: Zones for leaders")
     wait_for(lambda: all(len(one["replicas"]) == 4 for one in site.json("range list")), "four copies", pause=0.1)
     site.refused("keyspace set default --replication-factor 3", 2, "--yes")
     site.must("keyspace set default --replication-factor 3 --yes")

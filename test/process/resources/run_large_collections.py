@@ -58,7 +58,7 @@ def huge_elements(workspace):
 
 
 if __name__ == "__main__":
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     for test in (copies, huge_changes, huge_elements):
         runner.check("large_collections_" + test.__name__, test)
     runner.finish()

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "test/sim/crossing/deleted_keyspace.h"
+#include "test/sim/crossing/followed_clients.h"
 #include "test/sim/crossing/planned_reshapes.h"
 #include "test/sim/crossing/revocation.h"
 #include "test/sim/crossing/rival_clients.h"
@@ -34,6 +35,8 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       report.faults["(the planner's split)"] += done.splits;
       report.faults["(the planner's merge)"] += done.merges;
     }
+    // Such a life takes many simulated seconds, so only some have it.
+    if (!stage.convergent() && plan.seed % 4 == 0 && let_leaders_follow(stage)) ++report.faults["(a leader follows)"];
     stage.subject().run_for(200 * kMillisecond);  // leaders delete the rows that commands have left unfinished
     stage.subject().settle();
     stage.subject().audit_rows();

@@ -53,6 +53,7 @@ server::NodeOptions Cluster::draw_options() {
   options.log.first_segment_bytes = 64 << 10;
   options.log.segment_bytes = 256 << 10;
   options.store.memtable_bytes = 1 << 20;
+  if (shape_.follows_clients()) options.follow_clients_time = kFollowTime;
   if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.random.below(2));
   return options;
 }
@@ -62,6 +63,7 @@ void Cluster::add_machine(server::NodeOptions options) {
   options.bootstrap = node == 0;
   if (node != 0) options.join = {"n1"};
   if (shape_.protocol == consensus::Protocol::kSites) options.zone = fmt::format("site{}", node % kSites);
+  if (shape_.names_zones) options.zone = fmt::format("zone{}", node);
   SimMachine& machine = *machines_.emplace_back(
       std::make_unique<SimMachine>(world_, network_, fmt::format("n{}", node + 1), std::move(options)));
   machine.has_client_port = true;
@@ -74,6 +76,16 @@ void Cluster::add_machine(server::NodeOptions options) {
 
 std::string Cluster::name_of(size_t node) const {
   return fmt::format("{} (node {})", machines_[node]->name(), ids_[node].value);
+}
+
+bool Cluster::leads_keyspace(const std::vector<size_t>& nodes) {
+  size_t led = 0;
+  for (const size_t node : nodes) {
+    if (!machine(node).running()) continue;
+    for (const auto& [id, replica] : machine(node).node()->replicas())
+      led += replica->shape().keyspace == kKeyspaceName && replica->leads() ? 1 : 0;
+  }
+  return led >= shape_.ranges;
 }
 
 void Cluster::run_for(Duration time) {
@@ -116,6 +128,9 @@ void Cluster::ask_for_keyspace() {
   keyspace.ranges = shape_.ranges;
   keyspace.replication_factor = static_cast<uint32_t>(shape_.nodes);
   keyspace.replication.protocol = shape_.protocol;
+  for (const size_t node : shape_.wanted_leaders) {
+    if (shape_.names_zones) keyspace.leader_zones.push_back(machine(node).options().zone);
+  }
   machine(0).run_on_loop([this, text = keyspace.encode()] {
     machine(0).node()->admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = text}, false,
                                        [](const std::string&) {});

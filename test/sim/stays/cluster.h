@@ -25,9 +25,17 @@ struct Shape {
   uint32_t ranges = 3;
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   bool resting = false;
+  // The leaders are wanted on these nodes, in the order of preference. Either the keyspace names their zones, or most
+  // clients are at the one node.
+  std::vector<size_t> wanted_leaders = {};
+  bool names_zones = false;
+
+  bool has_most_clients(size_t node) const { return follows_clients() && wanted_leaders.front() == node; }
+  bool follows_clients() const { return !wanted_leaders.empty() && !names_zones; }
 };
 
 inline constexpr uint32_t kKeyspaceNumber = 20;
+inline constexpr Duration kFollowTime = 4 * kSecond;  // This is cluster.follow_clients_time where leaders follow.
 
 std::string seconds_text(Instant time);
 // Returns the messages that the admin API would show. The status is "ok" if there are none.
@@ -50,6 +58,7 @@ class Cluster {
   std::string name_of(size_t node) const;  // The name has the address and the id, which may differ.
 
   void form();  // Starts the nodes, creates the keyspace, and waits until the planner has ended its work.
+  bool leads_keyspace(const std::vector<size_t>& nodes);  // Whether each range of the keyspace is led by one of them.
   void run_for(Duration time);
   bool run_until(const std::function<bool()>& done, Duration limit);  // It asks every 50 ms.
   void every(Duration period, std::function<void()> task);            // The first call comes after one period.

@@ -31,7 +31,7 @@ struct Plan {
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
 
-  Plan(Random& random, const LifeOptions& options) {
+  Plan(uint64_t seed, Random& random, const LifeOptions& options) {
     shape.nodes = random.chance(0.3) ? 5 : 3;
     if (options.fault.contains(',')) shape.nodes = 5;  // Only five nodes can bear two faults.
     shape.ranges = static_cast<uint32_t>(random.between(shape.nodes, shape.nodes + 1));
@@ -45,6 +45,17 @@ struct Plan {
       slowness = random.between(5, 50);
     }
     idle = random.chance(0.2) && !faults.any(FaultKind::kNeedsLoad);
+    // The seed decides this, so that the other lives draw what they drew when their faults were found.
+    if (!is_convergent(shape.protocol) && (seed % 8 == 5 || seed % 8 == 6)) want_leaders(random, idle || seed % 8 == 5);
+  }
+
+  // In half of these lives a fault hits the node on which the leaders are wanted first.
+  void want_leaders(Random& random, bool by_zones) {
+    const bool aims = !faults.all().empty() && random.chance(0.5);
+    const size_t first = aims ? faults.all().front().node : random.below(shape.nodes);
+    shape.wanted_leaders = {first};
+    shape.names_zones = by_zones;
+    if (by_zones) shape.wanted_leaders.push_back((first + random.between(1, shape.nodes - 1)) % shape.nodes);
   }
 
   // A transaction across ranges takes many round trips.
@@ -53,6 +64,9 @@ struct Plan {
   std::string text() const {
     std::string text = fmt::format("{}; {} nodes, {}", faults.text(), shape.nodes, to_string(shape.protocol));
     if (idle) text += ", idle";
+    if (!shape.wanted_leaders.empty())
+      text += fmt::format(", {} n{}", shape.names_zones ? "leaders in the zone of" : "most clients at",
+                          shape.wanted_leaders.front() + 1);
     if (distance != 0) text += ", distance " + seconds_text(distance);
     if (slowness != 1) text += fmt::format(", all {} times slower", slowness);
     return text;
@@ -61,7 +75,7 @@ struct Plan {
 
 class Life {
  public:
-  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(world_.random, options) {
+  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(seed, world_.random, options) {
     world_.verbose = options.verbose;
     report_.seed = seed;
   }
@@ -93,12 +107,14 @@ class Life {
       machine->set_disk_slowness(plan_.slowness);
     }
     if (!plan_.idle) load_.start();
+    await_wanted_leaders();
     const Window before = pass((plan_.idle ? kFallsIdle : kMeasured) + world_.random.below(kSecond));
     demands_.always_ok(before);
     plan_.faults.begin(cluster_);
     began_ = world_.now();
     pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
     if (plan_.faults.any(FaultKind::kNeedsBytes)) pass(kQueuesFill);
+    if (plan_.shape.follows_clients()) pass(3 * kFollowTime);  // A fault changes the shares of the nodes' clients.
     Window judged = pass(kJudged);
     // Nobody can know that a link is narrow before it has had a load, so the time to settle counts from then.
     if (const Instant settled = cluster_.wires().first_backlog() + kSettling; settled > judged.from) {
@@ -109,6 +125,29 @@ class Life {
     const Window served = plan_.idle ? pass(kMeasured) : judged;
     await_replies(served);
     judge(before, judged, served);
+  }
+
+  void await_wanted_leaders() {
+    if (plan_.shape.wanted_leaders.empty()) return;
+    const auto have_come = [&] { return cluster_.leads_keyspace({plan_.shape.wanted_leaders.front()}); };
+    // Far or slow nodes let the clients of the wanted one send too little.
+    const bool must = plan_.shape.names_zones || (plan_.distance == 0 && plan_.slowness == 1);
+    has_wanted_leaders_ = cluster_.run_until(have_come, 5 * kFollowTime);
+    if (!has_wanted_leaders_ && must) throw Breakdown("the leaders have not come before any fault");
+    pass(kSecond);
+  }
+
+  // The leaders are on the first wanted node that no fault touches, or on an earlier one.
+  void judge_leaders() {
+    if (!has_wanted_leaders_) return;
+    std::vector<size_t> allowed;
+    for (const size_t node : plan_.shape.wanted_leaders) {
+      allowed.push_back(node);
+      if (plan_.faults.touches(node)) continue;
+      if (!cluster_.leads_keyspace(allowed))
+        demands_.miss("leaders", fmt::format("{} is well, and a less wanted node leads", cluster_.name_of(node)));
+      return;
+    }
   }
 
   void await_replies(Window window) {
@@ -126,6 +165,7 @@ class Life {
     demands_.true_readiness(judged);
     if (plan_.faults.any(FaultKind::kMild)) return;
     demands_.rest(judged);
+    judge_leaders();
     if (plan_.idle) return demands_.logs_keep_their_length(judged);
     if (has_fault) judge_speed(before, judged);
   }
@@ -163,6 +203,7 @@ class Life {
     for (const Fault& fault : plan_.faults.all()) ++report_.faults[std::string(fault.kind->name)];
     if (plan_.faults.all().empty()) ++report_.faults[std::string(kNoFault)];
     if (plan_.idle) ++report_.faults["(idle)"];
+    if (has_wanted_leaders_) ++report_.faults[plan_.shape.names_zones ? "(leader zones)" : "(leaders at clients)"];
     for (const Exchange& exchange : load_.exchanges()) {
       ++report_.operations;
       report_.acknowledged += exchange.ended != 0 && !exchange.failed() && !exchange.cut_off ? 1 : 0;
@@ -179,6 +220,7 @@ class Life {
   Load load_{cluster_, plan_.client_timeout(), plan_.faults.any(FaultKind::kNeedsBytes)};
   Demands demands_{cluster_, plan_.faults, load_, watch_};
   Instant began_ = 0;
+  bool has_wanted_leaders_ = false;  // They were in their place before the fault.
   LifeReport report_;
 };
 

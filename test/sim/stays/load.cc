@@ -28,6 +28,9 @@ Load::Load(Cluster& cluster, Duration timeout, bool heavy)
   options_.timeout = timeout;
   for (size_t node = 0; node < cluster.size(); ++node) {
     for (int i = 0; i < 2; ++i) add_worker(node, Work::kPlain, 100 * kMillisecond);
+    // That node then has over four fifths of the commands.
+    for (size_t i = 0; cluster.shape().has_most_clients(node) && i < cluster.size(); ++i)
+      add_worker(node, Work::kPlain, 10 * kMillisecond);
     if (has_log_) add_worker(node, Work::kPop, 500 * kMillisecond);
     if (heavy) add_worker(node, Work::kBytes, 60 * kMillisecond);
     add_worker(node, Work::kLarge, 6 * kSecond);

@@ -157,7 +157,8 @@ async function runInTime(experiment) {
     await mendAll(guide);
     await deleteEarlierKeyspaces();
     const run = () => experiment.run(guide).finally(() => mendAll(guide));
-    const finding = await withSettings({ "cluster.balance": Boolean(experiment.needsPlanner) }, run);
+    const planning = { "cluster.balance": Boolean(experiment.needsPlanner), "cluster.follow_clients": false };
+    const finding = await withSettings(planning, run);
     if (!finding.late || attempt === ATTEMPTS) return finding;
   }
 }

@@ -148,7 +148,7 @@ def forwarded(run: Run) -> None:
 
 def pipeline_pairs(run: Run) -> None:
     """pairs of GET and INCR on one key in one pipeline, through another node beside the leader, with nodes 1 ms apart"""
-    lab = Lab(str(run.servers.folder()))
+    lab = Lab(str(run.servers.folder()), "--cluster.balance=false")  # The leader must not follow the client.
     run.servers.ending.callback(lab.stop)
     lab.wait_well()
     lab("delay", 1)

@@ -15,7 +15,7 @@ from ..loads import SET
 from ..processes import processor_seconds, status_mib, wait_quiet
 from ..results import Figures
 from ..run import Run
-from ..servers import DEFAULT_RANGES, Servers, pids_of
+from ..servers import DEFAULT_RANGES, FOLLOWING, Servers, pids_of
 
 WRITES_OF_TURN = 60_000
 
@@ -72,7 +72,7 @@ def reshape(run: Run) -> None:
 
 def steady(run: Run) -> None:
     """elections and decisions of the planner under the highest load"""
-    cluster = run.servers.cluster()
+    cluster = run.servers.cluster(3, FOLLOWING)
     wait_whole(cluster)
     before = {one["id"]: one["term"] for one in get(cluster, "/v1/ranges")}
     load = outcome(start_writes(run, cluster.nodes, run.options.seconds))

@@ -1,17 +1,19 @@
 """Three nodes alone, beside etcd, and what forwarding costs."""
 import dataclasses
+import time
 
 from .. import loads
 from ..clients import CLIENTS, R
 from ..results import BEFORE, CAIRN, ETCD, REDIS_BENCHMARK, Cell, cell_name, knowing_leaders
 from ..run import Run
-from ..servers import EtcdTarget, RedisTarget, Servers, follower_of, target_of
+from ..servers import DEFAULT_RANGES, FOLLOWING, EtcdTarget, RedisTarget, Servers, follower_of, target_of
 from ..turns import PATIENCE, Side, loaded
 from .one_node import Targets, compare
 
 MANY, ALONE = "SET of 64 clients", "SET of one client"
 FORWARDED = "forwarded GET"
 SHALLOW, DEEP = 16, 2000
+ADAPTING_SECONDS = 60
 CLUSTER_CLIENTS_LENGTH = 8  # redis-benchmark --cluster notices its end only every quarter of a second
 
 
@@ -33,11 +35,22 @@ def putting(name: str, target: RedisTarget | EtcdTarget, clients: int, length: f
     return Side(name, target.pids, lambda requests, _: target.run("set", requests, clients, 1, PATIENCE), length=length)
 
 
+def adapted(run: Run, program: str) -> RedisTarget:
+    """A cluster with all defaults, whose ranges and leaders have had a minute to adapt to the writes of 64 clients on one node."""
+    target = run.servers.cairn(3, {**DEFAULT_RANGES, **FOLLOWING}, program)[0]
+    end = time.monotonic() + ADAPTING_SECONDS
+    while time.monotonic() < end:
+        run.seconds_left()
+        target.run("set", 50_000, 64, 1, PATIENCE)
+    return target
+
+
 def etcd(run: Run) -> None:
-    """three nodes beside three of etcd"""
+    """three nodes beside three of etcd, after a minute of the same load"""
     if ETCD not in run.programs.paths:
         return
-    ours = {side: run.servers.cairn(3, binary=program) for side, program in run.programs.of(CAIRN, BEFORE).items()}
+    programs = run.programs.of(CAIRN, BEFORE)
+    ours = {side: (adapted(run, program), run.servers.cairn(3, FOLLOWING, program)[1]) for side, program in programs.items()}
     plain: dict[str, RedisTarget | EtcdTarget] = {ETCD: EtcdTarget(run.programs.paths[ETCD], run.servers.etcd())}
     plain.update({side: targets[0] for side, targets in ours.items()})
     many = [putting(side, target, 64, 3) for side, target in plain.items()]

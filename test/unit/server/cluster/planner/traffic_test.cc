@@ -82,6 +82,7 @@ struct CrossingClient : test::NodeCluster {
       : NodeCluster([named](size_t /*node*/, NodeOptions& options) {
           options.ranges = 16;
           options.ranges_named = named;
+          options.follow_clients = true;
         }) {}
 
   const Directory& directory() { return nodes[0]->node->directory(); }
@@ -160,6 +161,21 @@ TEST_CASE("load splits nothing for the settle time after crossing commands have 
   CHECK_FALSE(run(20 * kSecond, 1, 0));
 }
 
+TEST_CASE("a split that was undone is not tried again while commands cross under the same load", "[traffic]") {
+  const config::NodeSettings settings;
+  WorkloadHistory watch;
+  Instant now = 0;
+  const auto run = [&](Duration time, size_t ranges, uint64_t load, uint64_t crossing) {
+    for (const Instant end = now + time; now < end; now += kSecond)
+      watch.sample({{KeyspaceId{}, {load, {0, crossing}, ranges}}}, now);
+    return watch.judge({}, false, settings, now).traffic.split_is_costly;
+  };
+  CHECK_FALSE(run(10 * kSecond, 1, 1000, 10));
+  CHECK(run(5 * kSecond, 2, 1500, 500));
+  CHECK(run(2 * settings.settle_time, 1, 1000, 10));
+  CHECK_FALSE(run(settings.settle_time + 10 * kSecond, 1, 4000, 10));
+}
+
 TEST_CASE("a sample names the prefix that most crossing commands share", "[traffic]") {
   LoadSample sample;
   CHECK(sample.crossing_prefix().empty());
@@ -204,6 +220,8 @@ TEST_CASE("ranges whose commands cross merge within seconds, and then the planne
   CHECK(c.directory().ranges().size() == 16);
   c.send_for(8 * kSecond, "MSET");
   REQUIRE(c.directory().ranges().size() == 1);
+  c.send_for(25 * kSecond, "MSET");
+  CHECK(&c.leader_of("jobs:a1") == c.nodes[1]);  // It has followed the client.
   const uint64_t version = c.directory().ranges_version(), epoch = c.directory().slot_map().version;
   c.send_for(600 * kSecond, "MSET");
   CHECK(c.directory().ranges_version() == version);

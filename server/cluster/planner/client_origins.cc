@@ -1,0 +1,156 @@
+#include "server/cluster/planner/client_origins.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <ranges>
+
+namespace cairn::server {
+namespace {
+constexpr size_t kJudgedPeriods = 3 * kOriginPeriods;  // A light load needs so long to show enough commands.
+constexpr size_t kForgottenPeriods = 30 * kOriginPeriods;
+constexpr double kShareToWin = 0.6, kShareToStay = 0.5, kShareAtAnyTime = 0.75, kShareOfChange = 0.1;
+// A share is clear if it lies so many standard deviations beyond its limit. So no source wins with under 24 commands.
+constexpr double kDeviations = 4, kDeviationsOfHalves = 3;
+constexpr double kGrowthOfChange = 4, kCommandsOfChange = 16;
+// Cluster clients have a few commands forwarded too, such as those of a borrowed slot. These must not draw a leader.
+// So a range is one of cluster clients alone if they send so many times as much as all others.
+constexpr double kNegligibleToWin = 50, kNegligibleToStay = 200;
+
+template <class Counts>
+double sum_of_counts(const Counts& counts) {
+  uint64_t sum = 0;
+  for (const auto& [source, count] : counts) sum += count;
+  return static_cast<double>(sum);
+}
+
+template <class Counts>
+double share_in(const Counts& counts, const typename Counts::key_type& source, double sum) {
+  const auto found = counts.find(source);
+  return found == counts.end() ? 0 : static_cast<double>(found->second) / sum;
+}
+
+double margin_of_share(double share, double commands) {
+  return kDeviations * std::sqrt(share * (1 - share) / commands);
+}
+
+// Whether some source has shares in the two that lie further apart than `least` and so many standard deviations.
+template <class Counts>
+bool shares_differ(const Counts& a, const Counts& b, double least, double deviations) {
+  if (a.empty() || b.empty()) return false;
+  const double in_a = sum_of_counts(a), in_b = sum_of_counts(b);
+  const double margin = least + deviations / 2 * std::sqrt(1 / in_a + 1 / in_b);
+  const auto differs = [&](const auto& entry) {
+    return std::abs(share_in(a, entry.first, in_a) - share_in(b, entry.first, in_b)) > margin;
+  };
+  return std::ranges::any_of(a, differs) || std::ranges::any_of(b, differs);
+}
+
+template <class Counts>
+bool halves_differ(const std::vector<Counts>& periods) {
+  std::array<Counts, 2> halves;
+  for (size_t i = 0; i < periods.size(); ++i) {
+    for (const auto& [source, count] : periods[i]) halves.at(2 * i / periods.size())[source] += count;
+  }
+  return shares_differ(halves[0], halves[1], 0, kDeviationsOfHalves);
+}
+
+// Whether `holds` is true of the sum of the newest kOriginPeriods periods, or of more of them. It gets that sum, its
+// number of commands, which is never 0, and the number of periods.
+template <class Counts, class Test>
+bool holds_of_late(const std::vector<Counts>& periods, Test holds) {
+  Counts sum;
+  for (size_t taken = 1; taken <= periods.size(); ++taken) {
+    for (const auto& [source, count] : periods[taken - 1]) sum[source] += count;
+    if (taken >= kOriginPeriods && !sum.empty() && holds(sum, sum_of_counts(sum), taken)) return true;
+  }
+  return false;
+}
+}  // namespace
+
+template <class Source>
+void LastingMajority<Source>::add(Counts period) {
+  quiet_ = period.empty() ? quiet_ + 1 : 0;
+  if (quiet_ >= kForgottenPeriods) winner_ = {};
+  if (period.empty() && (periods_.empty() || quiet_ >= kJudgedPeriods)) {
+    periods_ = std::vector<Counts>();
+    usual_.clear();
+    age_ = 0;
+    return;
+  }
+  periods_.insert(periods_.begin(), std::move(period));
+  if (periods_.size() > kJudgedPeriods) periods_.pop_back();
+  if (age_ == kJudgedPeriods) {
+    if (!has_changed()) return;
+    usual_.clear();
+    age_ = 0;
+  }
+  ++age_;
+  for (const auto& [source, count] : periods_.front()) usual_[source] += count;
+  judge();
+  // The load has changed while it was judged. Its sum would be a poor measure for later changes.
+  if (age_ == kJudgedPeriods && halves_differ(periods_)) {
+    usual_.clear();
+    age_ = 0;
+  }
+}
+
+// A load has changed if a source has clearly another share, or if many more commands allow a better judgement. A source
+// that has nearly all commands and has not won shows a change that was missed.
+template <class Source>
+bool LastingMajority<Source>::has_changed() const {
+  const double before = sum_of_counts(usual_);
+  return holds_of_late(periods_, [&](const Counts& sum, double commands, size_t periods) {
+    const double expected = before * static_cast<double>(periods) / kJudgedPeriods;
+    if (commands >= kCommandsOfChange + kGrowthOfChange * expected) return true;
+    if (usual_.empty()) return false;
+    const auto overwhelms = [&](const auto& entry) {
+      return entry.first != winner_ &&
+             share_in(sum, entry.first, commands) >= kShareAtAnyTime + margin_of_share(kShareAtAnyTime, commands);
+    };
+    return std::ranges::any_of(sum, overwhelms) || shares_differ(sum, usual_, kShareOfChange, kDeviations);
+  });
+}
+
+template <class Source>
+void LastingMajority<Source>::judge() {
+  const auto periods_led_by = [&](const Source& source) {
+    return static_cast<size_t>(std::ranges::count_if(
+        periods_ | std::views::take(kOriginPeriods),
+        [&](const Counts& one) { return share_in(one, source, sum_of_counts(one)) > kShareToStay; }));
+  };
+  const auto has_lost = [&](const Counts& sum, double commands, size_t /*periods*/) {
+    return share_in(sum, winner_, commands) < kShareToStay - margin_of_share(kShareToStay, commands);
+  };
+  if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_of_late(periods_, has_lost)) winner_ = {};
+
+  if (periods_.front().empty()) return;
+  const Source& first = std::ranges::max_element(periods_.front(), {}, &Counts::value_type::second)->first;
+  const auto has_won = [&](const Counts& sum, double commands, size_t /*periods*/) {
+    return share_in(sum, first, commands) >= kShareToWin + margin_of_share(kShareToWin, commands);
+  };
+  if (periods_led_by(first) == kOriginPeriods && holds_of_late(periods_, has_won)) winner_ = first;
+}
+
+template class LastingMajority<NodeId>;
+template class LastingMajority<std::string>;
+
+void ClientOrigins::add(const Period& period) {
+  LastingMajority<NodeId>::Counts by_node;
+  LastingMajority<std::string>::Counts by_zone;
+  for (const Share& share : period.shares) {
+    if (share.commands == 0) continue;
+    by_node[share.node] += share.commands;
+    by_zone[share.zone] += share.commands;
+  }
+  const bool is_followed = node().value != 0 || !zone().empty();
+  if (sum_of_counts(by_node) * (is_followed ? kNegligibleToStay : kNegligibleToWin) <
+      static_cast<double>(period.by_map)) {
+    by_node = {{NodeId{}, period.by_map}};
+    by_zone = {{"", period.by_map}};
+  }
+  nodes_.add(std::move(by_node));
+  zones_.add(std::move(by_zone));
+}
+
+}  // namespace cairn::server

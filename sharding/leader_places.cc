@@ -1,0 +1,184 @@
+// The places of a range are ordered. Its leader goes to the first one that has a copy on a node that is well. A move of
+// a copy fills a place and empties no earlier one, and the moves that even out the nodes empty none. So moves end.
+#include "sharding/leader_places.h"
+
+#include <algorithm>
+#include <optional>
+#include <span>
+#include <tuple>
+
+namespace cairn::sharding {
+namespace {
+using LeaderPlaces = std::vector<LeaderPlace>;
+
+// Clients draw copies to a node until it has twice its share of the keyspace, and keep them there up to three times its
+// share. The two lie apart, so that no copy moves back.
+constexpr uint64_t kSharesToDraw = 2, kSharesToKeep = 3;
+
+bool has_at_most_shares(const PlanDraft& draft, uint64_t bytes, uint64_t shares) {
+  return bytes <= shares * (draft.bytes_per_node + draft.options.split_bytes / 2);
+}
+
+// The best place comes first.
+LeaderPlaces places_of(PlanDraft& draft, const RangeCondition& range) {
+  LeaderPlaces places;
+  const bool follows = draft.options.balance && !draft.merges_down;
+  const NodeCondition* entry =
+      follows && draft.places.contains(range.clients_node.value) ? draft.node(range.clients_node).is : nullptr;
+  const LeaderPlace at_node{LeaderPlace::Kind::kNodeOfClients, range.clients_node};
+  for (const std::string& zone : range.leader_zones) {
+    if (entry != nullptr && entry->zone == zone) {
+      places.push_back(at_node);
+      entry = nullptr;
+    }
+    places.push_back({.zone = zone});
+  }
+  if (entry != nullptr) places.push_back(at_node);
+  if (follows && !range.clients_zone.empty())
+    places.push_back({.kind = LeaderPlace::Kind::kZoneOfClients, .zone = range.clients_zone});
+  return places;
+}
+
+bool is_fit_to_lead(const PlanDraft::Node& node) { return node.is->may_lead && node.stays(); }
+
+// Whether the node is to be relieved of this range, because the range's clients have filled its loop.
+bool is_relieved(const PlanDraft& draft, const RangeCondition& range, const NodeCondition& node) {
+  return draft.options.balance && node.loop_is_full &&
+         (node.id == range.clients_node || (!node.zone.empty() && node.zone == range.clients_zone));
+}
+
+std::vector<NodeId> fit_copies_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
+  std::vector<NodeId> nodes;
+  for (const NodeId id : range.replicas) {
+    if (is_fit_to_lead(draft.node(id)) && place.has(*draft.node(id).is)) nodes.push_back(id);
+  }
+  return nodes;
+}
+
+size_t count_copies_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
+  return static_cast<size_t>(
+      std::ranges::count_if(range.replicas, [&](NodeId id) { return place.has(*draft.node(id).is); }));
+}
+
+bool empties_place(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place,
+                   const PlanDraft::Node& from, const PlanDraft::Node& to) {
+  return place.has(*from.is) && !place.has(*to.is) && count_copies_in(draft, range, place) == 1;
+}
+
+std::string wish_text(const LeaderPlace& place) {
+  switch (place.kind) {
+    case LeaderPlace::Kind::kNamedZone: return "its keyspace wants leaders in zone " + std::string(place.zone);
+    case LeaderPlace::Kind::kNodeOfClients: return "most of its commands come through " + node_text(place.node);
+    case LeaderPlace::Kind::kZoneOfClients: break;
+  }
+  return "most of its commands come from zone " + std::string(place.zone);
+}
+
+// Takes the nodes whose loops are full out of the choice, unless no node that is well would be left.
+void relieve_full_loops(PlanDraft& draft, const PlanDraft::Range& range, LeaderChoice& choice) {
+  const auto is_full = [&](NodeId id) { return is_relieved(draft, *range.is, *draft.node(id).is); };
+  const auto can_help = [&](NodeId id) { return !is_full(id) && is_fit_to_lead(draft.node(id)); };
+  if (std::ranges::none_of(choice.nodes, is_full) || std::ranges::none_of(choice.nodes, can_help)) return;
+  std::erase_if(choice.nodes, [&](NodeId id) { return !can_help(id); });
+}
+
+// Moves a copy into `places[wanted]`, if that crowds no zone or machine more and empties no earlier place. True: it
+// did.
+bool bring_copy(PlanDraft& draft, PlanDraft::Range& range, std::span<const LeaderPlace> places, size_t wanted) {
+  const LeaderPlace& place = places[wanted];
+  PlanDraft::Node *best_from = nullptr, *best_to = nullptr;
+  std::optional<std::tuple<ptrdiff_t, Crowding, uint64_t, uint64_t>> best_rank;
+  for (PlanDraft::Node& to : draft.nodes) {
+    if (!place.has(*to.is) || !to.takes() || !is_fit_to_lead(to) || !draft.may_move(to)) continue;
+    if (!to.keeps_room(kRoomToRelieve) || !to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
+    if (!place.is_named() && !has_at_most_shares(draft, to.bytes + range.is->bytes, kSharesToDraw)) continue;
+    for (const NodeId id : range.replicas) {
+      PlanDraft::Node& from = draft.node(id);
+      const auto empties = [&](const LeaderPlace& other) { return empties_place(draft, range, other, from, to); };
+      const Crowding crowding = draft.crowding(range, to, &from);
+      if (crowding > draft.crowding(range, from, &from) || std::ranges::any_of(places.first(wanted), empties)) continue;
+      const std::tuple rank(std::ranges::count_if(places, empties), crowding, to.weight, UINT64_MAX - from.weight);
+      if (best_rank && rank >= *best_rank) continue;
+      best_rank = rank;
+      best_from = &from;
+      best_to = &to;
+    }
+  }
+  if (best_from == nullptr || !draft.may_move(*best_from)) return false;
+  draft.move(range, best_from, best_to, wish_text(place));
+  return true;
+}
+}  // namespace
+
+bool LeaderPlace::has(const NodeCondition& candidate) const {
+  if (is_named()) return candidate.zone == zone;
+  return !candidate.loop_is_full && (kind == Kind::kNodeOfClients ? candidate.id == node : candidate.zone == zone);
+}
+
+LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
+  const LeaderPlaces places = places_of(draft, *range.is);
+  const PlanDraft::Node* present = range.on(range.preferred) ? &draft.node(range.preferred) : nullptr;
+  LeaderChoice choice;
+  const LeaderPlace* missed = nullptr;  // This is the first named zone that cannot lead the range.
+  for (const LeaderPlace& place : places) {
+    choice.nodes = fit_copies_in(draft, range, place);
+    if (!choice.nodes.empty()) {
+      choice.reason = wish_text(place);
+      if (missed != nullptr) choice.reason += ", and no node of zone " + std::string(missed->zone) + " can lead it";
+      break;
+    }
+    if (missed == nullptr && place.is_named()) missed = &place;
+  }
+  if (choice.nodes.empty()) {
+    // The slot map finds a substitute for a leader that is unwell, and gives the range back to it later.
+    const auto has_present = [&](const LeaderPlace& place) { return place.has(*present->is); };
+    if (present != nullptr && present->stays() && std::ranges::any_of(places, has_present)) return choice;
+    choice.nodes = range.replicas;
+    if (present != nullptr && !is_fit_to_lead(*present)) choice.reason = node_text(range.preferred) + " is unwell";
+  }
+  relieve_full_loops(draft, range, choice);
+  if (present != nullptr && is_relieved(draft, *range.is, *present->is))
+    choice.reason = "the loop of " + node_text(range.preferred) + " is full";
+  return choice;
+}
+
+bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node) {
+  if (is_relieved(draft, *range.is, *node.is)) return false;
+  for (const LeaderPlace& place : places_of(draft, *range.is)) {
+    if (!fit_copies_in(draft, range, place).empty()) return place.has(*node.is);
+  }
+  return true;
+}
+
+bool strands_leader(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
+                    const PlanDraft::Node& to) {
+  return std::ranges::any_of(places_of(draft, *range.is), [&](const LeaderPlace& place) {
+    return (place.is_named() || has_at_most_shares(draft, from.bytes, kSharesToKeep)) &&
+           empties_place(draft, range, place, from, to);
+  });
+}
+
+bool have_clients_apart(const RangeCondition& a, const RangeCondition& b) {
+  return (a.clients_node.value != 0 && b.clients_node.value != 0 && a.clients_node != b.clients_node) ||
+         (!a.clients_zone.empty() && !b.clients_zone.empty() && a.clients_zone != b.clients_zone);
+}
+
+// Every named zone gets a copy, because no copy can move once the first zone has failed. Clients draw a copy only if
+// the leader would follow it.
+void plan_copies_for_leaders(PlanDraft& draft) {
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (!range.free()) continue;
+    const LeaderPlaces places = places_of(draft, *range.is);
+    bool has_better = false;
+    for (size_t i = 0; i < places.size(); ++i) {
+      if (count_copies_in(draft, range, places[i]) != 0) {
+        has_better = true;
+      } else if ((places[i].is_named() || (!has_better && range.is->load != 0)) &&
+                 bring_copy(draft, range, places, i)) {
+        break;
+      }
+    }
+  }
+}
+
+}  // namespace cairn::sharding

@@ -1,0 +1,41 @@
+// Where the leader of a range is wanted: in the zones that its keyspace names, and near its clients
+// (docs/operating/placement.md). Internal to sharding/.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sharding/plan_draft.h"
+
+namespace cairn::sharding {
+
+// A node or a zone in which the leader of a range is wanted.
+struct LeaderPlace {
+  enum class Kind : uint8_t { kNamedZone, kNodeOfClients, kZoneOfClients };
+  Kind kind = Kind::kNamedZone;
+  NodeId node = {};
+  std::string_view zone = {};
+
+  bool is_named() const { return kind == Kind::kNamedZone; }
+  bool has(const NodeCondition& candidate) const;
+};
+
+// The nodes among which the leader of a range is chosen.
+struct LeaderChoice {
+  std::vector<NodeId> nodes;  // They all have a copy. Empty: the range keeps its preferred leader, which is unwell.
+  std::string reason;         // It says why the leader has to change, if it is none of them.
+};
+LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range);
+
+// Whether the node could lead a half of the range, if it had a copy.
+bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node);
+
+// Whether a move of the copy on `from` to `to` would take the last copy from a place where the leader is wanted.
+bool strands_leader(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
+                    const PlanDraft::Node& to);
+
+// Whether the clients of two ranges are in different places, so that one leader could not be near both.
+bool have_clients_apart(const RangeCondition& a, const RangeCondition& b);
+
+}  // namespace cairn::sharding

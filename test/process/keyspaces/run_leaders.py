@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+"""Leaders go to their clients and to the zones that their keyspace names, on real nodes."""
+import json
+
+import folders  # noqa: F401
+from cluster import Cluster, Runner, expect, wait_for
+from command_line import cairnd_at as cairnd
+from operations import call, get, id_of, wait_whole
+from paced_load import PacedLoad
+
+ZONES = ["east", "west", "north"]
+
+
+def start(workspace, settings):
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2, **settings})
+    for node, zone in zip(cluster.nodes, ZONES):
+        node.flags.append("--cluster.zone=" + zone)
+    wait_whole(cluster.start())
+    return cluster
+
+
+def leaders(cluster, keyspace="default"):
+    return {(one["leader"] or {}).get("node") for one in get(cluster, "/v1/ranges?keyspace=" + keyspace)}
+
+
+def await_leader(cluster, node, keyspace="default"):
+    wanted = {id_of(node)}
+    wait_for(lambda: leaders(cluster, keyspace) == wanted, "all leaders on node %s" % wanted, 40, 0.1)
+
+
+def unmet(cluster):
+    return " ".join(note["text"] for note in get(cluster, "/v1/cluster")["notes"] if note["name"] == "leader_zones_unmet")
+
+
+def leaders_follow_clients(workspace):
+    cluster = start(workspace, {"cluster.follow_clients_time": "4s"})
+    for node in cluster.nodes[1:]:
+        load = PacedLoad(node, 100, 60)
+        await_leader(cluster, node)
+        load.stop()
+        errors = [outcome.error for outcome in load.outcomes if outcome.error]
+        expect(not errors, "clients got %s" % errors[:3])
+        said = cairnd(node, "range", "decisions")
+        expect("most of its commands come through node %d" % id_of(node) in said, said)
+
+
+def leaders_take_their_zones(workspace):
+    cluster = start(workspace, {"cluster.balance": False})
+    east, west, north = cluster.nodes
+    expect("north, west" in cairnd(east, "keyspace", "set", "default", "--leader-zones", "north,west"), "the listing has the zones")
+    await_leader(cluster, north)
+    wait_for(lambda: not unmet(cluster), "no note")
+    expect("wants its leaders in the zone" in cairnd(east, "range", "transfer", 1, "--to", id_of(east), code=1), "a transfer is refused")
+
+    north.kill()
+    await_leader(cluster, west)
+    wait_for(lambda: "no node there can lead" in unmet(cluster), "the note")
+    north.start().wait_ready()
+    await_leader(cluster, north)
+
+    cairnd(east, "keyspace", "set", "default", "--leader-zones", "nord,east")
+    await_leader(cluster, east)
+    expect("which no node has" in unmet(cluster), unmet(cluster))
+    cleared = json.loads(cairnd(east, "keyspace", "set", "default", "--leader-zones", "default", "--json"))
+    expect(cleared["leader_zones"] == [] and not unmet(cluster), str(cleared))
+
+    for protocol in ("multipaxos", "zab"):
+        cairnd(east, "keyspace", "create", protocol, "--consensus", protocol, "--ranges", 3, "--leader-zones", "west")
+        await_leader(cluster, west, protocol)
+    status, changed, _ = call(east, "PATCH", "/v1/keyspaces/zab", {"compression": "lz4"})
+    expect((status, changed["leader_zones"]) == (200, ["west"]), "another change keeps the zones: %s" % changed)
+
+
+def wrong_zones_are_refused(workspace):
+    node = Cluster(workspace.path, 1, {"cluster.ranges": 1}).start().nodes[0]
+    for zones, words in (([""], "1 to 255 bytes"), (["x" * 256], "1 to 255 bytes"), (["a", "a"], "twice"), (list("abcdefgh"), "at most 7")):
+        for method, path, more in (("PATCH", "/v1/keyspaces/default", {}), ("POST", "/v1/keyspaces", {"name": "new"})):
+            status, problem, _ = call(node, method, path, {"leader_zones": zones, **more})
+            expect(status == 409 and problem["field"] == "leader_zones" and words in problem["detail"], "%s: %s" % (zones, problem))
+    for zones in ("east", [1]):
+        expect(call(node, "PATCH", "/v1/keyspaces/default", {"leader_zones": zones})[0] == 400, "%r is taken" % zones)
+    for text in ("", "east,"):
+        expect("1 to 255 bytes" in cairnd(node, "keyspace", "set", "default", "--leader-zones", text, code=1), "%r is taken" % text)
+    expect("have no leader" in cairnd(node, "keyspace", "create", "q", "--consensus", "quorum", "--leader-zones", "east", code=1), "quorum")
+
+
+def restore_keeps_the_zones(workspace):
+    settings = {"cluster.ranges": 1, "backup.stores": "main=" + workspace.sub("store")}
+    saved = Cluster(workspace.sub("saved"), 1, settings).start().nodes[0]
+    cairnd(saved, "keyspace", "set", "default", "--leader-zones", "east,west")
+    cairnd(saved, "keyspace", "create", "shop", "--ranges", 1, "--leader-zones", "north")
+    cairnd(saved, "backup", "create")
+    fresh = Cluster(workspace.sub("fresh"), 1, settings).start()
+    cairnd(fresh.nodes[0], "backup", "restore", "--yes")
+    zones = {one["name"]: one["leader_zones"] for one in get(fresh, "/v1/keyspaces")}
+    expect((zones["default"], zones["shop"]) == (["east", "west"], ["north"]), str(zones))
+
+
+if __name__ == "__main__":
+    runner = Runner(__doc__)
+    for check in (leaders_follow_clients, leaders_take_their_zones, wrong_zones_are_refused, restore_keeps_the_zones):
+        runner.check(check.__name__, check)
+    runner.finish()

@@ -1,0 +1,11 @@
+// A life without faults, in which the planner must find the place of the leaders under a steady load, and then rest
+// (docs/internals/simulation.md).
+#pragma once
+
+#include "test/sim/life.h"
+
+namespace cairn::sim::steady {
+
+LifeReport run_life(uint64_t seed, bool verbose);
+
+}  // namespace cairn::sim::steady
