@@ -98,6 +98,16 @@ class Decoder {
   // Requires: so many bytes remain.
   [[gnu::always_inline]] void skip(size_t bytes) { in_ = {in_.data() + bytes, in_.size() - bytes}; }
   [[gnu::noinline]] uint64_t long_varint() {
+    if (in_.size() >= sizeof(uint64_t)) {  // A number of up to eight bytes is read without a loop.
+      auto word = get_fixed<uint64_t>(in_.data());
+      if (const uint64_t last_bytes = ~word & 0x8080808080808080U; last_bytes != 0) {
+        skip(static_cast<size_t>(std::countr_zero(last_bytes)) / 8 + 1);
+        word &= last_bytes ^ (last_bytes - 1);
+        word = (word & 0x007F007F007F007FU) | (word & 0x7F007F007F007F00U) >> 1U;
+        word = (word & 0x00003FFF00003FFFU) | (word & 0x3FFF00003FFF0000U) >> 2U;
+        return (word & 0x000000000FFFFFFFU) | (word & 0x0FFFFFFF00000000U) >> 4U;
+      }
+    }
     uint64_t value = 0;
     const size_t most = std::min(in_.size(), kVarintBytesMax);
     for (size_t i = 0; i < most; ++i) {
