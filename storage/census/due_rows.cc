@@ -37,9 +37,21 @@ uint64_t DueRows::look_at(uint64_t expiry_ms, uint64_t now_ms) {
 }
 
 void DueRows::add(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
-  if (expiry_ms >= complete_until_ms_) return;
+  if (expiry_ms >= complete_until_ms_) {
+    if (expiry_ms >= fill_at_ms_) return;
+    if (--rows_until_fill_ == 0) fill_at_ms_ = 0;
+  }
   put(key, expiry_ms, now_ms);
   if (bytes_ > bytes_max_) shrink();
+}
+
+void DueRows::set_bytes_max(size_t bytes) {
+  if (std::exchange(bytes_max_, bytes) > bytes && bytes_ > bytes_max_) shrink();
+}
+
+void DueRows::defer_fill(uint64_t ms, uint64_t rows) {
+  fill_at_ms_ = ms > complete_until_ms_ && rows > 0 ? ms : 0;
+  rows_until_fill_ = rows;
 }
 
 void DueRows::put(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
@@ -124,6 +136,7 @@ void DueRows::clear() {
   slots_.clear();
   bytes_ = 0;
   complete_until_ms_ = kForEver;
+  fill_at_ms_ = 0;
 }
 
 // Whole slots move: a row may stand in any that is looked at in time.

@@ -37,13 +37,21 @@ class DueRows {
 
   // Somebody goes through all rows and adds those to another index that expire from complete_until_ms() on. What is
   // written meanwhile comes here. fill() puts both together.
-  void fill_begun() { complete_until_ms_ = kForEver; }
+  void fill_begun() {
+    complete_until_ms_ = kForEver;
+    fill_at_ms_ = 0;
+  }
   void fill(DueRows&& other);
+  // The next fill waits until `ms`, although the index ends before. Rows that are added meanwhile and expire before
+  // that are kept as far as they fit. After `rows` of them the fill waits no longer.
+  void defer_fill(uint64_t ms, uint64_t rows);
+  bool defers_fill(uint64_t now_ms) const { return now_ms < fill_at_ms_; }
 
   bool needs_fill(uint64_t by_ms) const;  // to go on until then
   uint64_t complete_until_ms() const { return complete_until_ms_; }
   size_t bytes() const { return bytes_; }
   size_t bytes_max() const { return bytes_max_; }
+  void set_bytes_max(size_t bytes);
   bool empty() const { return slots_.empty(); }
 
  private:
@@ -65,6 +73,7 @@ class DueRows {
 
   size_t bytes_max_;
   uint64_t complete_until_ms_;
+  uint64_t fill_at_ms_ = 0, rows_until_fill_ = 0;  // See defer_fill().
   Slots slots_;
   size_t bytes_ = 0;
 };

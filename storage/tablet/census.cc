@@ -101,55 +101,57 @@ class RowLookup {
   std::unique_ptr<MergeCursor> cursor_;  // It is within the last of `prefixes`.
 };
 
-// All rows of SSTables and sealed memtables.
+// The rows of SSTables and sealed memtables: all of them, or those of one leg of a DuePass.
 class RowScan {
  public:
-  RowScan(ReadView view, RowClassifier classify, size_t due_bytes, uint64_t due_from_ms, uint64_t now_ms)
-      : due(due_bytes), view_(std::move(view)), classify_(classify), due_from_ms_(due_from_ms), now_ms_(now_ms) {}
+  RowScan(ReadView view, RowClassifier classify, std::string first_key)
+      : view_(std::move(view)), classify_(classify), first_key_(std::move(first_key)) {}
   RowSum sum;
   size_t waiters = 0;  // that were there when it began
   RowFilter has_weight = nullptr;
-  DueRows due;  // of rows that expire from `due_from_ms` on
+  std::optional<DuePass> pass;
   std::optional<Error> error;
 
+  uint64_t read_bytes() const { return source_.stored_bytes_read(); }
   PacedSlice step() {
     const uint64_t before = source_.stored_bytes_read(), bytes = source_.bytes_read();
     if (!cursor_) {
       RowPage plain;
       plain.written_from_ms = kNoBlocks;
       cursor_ = merge_view(view_, source_, plain);
-      at_ = cursor_->seek({});
+      at_ = cursor_->seek(first_key_);
     }
     for (size_t n = 0;
          n < kCensusSliceRows && at_ == CursorState::kRow && source_.bytes_read() - bytes < kCensusSliceBytes; ++n) {
-      take(cursor_->row());
-      at_ = cursor_->next();
+      at_ = take(cursor_->row()) ? cursor_->next() : CursorState::kEnd;
     }
     if (at_ == CursorState::kFailed) error = cursor_->error();
     return {at_ == CursorState::kRow, source_.stored_bytes_read() - before};
   }
 
  private:
-  void take(const Row& row) {
-    if (row.kind != OpKind::kPut) return;
-    const RowClass found = classify_(row.key, row.value);
-    sum += sum_of_row(found, has_weight, row.key, row.value);
-    if (found.expiry_ms != 0 && found.expiry_ms >= due_from_ms_) due.add(row.key, found.expiry_ms, now_ms_);
+  bool take(const Row& row) {  // False: the leg has ended.
+    RowClass found;
+    if (row.kind == OpKind::kPut) {
+      found = classify_(row.key, row.value);
+      sum += sum_of_row(found, has_weight, row.key, row.value);
+    }
+    return !pass || pass->add(row.key, found.expiry_ms);
   }
 
   ReadView view_;
   RowClassifier classify_;
-  uint64_t due_from_ms_, now_ms_;
+  std::string first_key_;
   DiskSource source_{0};
   std::unique_ptr<MergeCursor> cursor_;
   CursorState at_ = CursorState::kEnd;
 };
 
-TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables, size_t due_bytes)
+TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables)
     : tablet_(tablet),
       reads_(reads),
       counts_(tables, reads.mutable_table().id()),
-      due_(due_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
+      due_(due_bytes_share(), tables && tables->expiring == 0 ? DueRows::kForEver : 0),
       asked_(reads.store().env().clock->now()),
       self_(std::make_shared<TabletCensus*>(this)) {
   if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
@@ -158,9 +160,14 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
 
 TabletCensus::~TabletCensus() = default;
 
+size_t TabletCensus::due_bytes_share() const {
+  return reads_.store().options().due_rows_bytes / std::max<size_t>(reads_.store().tablet_count(), 1);
+}
+
 // ---- what is written ----
 
 void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
+  due_.set_bytes_max(due_bytes_share());
   due_.add(key, expiry_ms, time_ms);
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
@@ -336,22 +343,28 @@ void TabletCensus::end(const Error& error) {
 
 // ---- scans ----
 
-void TabletCensus::scan() {
+void TabletCensus::scan(uint64_t taken_ms) {
   const auto& env = reads_.store().env();
   if (scanning_ || (uncounted_.empty() && env.clock->now() < scan_again_)) return;
   if (const auto error = reads_.unfit()) return end(*error);
   scanning_ = true;
   scan_began_ = env.clock->now();
-  tablet_.flush();
-  // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
-  if (reads_.mutable_table().empty()) counts_.count_begun();
-  const uint64_t due_from_ms = due_.complete_until_ms();
-  filling_ = due_from_ms != DueRows::kForEver;
-  fill_from_ms_ = due_from_ms;
-  if (filling_) due_.fill_begun();
+  const bool must_count = !counts_.known() || !uncounted_.empty(), goes_on = pass_ && !must_count;
+  if (!goes_on) {
+    tablet_.flush();
+    // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
+    if (reads_.mutable_table().empty()) counts_.count_begun();
+  }
   const uint64_t now_ms = std::max(taken_ms_, tablet_.applied().time_ms);
-  const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify, due_.bytes_max(),
-                                              due_from_ms, now_ms);
+  if (!pass_ && due_.complete_until_ms() != DueRows::kForEver) {
+    pass_.emplace(due_.complete_until_ms(), now_ms);
+    due_.fill_begun();
+  }
+  const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify,
+                                              goes_on ? pass_->next_key() : std::string());
+  scan->pass = pass_;
+  due_.set_bytes_max(due_bytes_share());
+  if (scan->pass) scan->pass->begin_leg(due_.bytes_max(), must_count ? 0 : taken_ms, now_ms);
   scan->waiters = uncounted_.size();
   scan->has_weight = has_weight_;
   const auto ended = [scan, loop = env.loop, weak = std::weak_ptr(self_)] {
@@ -383,8 +396,13 @@ void TabletCensus::scanned(RowScan& scan) {
     reads_.report_corruption(*scan.error);
     return end(*scan.error);
   }
-  if (std::exchange(filling_, false)) due_.fill(std::move(scan.due));
-  if (counts_.counting()) counts_.counted(scan.sum);
+  if (scan.pass) {
+    scan.pass->end_leg(due_, scan.read_bytes());
+    pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
+    if (pass_) counts_.count_failed();  // The leg has not seen all rows.
+  }
+  const bool has_counted = counts_.counting();
+  if (has_counted) counts_.counted(scan.sum);
   // Writes may spoil every scan, but its sum was true when it began.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
     if (counts_.known() || number++ >= scan.waiters) {
@@ -394,15 +412,19 @@ void TabletCensus::scanned(RowScan& scan) {
     }
   }
   if (!counts_.known()) arm(kLookAfter);
-  reads_.store().save_row_sums();
+  if (has_counted) reads_.store().save_row_sums();
 }
 
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
   taken_ms_ = std::max(taken_ms_, now_ms);
   asked_ = reads_.store().env().clock->now();
-  if (due_.needs_fill(now_ms + kFillAheadMs)) scan();
+  // Whoever only asks whether rows are due waits for them to go, so that defers no fill.
+  if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) scan(now_ms);
   if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
-  return due_.take(now_ms, rows_max, keys);
+  const size_t before = keys.size();
+  const bool more = due_.take(now_ms, rows_max, keys);
+  if (pass_ && !more && keys.size() == before) scan(now_ms);
+  return more || (pass_ && keys.size() > before);
 }
 
 uint64_t TabletCensus::awaited_from_ms(Duration patience) const {
@@ -411,7 +433,7 @@ uint64_t TabletCensus::awaited_from_ms(Duration patience) const {
 }
 
 uint64_t TabletCensus::untaken_from_ms() const {
-  return std::min(due_.untaken_from_ms(), filling_ ? fill_from_ms_ : DueRows::kForEver);
+  return std::min(due_.untaken_from_ms(), pass_ ? pass_->from_ms() : DueRows::kForEver);
 }
 
 }  // namespace cairn::storage

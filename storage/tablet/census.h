@@ -12,6 +12,7 @@
 
 #include "base/executor.h"
 #include "base/result.h"
+#include "storage/census/due_pass.h"
 #include "storage/census/due_rows.h"
 #include "storage/census/row_census.h"
 #include "storage/rows/write_batch.h"
@@ -38,7 +39,7 @@ struct UnweighedPrefix {
 class TabletCensus {
  public:
   // `tables`: what the SSTables hold, nullopt if nobody knows.
-  TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables, size_t due_bytes);
+  TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables);
   ~TabletCensus();
 
   // A write to a row that counts by its key.
@@ -84,6 +85,7 @@ class TabletCensus {
     size_t left;      // lookups to come
     std::move_only_function<void(Result<RowSum>)> done;
   };
+  size_t due_bytes_share() const;
   void expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
   void first_written(std::string_view key);
   void weigh_prefix(Memtable& table, std::string_view prefix);
@@ -91,7 +93,8 @@ class TabletCensus {
   void give_up_lookups();
   void look_up(JobPriority priority);
   void looked_up(const RowLookup& lookup);
-  void scan();
+  // `taken_ms` is the time of a take_due() that asks for the scan. Such a scan may end early; see DuePass.
+  void scan(uint64_t taken_ms = 0);
   void scanned(RowScan& scan);
   void arm(Duration delay);
   void tend();
@@ -111,13 +114,12 @@ class TabletCensus {
   std::vector<Waiter> waiters_;
   std::vector<std::move_only_function<void(Result<RowSum>)>> uncounted_;  // wait for the scan
   bool scanning_ = false;
-  bool filling_ = false;    // due_, by that scan
-  Instant scan_again_ = 0;  // not before
+  std::optional<DuePass> pass_;  // It fills `due_`. This is how it stood before the leg that is running.
+  Instant scan_again_ = 0;       // not before
   Instant scan_began_ = 0;
   uint64_t hidden_bytes_ = 0;
-  uint64_t taken_ms_ = 0;      // time of the newest take_due()
-  Instant asked_;              // when that call came, or when this was made
-  uint64_t fill_from_ms_ = 0;  // while `filling_`: the scan brings the rows that expire from then on
+  uint64_t taken_ms_ = 0;  // time of the newest take_due()
+  Instant asked_;          // when that call came, or when this was made
   bool armed_ = false;
   std::shared_ptr<TabletCensus*> self_;  // jobs find nothing once it is gone
 };

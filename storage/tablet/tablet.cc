@@ -255,8 +255,7 @@ void TabletImpl::new_census(std::optional<RowSum> rows) {
   if (options.classify == nullptr) return;
   if (census_) census_->end({ErrorCode::kUnavailable, "the rows of the tablet were replaced"});
   if (version_->runs.empty()) rows = RowSum{};
-  census_ = std::make_unique<TabletCensus>(*this, static_cast<TabletReads&>(*this), rows,
-                                           options.due_rows_bytes / (store_.tablet_count() + 1));
+  census_ = std::make_unique<TabletCensus>(*this, static_cast<TabletReads&>(*this), rows);
 }
 
 void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {

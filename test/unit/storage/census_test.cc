@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 #include <set>
 
 #include "base/random.h"
@@ -373,6 +374,127 @@ TEST_CASE("a tablet has due rows until they are taken, also before a scan has fo
   f.tablet()->take_due(20'000, 1000, keys);
   CHECK(keys.size() == 5);
   CHECK_FALSE(f.tablet()->has_due(20'000));
+}
+
+namespace {
+
+// A tablet with far more expiring rows than its index of due rows holds, and an owner who deletes what is due.
+struct ManyExpiring : Counted {
+  static constexpr uint64_t kBeginMs = 1'000'000;
+  explicit ManyExpiring(uint64_t seed) : Counted(seed) {
+    options = {.memtable_bytes = 1 << 20, .compaction = {}, .io = {}, .due_rows_bytes = 32 << 10};
+    options.classify = [](std::string_view key, std::string_view value) {
+      classified += !value.empty();
+      const bool expires = value.starts_with('e');
+      return RowClass{key.starts_with('k'), expires ? get_fixed<uint64_t>(value.data() + 1) : 0};
+    };
+    REQUIRE(open());
+  }
+  void write(const std::string& key, uint64_t expiry_ms) {
+    std::string value(1, expiry_ms != 0 ? 'e' : 'v');
+    put_u64(value, expiry_ms);
+    while (value.size() < 100) put_u64(value, machine.random.next());
+    WriteBatch batch;
+    batch.put(key, value);
+    apply(batch);
+    expiries.erase(key);
+    if (expiry_ms != 0) expiries[key] = expiry_ms;
+    if (index % 1000 == 0) machine.settle();
+  }
+  void apply(const WriteBatch& batch) { REQUIRE(tablet()->apply({{++index}, {1}, now_ms, 0}, batch.bytes())); }
+  void tick(uint64_t ms) {
+    now_ms += ms;
+    std::vector<std::string> keys;
+    while (tablet()->take_due(now_ms, 1000, keys)) {
+    }
+    WriteBatch batch;
+    for (const std::string& key : keys) {
+      const auto found = expiries.find(key);
+      if (found == expiries.end() || found->second > now_ms) continue;
+      latest_ms = std::max(latest_ms, now_ms - found->second);
+      expiries.erase(found);
+      batch.remove(key);
+    }
+    if (!batch.bytes().empty()) apply(batch);
+    machine.settle();
+  }
+  static inline uint64_t classified = 0;
+  std::map<std::string, uint64_t> expiries;  // The rows that are still to be deleted.
+  uint64_t now_ms = kBeginMs, index = 0, latest_ms = 0;
+};
+
+}  // namespace
+
+// `test_storage -s "rows that far exceed*"` prints the figure that docs/operating/limits-of-size.md gives.
+TEST_CASE("rows that far exceed the index of due rows expire within few passes") {
+  constexpr uint64_t kRows = 150'000, kLifeMs = 2'000'000;
+  ManyExpiring f(1);
+  for (uint64_t i = 0; i < kRows; ++i) f.write("k" + std::to_string(i), f.now_ms + 1 + f.machine.random.below(kLifeMs));
+  f.machine.settle();
+  ManyExpiring::classified = 0;
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 2 * kLifeMs) f.tick(250);
+  CHECK(f.expiries.size() == 0);
+  const double passes = static_cast<double>(ManyExpiring::classified) / kRows;
+  CHECK(passes < 20);
+  CHECK(f.latest_ms < kLifeMs / 12);
+  CHECK(f.count().rows == 0);
+}
+
+TEST_CASE("a pass for due rows that goes in legs loses none, beside writes, counts, compactions and starts") {
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    ManyExpiring f(seed);
+    Random& random = f.machine.random;
+    std::set<std::string> lasting;
+    const auto write = [&](uint64_t expiry_ms) {
+      const std::string key = "k" + std::to_string(random.below(30'000));
+      const bool lasts = random.chance(0.1);
+      f.write(key, lasts ? 0 : expiry_ms);
+      lasting.erase(key);
+      if (lasts) lasting.insert(key);
+    };
+    for (int i = 0; i < 20'000; ++i) write(f.now_ms + (random.chance(0.6) ? 5000 : 1 + random.below(60'000)));
+    for (int i = 0; i < 150; ++i) {
+      f.tick(100);
+      for (uint64_t n = random.below(20); n > 0; --n) write(f.now_ms + 1 + random.below(20'000));
+      if (random.chance(0.03)) f.tablet()->compact([](const Result<void>&) {});
+      if (random.chance(0.05)) REQUIRE(f.count().rows == std::ssize(f.expiries) + std::ssize(lasting));
+      if (random.chance(0.01)) {
+        f.tablet()->flush();
+        f.machine.settle();
+        REQUIRE(f.open());
+      }
+    }
+    for (int i = 0; i < 1000 && !f.expiries.empty(); ++i) f.tick(200);
+    REQUIRE(f.expiries.size() == 0);
+    REQUIRE(f.count().rows == std::ssize(lasting));
+  }
+}
+
+TEST_CASE("while a pass is deferred, new rows expire in time, and the old ones within the longest wait") {
+  ManyExpiring f(1);
+  for (uint64_t i = 0; i < 60'000; ++i) f.write("k" + std::to_string(i), i % 20 == 0 ? f.now_ms + 20'000 + 2 * i : 0);
+  while (f.expiries.size() > 2900) f.tick(100);
+  f.tablet()->flush();
+  f.machine.settle();
+  REQUIRE(f.open());  // The first pass comes at once, and defers the second.
+  const auto is_late = [&] { return std::ranges::min(f.expiries | std::views::values) + 2000 < f.now_ms; };
+  while (!f.expiries.empty() && !is_late()) f.tick(1000);
+  REQUIRE(!f.expiries.empty());
+  f.write("knew", f.now_ms + 100);
+  f.tick(100 + DueRows::kPreciseMs);
+  CHECK_FALSE(f.expiries.contains("knew"));
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 2'000'000) f.tick(100);
+  CHECK(f.expiries.size() == 0);
+  CHECK(f.latest_ms < f.store->table_bytes() / (32 << 10) * 1000);
+}
+
+TEST_CASE("an index of due rows whose share shrinks forgets the latest") {
+  DueRows due(1 << 20);
+  for (uint64_t i = 0; i < 10'000; ++i) due.add("row " + std::to_string(i), 1000 + i * 10, 0);
+  REQUIRE(due.complete_until_ms() == DueRows::kForEver);
+  due.set_bytes_max(64 << 10);
+  CHECK(due.bytes() <= 64 << 10);
+  CHECK(due.complete_until_ms() < 50'000);
 }
 
 TEST_CASE("a table of expired rows counts as obsolete and goes when its time has come") {

@@ -1,0 +1,62 @@
+#include "storage/census/due_pass.h"
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+namespace cairn::storage {
+namespace {
+constexpr size_t kLegBytesMin = 16U << 10;  // A leg with fewer rows would cost more to begin than to go.
+constexpr uint64_t kPassShare = 16;         // A pass is worth its cost if one in so many rows is due.
+constexpr int kTimeBits = 6;                // Distances in time keep so many significant bits.
+// A pass that reads little never waits. Beyond that it waits a second at most for each 32 KiB.
+constexpr uint64_t kFreePassBytes = 1U << 20, kPassBytesPerSecond = 32U << 10;
+}  // namespace
+
+void DuePass::begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms) {
+  is_paused_ = false;
+  taken_ms_ = taken_ms;
+  now_ms_ = now_ms;
+  overdue_bytes_max_ = std::max(index_bytes / 2, kLegBytesMin);
+  later_ = DueRows(index_bytes);
+}
+
+bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
+  if (overdue_.bytes() >= overdue_bytes_max_) {
+    next_key_ = key;
+    is_paused_ = true;
+    return false;
+  }
+  if (key < next_key_) return true;  // A leg that also counts the rows begins with the first one.
+  ++rows_;
+  if (expiry_ms == 0 || expiry_ms < from_ms_) return true;
+  if (expiry_ms < taken_ms_ - std::min(taken_ms_, DueRows::kPreciseMs)) {
+    overdue_.add(key, from_ms_, now_ms_);  // With one time they share a slot, which takes less memory.
+    return true;
+  }
+  later_.add(key, expiry_ms, now_ms_);
+  const uint64_t distance = expiry_ms - std::min(expiry_ms, began_ms_);
+  const int dropped_bits = std::max(static_cast<int>(std::bit_width(distance)) - kTimeBits, 0);
+  ++expiring_[began_ms_ + (distance >> dropped_bits << dropped_bits)];
+  return true;
+}
+
+void DuePass::end_leg(DueRows& index, uint64_t read_bytes) {
+  read_bytes_ += read_bytes;
+  index.fill(std::exchange(later_, DueRows(0)));
+  index.fill(std::exchange(overdue_, DueRows(SIZE_MAX)));
+  if (!is_paused_) index.defer_fill(next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
+}
+
+// That is when so many rows will be due, or all that expire, unless the longest wait ends before.
+uint64_t DuePass::next_pass_ms(uint64_t rows_wanted) const {
+  if (read_bytes_ <= kFreePassBytes) return 0;
+  uint64_t ms = 0, rows = 0;
+  for (auto next = expiring_.begin(); next != expiring_.end() && rows < rows_wanted; ++next) {
+    ms = next->first;
+    rows += next->second;
+  }
+  return std::min(ms, now_ms_ + (read_bytes_ - kFreePassBytes) / kPassBytesPerSecond * 1000);
+}
+
+}  // namespace cairn::storage
