@@ -45,7 +45,8 @@ void DuePass::end_leg(DueRows& index, uint64_t read_bytes) {
   read_bytes_ += read_bytes;
   index.fill(std::exchange(later_, DueRows(0)));
   index.fill(std::exchange(overdue_, DueRows(SIZE_MAX)));
-  if (!is_paused_) index.defer_fill(next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
+  if (is_paused_) return;
+  index.defer_fill(std::max(began_ms_, now_ms_), next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
 }
 
 // That is when so many rows will be due, or all that expire, unless the longest wait ends before.

@@ -49,7 +49,8 @@ void DueRows::set_bytes_max(size_t bytes) {
   if (std::exchange(bytes_max_, bytes) > bytes && bytes_ > bytes_max_) shrink();
 }
 
-void DueRows::defer_fill(uint64_t ms, uint64_t rows) {
+void DueRows::defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows) {
+  deferred_at_ms_ = now_ms;
   fill_at_ms_ = ms > complete_until_ms_ && rows > 0 ? ms : 0;
   rows_until_fill_ = rows;
 }

@@ -43,9 +43,10 @@ class DueRows {
   }
   void fill(DueRows&& other);
   // The next fill waits until `ms`, although the index ends before. Rows that are added meanwhile and expire before
-  // that are kept as far as they fit. After `rows` of them the fill waits no longer.
-  void defer_fill(uint64_t ms, uint64_t rows);
-  bool defers_fill(uint64_t now_ms) const { return now_ms < fill_at_ms_; }
+  // that are kept as far as they fit. After `rows` of them the fill waits no longer, nor once the time has gone back
+  // behind `now_ms`.
+  void defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows);
+  bool defers_fill(uint64_t now_ms) const { return deferred_at_ms_ <= now_ms && now_ms < fill_at_ms_; }
 
   bool needs_fill(uint64_t by_ms) const;  // to go on until then
   uint64_t complete_until_ms() const { return complete_until_ms_; }
@@ -73,7 +74,7 @@ class DueRows {
 
   size_t bytes_max_;
   uint64_t complete_until_ms_;
-  uint64_t fill_at_ms_ = 0, rows_until_fill_ = 0;  // See defer_fill().
+  uint64_t deferred_at_ms_ = 0, fill_at_ms_ = 0, rows_until_fill_ = 0;  // See defer_fill().
   Slots slots_;
   size_t bytes_ = 0;
 };

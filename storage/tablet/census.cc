@@ -355,7 +355,8 @@ void TabletCensus::scan(uint64_t taken_ms) {
     // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
     if (reads_.mutable_table().empty()) counts_.count_begun();
   }
-  const uint64_t now_ms = std::max(taken_ms_, tablet_.applied().time_ms);
+  // The time of a range may have gone back, and then only the caller knows it.
+  const uint64_t now_ms = taken_ms != 0 ? taken_ms : std::max(taken_ms_, tablet_.applied().time_ms);
   if (!pass_ && due_.complete_until_ms() != DueRows::kForEver) {
     pass_.emplace(due_.complete_until_ms(), now_ms);
     due_.fill_begun();

@@ -488,6 +488,23 @@ TEST_CASE("while a pass is deferred, new rows expire in time, and the old ones w
   CHECK(f.latest_ms < f.store->table_bytes() / (32 << 10) * 1000);
 }
 
+TEST_CASE("no pass for due rows waits for a time from which the range has gone back") {
+  constexpr uint64_t kAheadMs = 86'400'000, kLifeMs = 300'000;
+  ManyExpiring f(1);
+  const auto write_rows = [&](const std::string& prefix, uint64_t rows) {
+    for (uint64_t i = 0; i < rows; ++i) f.write(prefix + std::to_string(i), f.now_ms + 20'000 + kLifeMs * i / rows);
+  };
+  const bool defers_while_ahead = GENERATE(false, true);
+  f.now_ms += kAheadMs;
+  if (defers_while_ahead) write_rows("kahead", 40'000);
+  f.tick(30'000);
+  f.expiries.clear();  // The rows so far keep their deadlines, which are a day away again.
+  f.now_ms = f.kBeginMs;
+  write_rows("k", defers_while_ahead ? 2000 : 30'000);
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 3 * kLifeMs) f.tick(500);
+  CHECK(f.expiries.size() == 0);
+}
+
 TEST_CASE("an index of due rows whose share shrinks forgets the latest") {
   DueRows due(1 << 20);
   for (uint64_t i = 0; i < 10'000; ++i) due.add("row " + std::to_string(i), 1000 + i * 10, 0);
