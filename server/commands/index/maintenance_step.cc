@@ -10,7 +10,7 @@
 namespace cairn::server::indexing {
 namespace {
 constexpr uint64_t kRowsOfPassStep = 128, kKeysOfDrainStep = 256;
-constexpr size_t kTermsOfStep = 2048, kRowsWrittenInStep = 1024;
+constexpr size_t kTermsOfStep = 2048, kRowsWrittenInStep = 1024, kKeysOfShortStep = 12;
 constexpr uint64_t kMetaBytesOfPass = 64;
 
 // A pass wants the records and the meta row of a key, and no row of a segment.
@@ -29,6 +29,7 @@ class IndexMaintainer {
   template <bool (IndexMaintainer::*kInSegment)(const Segment&)>
   static EvalStatus evaluate(EvalContext& ctx, Argv argv) {
     IndexMaintainer maintainer(ctx);
+    if (argv.size() > 2 && argv[1] == kShortStep) maintainer.keys_left_ = kKeysOfShortStep;
     const sharding::RangeDescriptor& range = *ctx.rows.range;
     std::string& next = maintainer.step_.next;
     next = std::max(std::string(argv.back()), position_of_slot(range.first_slot));
@@ -50,7 +51,7 @@ class IndexMaintainer {
     if (head.version != rows_.catalog->version)
       head = {head.built, rows_.catalog->version, position_of_slot(segment.first_slot())};
     if (head.cursor.empty()) return true;
-    if (rows_seen_ >= kRowsOfPassStep) return false;
+    if (rows_seen_ >= kRowsOfPassStep || keys_left_ == 0) return false;
     std::vector<std::string> keys;
     std::string next = list_for_pass(segment, head, keys);
     for (const std::string& key : keys) {
@@ -100,15 +101,23 @@ class IndexMaintainer {
                                 .bound = row_at(ctx_.keyspace, position_of_slot(segment.end_slot())),
                                 .written_from_ms = storage::kNoBlocks};
     std::vector<std::string> dropped;
+    std::string first_left;  // The position of the first row that a short step leaves to the next one.
     const auto take = [&](std::string_view row_key, std::string_view value) {
       ++rows_seen_;
       const std::string_view key = sharding::key_prefix_of(row_key);
+      if (keys_left_ == 0 && keys.back() != key) {
+        first_left = position_of(row_key);
+        return false;
+      }
       const std::optional<uint32_t> index = index_of_row(row_key);
       if (index && rows_.catalog->has_dropped(*index)) dropped.emplace_back(row_key);
       const bool is_record = index && row_key[key.size() + 1] != static_cast<char>(Part::kOwner);
       const bool wanted = is_record ? *index > head.built && rows_.catalog->find(*index) != nullptr
                                     : !index && sharding::is_meta_row(row_key) && is_unbuilt(key, value, head.built);
-      if (wanted && (keys.empty() || keys.back() != key)) keys.emplace_back(key);
+      if (wanted && (keys.empty() || keys.back() != key)) {
+        keys.emplace_back(key);
+        --keys_left_;
+      }
       return true;
     };
     RowView::PageEnd end;
@@ -116,6 +125,7 @@ class IndexMaintainer {
     if (!complete_) keys.clear();
     for (const std::string& row_key : dropped) rows_.remove(row_key);
     if (head.cursor == position_of_slot(segment.first_slot())) drop_postings(segment);
+    if (!first_left.empty()) return first_left;
     return end.complete ? "" : std::string(position_of(end.reached)) + '\0';
   }
 
@@ -206,6 +216,7 @@ class IndexMaintainer {
   const RowView::Effects start_;
   MaintenanceStep step_;
   size_t rows_seen_ = 0, terms_ = 0;
+  size_t keys_left_ = SIZE_MAX;  // A pass may still index so many keys in this step.
   bool complete_ = true;
 };
 }  // namespace
@@ -237,7 +248,7 @@ void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered) 
   drop_at(ordered.last_slot + 1, ordered.last_slot);
 }
 
-const CommandSpec kIndexPassCommand = internal_command("\x01INDEXPASS", 2, kWrite | kDenyOom | kForRange,
+const CommandSpec kIndexPassCommand = internal_command("\x01INDEXPASS", -2, kWrite | kDenyOom | kForRange,
                                                        &IndexMaintainer::evaluate<&IndexMaintainer::pass>);
 const CommandSpec kIndexDrainCommand = internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange,
                                                         &IndexMaintainer::evaluate<&IndexMaintainer::drain>);

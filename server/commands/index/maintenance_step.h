@@ -22,6 +22,9 @@ struct MaintenanceStep {
 // write.
 extern const CommandSpec kIndexPassCommand;   // Builds new indexes, and removes the rows of dropped ones.
 extern const CommandSpec kIndexDrainCommand;  // Refreshes stale keys, and empties the outbox.
+// With this word before the position, a step of a pass indexes only a few documents, so that clients hardly wait behind
+// it. Older builds ignore the word.
+inline constexpr std::string_view kShortStep = "SHORT";
 
 // Before a range is split or merged, deletes the index rows of the segments (blocks of slots) whose bounds will change.
 // Background maintenance builds them again.

@@ -16,6 +16,7 @@ namespace {
 constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};                // of drains, and of passes
 constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
 constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
+constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields so long after another command has run.
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
 constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an id
@@ -61,7 +62,10 @@ void IndexMaintenance::step(Name name) {
   if (chore.position.empty()) chore.again = false;
   const CommandSpec& spec = name.second ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
   const std::string position = chore.position;
-  const std::array<std::string_view, 2> argv{spec.name, position};
+  std::vector<std::string_view> argv{spec.name, position};
+  // A publication costs round trips, which short steps would multiply.
+  if (name.second && loop_.now() < yields_until_ && chore.published.empty())
+    argv.insert(argv.begin() + 1, indexing::kShortStep);
   // What it tells of an index must outlive this node, whatever the durability of the keyspace is.
   const CommandCall call{&spec,
                          argv,
@@ -76,10 +80,11 @@ void IndexMaintenance::step(Name name) {
   range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
 }
 
-// Since the last step of a pass, which may have taken two evaluations itself.
+// Whether other commands have run lately. The last step of a pass may have taken two evaluations itself.
 bool IndexMaintenance::has_served_others() {
   const uint64_t evaluations = counters_.replica.evaluations.get();
-  return evaluations - std::exchange(evaluations_, evaluations) > 2;
+  if (evaluations - std::exchange(evaluations_, evaluations) > 2) yields_until_ = loop_.now() + kYieldFor;
+  return loop_.now() < yields_until_;
 }
 
 void IndexMaintenance::stepped(Name name, std::string_view reply) {

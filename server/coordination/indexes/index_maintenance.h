@@ -59,6 +59,7 @@ class IndexMaintenance : DataPlanePart {
   std::array<std::deque<Name>, 2> queued_;
   std::array<size_t, 2> running_{};
   uint64_t publications_ = 0, evaluations_ = 0;
+  Instant yields_until_ = 0;  // Until then a pass takes short steps, and rests between them.
 };
 
 }  // namespace cairn::server

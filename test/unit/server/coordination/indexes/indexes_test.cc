@@ -120,6 +120,36 @@ TEST_CASE_METHOD(Indexed, "a transaction with more documents than one turn index
   CHECK(index_rows() == 3 * 6000);
 }
 
+TEST_CASE_METHOD(Indexed, "a backfill takes short steps only beside clients, and finds every document") {
+  constexpr int kDocuments = 1000;
+  Session& session = client(*nodes.at(0));
+  Commands commands;
+  for (int n = 0; n < kDocuments; ++n) commands.push_back({"HSET", "d{a}" + std::to_string(n), "n", "1"});
+  pipeline(session, commands);
+  const auto all_steps = [&] {
+    uint64_t steps = 0;
+    for (const auto* node : nodes) steps += node->node->data_plane().counters().indexes.steps.get();
+    return steps;
+  };
+  create(session, {}, {"n", "NUMERIC"});
+  const uint64_t alone = all_steps();
+  const size_t rows = index_rows();
+  REQUIRE(rows >= kDocuments);
+  REQUIRE(last_reply(session, {{"FT.DROPINDEX", "i"}}) == "+OK\r\n");
+  h.run_for(3 * kSecond);
+  const uint64_t before = all_steps();
+  REQUIRE(last_reply(session, {{"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "n", "NUMERIC"}}) == "+OK\r\n");
+  for (int i = 0; i < 300; ++i) {
+    pipeline(session, Commands(5, {"GET", "{a}other"}));
+    h.run_for(kMillisecond);
+  }
+  h.run_for(3 * kSecond);
+  CHECK(alone < 40);
+  CHECK(all_steps() - before > 70);
+  CHECK(index_rows() == rows);
+  CHECK(last_reply(session, {count("@n:[1 1]")}) == total(kDocuments));
+}
+
 TEST_CASE_METHOD(Indexed, "an index row is no change of a watched key") {
   Session &session = any_client(), &other = client(*nodes[0]);
   create(session, {"SCOPE", "GLOBAL", "ASYNC"}, {"t", "TAG"});
