@@ -55,6 +55,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("--package", type=program, metavar="BINARY", help="a second cairnd, for a further ratio of one node")
     parser.add_argument("--data", metavar="FOLDER", help="the sets of samples: *.txt.xz, where a line `# name` begins a series and the others "
                         "are `milliseconds value`, or *.csv.xz with a date and a column for each series")
+    parser.add_argument("--folder", metavar="FOLDER", help="where the loaded nodes stay, so that the next run need not load them again")
     parser.add_argument("--sets", metavar="nab,cloud", help="only these sets of --data")
     parser.add_argument("--etcd-tool", type=lambda text: os.path.abspath(text), default="/tmp/etcd-benchmark", metavar="FILE",
                         help="etcd's load program, which is built if it is missing; default: %(default)s")

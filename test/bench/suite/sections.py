@@ -2,8 +2,8 @@
 from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, console, documents, failover, ill_nodes, indexes, job_queues, large_commands,
-                       larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding, socket_threads,
-                       transfer)
+                       large_node, larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding,
+                       socket_threads, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -60,6 +60,9 @@ FEATURES = {
     "collections-memory": Section(memory.collections_memory, mib=10_240),
     "memory-budget": Section(larger_than_memory.memory_budget, mib=256),
     "cold": Section(larger_than_memory.cold, rounds=3, seconds=2, mib=256),
+    "large-node": Section(large_node.large_node, rounds=3, seconds=2, mib=256, keys=30_000_000, folder=None, before=None),
+    "many-tables": Section(large_node.many_tables, rounds=3, seconds=10, mib=1024, keys=3_000_000, ranges=1500, folder=None, before=None),
+    "moves": Section(large_node.moves, rounds=3, mib=1024),
     "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
     "cache": Section(cache.cache, rounds=3, seconds=1, keys=10_000),
     "series-codecs": Section(series.codecs, data=".", sets=None),

@@ -39,8 +39,8 @@ def address(node: Node) -> str:
     return f"--address=127.0.0.1:{node.admin}"
 
 
-def finish(load: LoadTool) -> dict[str, float]:
-    got = load.result(PATIENCE)
+def finish(load: LoadTool, limit: float | None = PATIENCE) -> dict[str, float]:
+    got = load.result(limit)
     expect(got["errors"] == 0 and got["nulls"] == 0, f"{got['nulls']} empty replies, {got['errors']} errors: {got['error']}")
     return dict(got)
 
