@@ -44,6 +44,7 @@ void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
   node.memory_budget_bytes = std::max(budget, fixed + budget / 4);
   store.large_blocks_from_bytes = 16 * node.memory_budget_bytes;
   store.index_bytes_max = node.memory_budget_bytes / 2;
+  store.table_rows_max = node.memory_budget_bytes / 2048;
   node.lone_command_is_unbounded = node.memory_budget == "auto" && machine.limit_bytes >= machine.bytes;
   node.cache_follows_budget = node.fixed_cache_bytes == 0;
   store.block_cache_bytes = node.cache_follows_budget ? budget : node.fixed_cache_bytes;

@@ -27,7 +27,7 @@ struct NodeSettings {
   Duration settle_time = 3600 * kSecond;  // after a decision: no merge, and an operator's choice stands
 
   std::string zone;
-  uint64_t snapshot_bytes_per_second = 64u << 20;  // that this node sends; 0: no limit
+  uint64_t snapshot_bytes_per_second = 256u << 20;  // that this node sends; 0: no limit
 
   Duration wait_for_leader = 5 * kSecond;  // for a command that was certainly not applied
   Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises
@@ -50,6 +50,8 @@ struct NodeSettings {
   uint64_t disk_budget_bytes = 0;  // 0: only the file system bounds the node's files.
   uint64_t volume_bytes = 0;       // The size of that file system. 0: it is not known.
   uint64_t log_segment_bytes_max = UINT64_MAX;
+  uint32_t snapshots_at_once = 2;  // This node sends at most so many at a time.
+  uint32_t moves_per_node = 2;     // The leader of group 0 plans by its own value, for each keyspace.
 };
 
 }  // namespace cairn::config

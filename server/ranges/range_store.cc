@@ -76,6 +76,11 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
                                                 to_string(rewritten.error());
     loop_.note(LogLevel::kError, range, fmt::format("the SSTable {} is missing. {}", path, outcome));
   };
+  store_env.on_unread_filter = [this](RangeId range, const Error& error) {
+    loop_.note(LogLevel::kWarn, range,
+               "the filter of an SSTable cannot be read, so absent keys cost reads until a later try succeeds: " +
+                   to_string(error));
+  };
   storage::TabletStoreOptions options = node_.options.store;
   options.open_tables_max = node_.options.open_tables_at_start;
   options.expiry = &row_expiry;

@@ -10,6 +10,7 @@
 #include "server/ranges/ranges.h"
 #include "server/ranges/stale_copy.h"
 #include "server/replica/replica.h"
+#include "storage/tablet/background_jobs.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 
@@ -90,7 +91,7 @@ size_t Snapshots::running() const {
 // An offer never waits in the queue, because its receiver may have room for the log by the time of its turn.
 bool Snapshots::offer(Replica& replica, const consensus::NeedSnapshot& need) {
   if (sends(replica.range(), need.peer)) return true;
-  if (running() >= kOutgoingMax || !may_begin(replica.range(), need.peer)) return false;
+  if (running() >= node_.options.snapshots_at_once || !may_begin(replica.range(), need.peer)) return false;
   want(replica, need);
   return true;
 }
@@ -112,7 +113,7 @@ void Snapshots::want(Replica& replica, const consensus::NeedSnapshot& need) {
 void Snapshots::start_queued() {
   size_t started = running();
   for (auto& [id, out] : outgoing_) {
-    if (started >= kOutgoingMax) return;
+    if (started >= node_.options.snapshots_at_once) return;
     if (out.started || !may_begin(out.range, out.peer)) continue;
     Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up
@@ -209,9 +210,9 @@ void Snapshots::send_more(uint64_t id) {
     };
     *data = read();
     loop->post(then);
-    return false;
+    return storage::PacedSlice{false, length};
   };
-  env.background->submit(JobPriority::kLow, std::move(job));
+  storage_.store().background_jobs()->submit(storage::JobKind::kCopy, std::move(job));
 }
 
 // False: send_more() is called again when it is time.

@@ -55,7 +55,7 @@ struct SnapshotMeta {
 };
 std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id);
 
-// Thread safety: on the range loop; file reads and writes run in the background.
+// Thread safety: on the range loop; file reads and writes run in the background, at the pace of compactions.
 class Snapshots : DataPlanePart {
  public:
   Snapshots(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, RangeObserver& events, DataPlaneHost& host)
@@ -162,7 +162,6 @@ class Snapshots : DataPlanePart {
   std::string why_refused(const SnapshotBeginFrame& begin) const;  // empty: it is taken
   void reply(const Incoming& incoming, SnapshotReplyFrame::Status status);
 
-  static constexpr size_t kOutgoingMax = 2;
   static constexpr Duration kStandstill = 10 * kSecond;  // without a sign of progress from the other side
   static constexpr Duration kResumeWithin = 60 * kSecond;
   // A receiver that checks files tells nothing meanwhile in older builds.

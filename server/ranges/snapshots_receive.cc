@@ -13,6 +13,7 @@
 #include "server/ranges/stale_copy.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
+#include "storage/tablet/background_jobs.h"
 #include "storage/tablet/snapshot_check.h"
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet.h"
@@ -39,12 +40,14 @@ class ReceiveJob {
         files_(std::move(files)),
         last_(std::move(last)),
         steps_(std::move(steps)) {}
-  bool step() {
+  storage::PacedSlice step() {
+    uint64_t bytes = 0;
+    for (const SharedBytes& frame : chunks_) bytes += frame.view().size();
     auto more = work();
     ++*steps_;
-    if (more && *more) return true;
-    if (!more) result_ = std::move(more).error();
-    return false;
+    if (more) return {*more, bytes};
+    result_ = std::move(more).error();
+    return {};
   }
   bool last() const { return last_.has_value(); }
   const Result<void>& result() const { return result_; }  // once there are no steps any more
@@ -292,10 +295,10 @@ void Snapshots::write_more(uint64_t key) {
     reply(found->second, SnapshotReplyFrame::Status::kContinue);
     write_more(key);
   });
-  storage_.env().background->submit(JobPriority::kLow, [then, job, loop = storage_.env().loop] {
-    if (job->step()) return true;
-    loop->post(then);
-    return false;
+  storage_.store().background_jobs()->submit(storage::JobKind::kCopy, [then, job, loop = storage_.env().loop] {
+    const storage::PacedSlice slice = job->step();
+    if (!slice.more) loop->post(then);
+    return slice;
   });
 }
 

@@ -6,18 +6,15 @@
 
 namespace cairn::storage {
 namespace {
-constexpr size_t kLegBytesMin = 16U << 10;  // A leg with fewer rows would cost more to begin than to go.
-constexpr uint64_t kPassShare = 16;         // A pass is worth its cost if one in so many rows is due.
-constexpr int kTimeBits = 6;                // Distances in time keep so many significant bits.
-// A pass that reads little never waits. Beyond that it waits a second at most for each 32 KiB.
-constexpr uint64_t kFreePassBytes = 1U << 20, kPassBytesPerSecond = 32U << 10;
+constexpr uint64_t kPassShare = 16;  // A pass is worth its cost if one in so many rows is due.
+constexpr int kTimeBits = 6;         // Distances in time keep so many significant bits.
 }  // namespace
 
 void DuePass::begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms) {
   is_paused_ = false;
   taken_ms_ = taken_ms;
   now_ms_ = now_ms;
-  overdue_bytes_max_ = std::max(index_bytes / 2, kLegBytesMin);
+  overdue_bytes_max_ = std::max<size_t>(index_bytes / 2, limits_.leg_bytes_min);
   later_ = DueRows(index_bytes);
 }
 
@@ -51,13 +48,13 @@ void DuePass::end_leg(DueRows& index, uint64_t read_bytes) {
 
 // That is when so many rows will be due, or all that expire, unless the longest wait ends before.
 uint64_t DuePass::next_pass_ms(uint64_t rows_wanted) const {
-  if (read_bytes_ <= kFreePassBytes) return 0;
+  if (read_bytes_ <= limits_.free_bytes) return 0;
   uint64_t ms = 0, rows = 0;
   for (auto next = expiring_.begin(); next != expiring_.end() && rows < rows_wanted; ++next) {
     ms = next->first;
     rows += next->second;
   }
-  return std::min(ms, now_ms_ + (read_bytes_ - kFreePassBytes) / kPassBytesPerSecond * 1000);
+  return std::min(ms, now_ms_ + (read_bytes_ - limits_.free_bytes) * 1000 / limits_.bytes_per_second);
 }
 
 }  // namespace cairn::storage

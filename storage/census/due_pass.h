@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/census/due_pass_limits.h"
 #include "storage/census/due_rows.h"
 
 namespace cairn::storage {
@@ -19,7 +20,8 @@ namespace cairn::storage {
 class DuePass {
  public:
   // The pass brings the rows that expire from `from_ms` on.
-  DuePass(uint64_t from_ms, uint64_t now_ms) : from_ms_(from_ms), began_ms_(now_ms) {}
+  DuePass(const DuePassLimits& limits, uint64_t from_ms, uint64_t now_ms)
+      : limits_(limits), from_ms_(from_ms), began_ms_(now_ms) {}
 
   // `index_bytes` is the size of the index. The owner takes what is due by `taken_ms`; with 0 the leg has no end.
   void begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms);
@@ -36,6 +38,7 @@ class DuePass {
  private:
   uint64_t next_pass_ms(uint64_t rows_wanted) const;
 
+  DuePassLimits limits_;
   uint64_t from_ms_, began_ms_;
   bool is_paused_ = false;
   std::string next_key_;

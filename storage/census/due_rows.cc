@@ -42,11 +42,7 @@ void DueRows::add(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
     if (--rows_until_fill_ == 0) fill_at_ms_ = 0;
   }
   put(key, expiry_ms, now_ms);
-  if (bytes_ > bytes_max_) shrink();
-}
-
-void DueRows::set_bytes_max(size_t bytes) {
-  if (std::exchange(bytes_max_, bytes) > bytes && bytes_ > bytes_max_) shrink();
+  keep_within(bytes_max_);
 }
 
 void DueRows::defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows) {
@@ -76,15 +72,16 @@ void DueRows::drop(Slots::iterator slot) {
 
 // The latest slots go until there is some room again. No row of a slot expires earlier than one narrow slot before it
 // is looked at. A slot that is most of the index loses only some rows: no later fill would find room for all of them.
-void DueRows::shrink() {
-  const size_t wanted = bytes_max_ - bytes_max_ / 8;
+void DueRows::keep_within(size_t bytes) {
+  if (bytes_ <= bytes) return;
+  const size_t wanted = bytes - bytes / 8;
   while (!slots_.empty() && bytes_ > wanted) {
     const auto last = std::prev(slots_.end());
     complete_until_ms_ = std::min(complete_until_ms_, last->first - std::min(last->first, kPreciseMs));
     Slot& slot = last->second;
     size_t others = bytes_ - kSlotBytes;
     for (const std::string& rows : slot.pieces) others -= rows.size();
-    if (others > bytes_max_ / 2) {
+    if (others > bytes / 2) {
       drop(last);
       continue;
     }
@@ -152,7 +149,7 @@ void DueRows::fill(DueRows&& other) {
     }
   }
   other.bytes_ = 0;
-  if (bytes_ > bytes_max_) shrink();
+  keep_within(bytes_max_);
 }
 
 }  // namespace cairn::storage

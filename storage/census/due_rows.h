@@ -51,8 +51,7 @@ class DueRows {
   bool needs_fill(uint64_t by_ms) const;  // to go on until then
   uint64_t complete_until_ms() const { return complete_until_ms_; }
   size_t bytes() const { return bytes_; }
-  size_t bytes_max() const { return bytes_max_; }
-  void set_bytes_max(size_t bytes);
+  void keep_within(size_t bytes);  // If the index is larger, it forgets its latest rows.
   bool empty() const { return slots_.empty(); }
 
  private:
@@ -70,7 +69,6 @@ class DueRows {
   // expired. True: there are more.
   bool look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
   void drop(Slots::iterator slot);
-  void shrink();
 
   size_t bytes_max_;
   uint64_t complete_until_ms_;

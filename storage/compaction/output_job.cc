@@ -125,7 +125,7 @@ Result<void> OutputJob::write_row(Row row) {
     if (!fate) return std::move(fate).error();
     if (*fate != RowFate::kLives) return {};
   }
-  if (writer_ && writer_->bytes() >= plan_.table_bytes_max) {
+  if (writer_ && (writer_->bytes() >= plan_.table_bytes_max || writer_->rows() >= plan_.table_rows_max)) {
     if (auto cut = cut_before(row.key)) {
       CAIRN_TRY_VOID(put_prefixes(*cut));
       CAIRN_TRY_VOID(close_writer());

@@ -46,6 +46,7 @@ struct OutputPlan {
   std::function<uint64_t()> new_number;  // thread safe
   SstableWriterOptions writer;
   uint64_t table_bytes_max = ~0ull;
+  uint64_t table_rows_max = ~0ull;
   bool one_table = false;  // end with the first full one; see rest()
   uint64_t run = 0;
   uint32_t level = 0;

@@ -47,6 +47,8 @@ class File {
   virtual Result<void> truncate(uint64_t size) = 0;
   // Makes the file this large at least, on the device too; what is new reads as zeros. kNoSpace: nothing of it counts.
   virtual Result<void> allocate(uint64_t size) = 0;
+  // A hint that read_at() of these bytes follows. It does not wait, so the device can serve many such reads at once.
+  virtual void will_read(uint64_t /*offset*/, uint64_t /*bytes*/) const {}
 };
 
 struct FileStatus {

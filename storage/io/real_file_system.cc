@@ -85,6 +85,11 @@ class RealFile final : public File {
     return direct_ ? read_aligned(offset, out) : read_plain(offset, out);
   }
 
+  void will_read(uint64_t offset, uint64_t bytes) const override {
+    if (!direct_)
+      ::posix_fadvise(fd_.get(), static_cast<off_t>(offset), static_cast<off_t>(bytes), POSIX_FADV_WILLNEED);
+  }
+
   Result<size_t> read_plain(uint64_t offset, std::span<char> out) const {
     size_t done = 0;
     while (done < out.size()) {

@@ -1,4 +1,4 @@
-// Runs the flushes, compactions and scans of all tablets of a store, a few at a time. Internal to storage/.
+// Runs the flushes, compactions and scans of all tablets of a store, a few at a time, and the copying of snapshots.
 #pragma once
 
 #include <array>
@@ -11,8 +11,9 @@
 
 namespace cairn::storage {
 
-// Each kind has its own queue, so short compactions never wait behind long ones.
-enum class JobKind : uint8_t { kFlush, kCompaction, kLongCompaction, kScan };
+// Each kind has its own queue, so short compactions never wait behind long ones. A job of kCopy reads or writes the
+// files of a snapshot. It waits in no queue, because the owner of the store bounds the number of snapshots.
+enum class JobKind : uint8_t { kFlush, kCompaction, kLongCompaction, kScan, kCopy };
 
 // A job holds buffers and files only from its first slice on. So their number is bounded by the jobs that run, however
 // many tablets there are. Jobs of one kind begin in the order of their submission. Thread safety: the loop.
@@ -35,7 +36,8 @@ class BackgroundJobs {
   void start_waiting(JobKind kind);
 
   const PacedJob::Environment env_;
-  std::array<Queue, 4> queues_{{{4, 1U << 20}, {3, 4U << 20}, {1, 8U << 20}, {4, 1U << 20}}};  // Indexed by JobKind.
+  // Indexed by JobKind.
+  std::array<Queue, 5> queues_{{{4, 1U << 20}, {3, 4U << 20}, {1, 8U << 20}, {4, 1U << 20}, {SIZE_MAX, 512U << 10}}};
 };
 
 }  // namespace cairn::storage

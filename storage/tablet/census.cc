@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_reads.h"
@@ -19,87 +18,9 @@ constexpr size_t kLookupBytesMax = 4u << 20;         // bytes that wait for one 
 constexpr size_t kLookupsMax = 4;                    // of one tablet: what more they cost is better spent on a scan
 constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
-constexpr Duration kScanShare = 4;                   // scans rest so many times as long as they take
 constexpr uint64_t kWeighedUnsortedMax = 40'000;     // The loop sorts so many rows of a memtable for a deleted prefix.
 
-RowSum weight_of_row(std::string_view key, size_t value_bytes) {
-  return {.bytes = static_cast<int64_t>(key.size() + value_bytes)};
-}
-
-// Returns what a row adds to the sum of its tablet. `has_weight` is null if the tablet does not weigh its rows.
-RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value) {
-  const RowSum count = RowSum::of(row.tag());
-  return has_weight != nullptr && has_weight(key) ? count + weight_of_row(key, value.size()) : count;
-}
 }  // namespace
-
-// What rows were below the memtable that they were first written in. Made on the loop, works in the background.
-class RowLookup {
- public:
-  uint64_t number = 0;
-  uint64_t memtable = 0;  // where the rows were written
-  std::string keys;       // as TabletCensus::first_
-  std::vector<UnweighedPrefix> prefixes;
-  ReadView below;
-  RowClassifier classify = nullptr;
-  RowFilter has_weight = nullptr;
-  RowSum before;
-  uint64_t hidden_bytes = 0;  // in SSTables, as they were written
-  bool failed = false;
-
-  bool step() {  // true while more remains
-    Decoder in(std::string_view(keys).substr(next_));
-    for (size_t rows = 0; rows < kCensusSliceRows && !in.at_end() && !failed; ++rows) look_up(in.bytes());
-    next_ = keys.size() - in.rest().size();
-    for (size_t rows = 0; rows < kCensusSliceRows && !prefixes.empty() && !failed; ++rows) weigh_next_row();
-    return (next_ < keys.size() || !prefixes.empty()) && !failed;
-  }
-
- private:
-  // Takes one step under the last of `prefixes`.
-  void weigh_next_row() {
-    const UnweighedPrefix& deleted = prefixes.back();
-    const bool begins = !cursor_;
-    if (begins) {
-      page_.prefix = deleted.prefix;
-      cursor_ = merge_view(below, source_, page_);
-      cursor_->stay_within(page_);
-    }
-    const CursorState at = begins ? cursor_->seek(deleted.prefix) : cursor_->next();
-    failed = at == CursorState::kFailed;
-    if (at != CursorState::kRow || !cursor_->row().key.starts_with(deleted.prefix)) {
-      cursor_.reset();
-      return prefixes.pop_back();
-    }
-    const Row& row = cursor_->row();
-    if (row.kind == OpKind::kPut && has_weight(row.key) && deleted.hidden_prefixes.covering(row.key) == 0 &&
-        !std::ranges::binary_search(deleted.hidden_rows, row.key, std::less<>()))
-      before += weight_of_row(row.key, row.value.size());
-  }
-
-  void look_up(std::string_view key) {
-    const uint64_t hash = hash64(key);
-    uint64_t covered = 0;
-    std::string_view value;
-    for (const auto& table : below.memtables) {
-      const MemtableAnswer answer = find_in_memtable(*table, key, hash, covered, value);
-      if (answer == MemtableAnswer::kFound) before += sum_of_row(classify(key, value), has_weight, key, value);
-      if (answer != MemtableAnswer::kNothing) return;
-    }
-    RunsProbed ignored;
-    const FoundRow found = find_in_runs(*below.version, below.clear_sequence, key, hash, covered, source_, ignored);
-    failed = found.error.has_value();
-    if (found.state != Lookup::State::kFound) return;
-    const RowClass row = classify(key, found.value);
-    before += sum_of_row(row, has_weight, key, found.value);
-    if (row.counted) hidden_bytes += key.size() + found.value.size() + row.more_bytes;
-  }
-
-  DiskSource source_{0};
-  size_t next_ = 0;  // byte of `keys`
-  RowPage page_;
-  std::unique_ptr<MergeCursor> cursor_;  // It is within the last of `prefixes`.
-};
 
 // The rows of SSTables and sealed memtables: all of them, or those of one leg of a DuePass.
 class RowScan {
@@ -151,24 +72,23 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
     : tablet_(tablet),
       reads_(reads),
       counts_(tables, reads.mutable_table().id()),
-      due_(due_bytes_share(), tables && tables->expiring == 0 ? DueRows::kForEver : 0),
+      due_(reads.store().options().due_rows_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
+      due_shares_(reads.store().census().due_shares()),
       asked_(reads.store().env().clock->now()),
       self_(std::make_shared<TabletCensus*>(this)) {
   if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
+  due_shares_->join(due_);
   if (!tables) arm(kLookAfter);
 }
 
-TabletCensus::~TabletCensus() = default;
-
-size_t TabletCensus::due_bytes_share() const {
-  return reads_.store().options().due_rows_bytes / std::max<size_t>(reads_.store().tablet_count(), 1);
-}
+TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
 void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
-  due_.set_bytes_max(due_bytes_share());
+  const size_t before = due_.bytes();
   due_.add(key, expiry_ms, time_ms);
+  due_shares_->grew(due_, before);
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
 
@@ -238,7 +158,7 @@ void TabletCensus::arm(Duration delay) {
 
 void TabletCensus::tend() {
   if (reads_.unfit()) return;
-  if (!counts_.known()) scan();
+  if (!counts_.known()) ask_for_scan();
   if (under_way_ == 0) look_up(JobPriority::kLow);
   if (awaits_lookup() || (!counts_.known() && !scanning_)) arm(kLookAfter);
 }
@@ -288,6 +208,7 @@ void TabletCensus::look_up(JobPriority priority) {
   lookup->has_weight = has_weight_;
   lookup->below = reads_.sealed_view();
   lookup->classify = reads_.store().options().classify;
+  lookup->expects_device = reads_.store().table_bytes() > reads_.store().options().block_cache_bytes;
   counts_.lookup_begun(lookup->memtable);
   ++under_way_;
   const auto& env = reads_.store().env();
@@ -329,7 +250,7 @@ void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
   if (counts_.known()) look_up(JobPriority::kHigh);  // which may give up
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
-    return scan();
+    return ask_for_scan();
   }
   if (under_way_ == 0) return answer_later<RowSum>(*reads_.store().env().loop, std::move(done), total());
   waiters_.push_back({counts_.total(), lookups_, under_way_, std::move(done)});
@@ -343,38 +264,75 @@ void TabletCensus::end(const Error& error) {
 
 // ---- scans ----
 
-void TabletCensus::scan(uint64_t taken_ms) {
-  const auto& env = reads_.store().env();
-  if (scanning_ || (uncounted_.empty() && env.clock->now() < scan_again_)) return;
+void TabletCensus::ask_for_scan() {
+  if (scanning_) return;
   if (const auto error = reads_.unfit()) return end(*error);
+  ScanTurns& turns = reads_.store().census().scan_turns();
+  const auto calling = [this](bool (TabletCensus::*begin)()) {
+    return [begin, weak = std::weak_ptr(self_)] {
+      const auto self = weak.lock();
+      return self && ((*self)->*begin)();
+    };
+  };
+  if (uncounted_.empty()) {
+    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::take_turn));
+  } else if (!std::exchange(awaits_urgent_scan_, true)) {
+    turns.ask_urgently(calling(&TabletCensus::begin_urgent_scan));
+  }
+}
+
+// The end of a scan that is running answers those who wait, or asks again for them.
+bool TabletCensus::begin_urgent_scan() {
+  awaits_urgent_scan_ = false;
+  if (const auto error = reads_.unfit()) end(*error);
+  if (scanning_ || uncounted_.empty()) return false;
+  scan(reads_.store().census().scan_turns().take_at_once(), true);
+  return true;
+}
+
+// Whoever has asked in vain asks again, since tend() and take_due() are called again and again.
+bool TabletCensus::take_turn() {
+  awaits_turn_ = false;
+  if (scanning_ || reads_.unfit() || (counts_.known() && leg_asked_ms_ == 0)) return false;
+  scan(true, false);
+  return true;
+}
+
+void TabletCensus::scan(bool has_turn, bool is_urgent) {
+  StoreImpl& store = reads_.store();
+  const auto& env = store.env();
   scanning_ = true;
-  scan_began_ = env.clock->now();
   const bool must_count = !counts_.known() || !uncounted_.empty(), goes_on = pass_ && !must_count;
   if (!goes_on) {
     tablet_.flush();
     // A memtable that has only a part of an entry is not sealed. The scan misses those rows, so a later one must count.
     if (reads_.mutable_table().empty()) counts_.count_begun();
   }
-  // The time of a range may have gone back, and then only the caller knows it.
-  const uint64_t now_ms = taken_ms != 0 ? taken_ms : std::max(taken_ms_, tablet_.applied().time_ms);
-  if (!pass_ && due_.complete_until_ms() != DueRows::kForEver) {
-    pass_.emplace(due_.complete_until_ms(), now_ms);
-    due_.fill_begun();
-  }
-  const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify,
+  const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), store.options().classify,
                                               goes_on ? pass_->next_key() : std::string());
-  scan->pass = pass_;
-  due_.set_bytes_max(due_bytes_share());
-  if (scan->pass) scan->pass->begin_leg(due_.bytes_max(), must_count ? 0 : taken_ms, now_ms);
+  if (has_turn) {
+    const uint64_t taken_ms = std::exchange(leg_asked_ms_, 0);
+    // The time of a range may have gone back, and then only the caller of take_due() knows it.
+    const uint64_t now_ms = taken_ms != 0 ? taken_ms : std::max(taken_ms_, tablet_.applied().time_ms);
+    if (!pass_ && due_.complete_until_ms() != DueRows::kForEver) {
+      pass_.emplace(store.options().due_pass, due_.complete_until_ms(), now_ms);
+      due_.fill_begun();
+    }
+    scan->pass = pass_;
+    if (scan->pass) scan->pass->begin_leg(due_shares_->share_of(due_), must_count ? 0 : taken_ms, now_ms);
+  }
   scan->waiters = uncounted_.size();
   scan->has_weight = has_weight_;
-  const auto ended = [scan, loop = env.loop, weak = std::weak_ptr(self_)] {
-    loop->post([scan, weak] {
+  const auto ended = [scan, has_turn, is_urgent, loop = env.loop, alive = store.alive(), weak = std::weak_ptr(self_)] {
+    loop->post([scan, has_turn, is_urgent, alive, weak] {
+      const auto owner = alive.lock();
+      if (owner && has_turn) (*owner)->census().scan_turns().end();
+      if (owner && is_urgent) (*owner)->census().scan_turns().end_urgent();
       if (const auto self = weak.lock()) (*self)->scanned(*scan);
     });
   };
   if (uncounted_.empty()) {
-    return reads_.store().jobs().submit(JobKind::kScan, [scan, ended] {
+    return store.jobs().submit(JobKind::kScan, [scan, ended] {
       const PacedSlice slice = scan->step();
       if (!slice.more) ended();
       return slice;
@@ -389,16 +347,16 @@ void TabletCensus::scan(uint64_t taken_ms) {
 
 void TabletCensus::scanned(RowScan& scan) {
   CAIRN_ASSERT_MSG(scanning_, "one scan runs at a time");
-  const Instant now = reads_.store().env().clock->now();
   scanning_ = false;
-  scan_again_ = now + kScanShare * (now - scan_began_);
   if (scan.error) {
     counts_.count_failed();
     reads_.report_corruption(*scan.error);
     return end(*scan.error);
   }
   if (scan.pass) {
+    const size_t before = due_.bytes();
     scan.pass->end_leg(due_, scan.read_bytes());
+    due_shares_->grew(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
     if (pass_) counts_.count_failed();  // The leg has not seen all rows.
   }
@@ -413,18 +371,24 @@ void TabletCensus::scanned(RowScan& scan) {
     }
   }
   if (!counts_.known()) arm(kLookAfter);
-  if (has_counted) reads_.store().save_row_sums();
+  if (has_counted) reads_.store().census().save_sums();
 }
 
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
   taken_ms_ = std::max(taken_ms_, now_ms);
   asked_ = reads_.store().env().clock->now();
+  if (leg_asked_ms_ != 0) leg_asked_ms_ = now_ms;
+  const auto ask_for_leg = [&] {
+    if (scanning_) return;
+    leg_asked_ms_ = std::max<uint64_t>(now_ms, 1);
+    ask_for_scan();
+  };
   // Whoever only asks whether rows are due waits for them to go, so that defers no fill.
-  if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) scan(now_ms);
+  if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();
   if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   const size_t before = keys.size();
   const bool more = due_.take(now_ms, rows_max, keys);
-  if (pass_ && !more && keys.size() == before) scan(now_ms);
+  if (pass_ && !more && keys.size() == before) ask_for_leg();
   return more || (pass_ && keys.size() > before);
 }
 

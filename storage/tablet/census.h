@@ -14,24 +14,17 @@
 #include "base/result.h"
 #include "storage/census/due_pass.h"
 #include "storage/census/due_rows.h"
+#include "storage/census/due_shares.h"
 #include "storage/census/row_census.h"
 #include "storage/rows/write_batch.h"
+#include "storage/tablet/row_lookup.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
 
-class RowLookup;
 class RowScan;
 class Tablet;
 class TabletReads;
-
-// A prefix that was deleted in the mutable memtable. The rows under it that lie below that memtable are still to be
-// weighed, except those that the memtable had hidden before.
-struct UnweighedPrefix {
-  std::string prefix;
-  std::vector<std::string> hidden_rows = {};  // Their keys are sorted.
-  PrefixTombstones hidden_prefixes = {};
-};
 
 // Thread safety: the loop. Ownership: the tablet's; it outlives the tablet's jobs only as far as they look whether it
 // is still there.
@@ -85,7 +78,6 @@ class TabletCensus {
     size_t left;      // lookups to come
     std::move_only_function<void(Result<RowSum>)> done;
   };
-  size_t due_bytes_share() const;
   void expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
   void first_written(std::string_view key);
   void weigh_prefix(Memtable& table, std::string_view prefix);
@@ -93,8 +85,12 @@ class TabletCensus {
   void give_up_lookups();
   void look_up(JobPriority priority);
   void looked_up(const RowLookup& lookup);
-  // `taken_ms` is the time of a take_due() that asks for the scan. Such a scan may end early; see DuePass.
-  void scan(uint64_t taken_ms = 0);
+  void ask_for_scan();  // The scan is urgent if somebody waits for the count, and otherwise waits for its turn.
+  // These two return false if no scan is needed any more, or none is possible.
+  bool take_turn();
+  bool begin_urgent_scan();
+  // Only a scan that has the turn fills the index of due rows, which bounds the memory of all passes.
+  void scan(bool has_turn, bool is_urgent);
   void scanned(RowScan& scan);
   void arm(Duration delay);
   void tend();
@@ -103,6 +99,7 @@ class TabletCensus {
   TabletReads& reads_;
   RowCensus counts_;
   DueRows due_;
+  std::shared_ptr<DueShares> due_shares_;  // `due_` is a member of it.
   // Keys of rows in the mutable memtable that nobody has looked up below it, each after its length. Copies: a lookup
   // that waits for the processor must not keep a memtable alive that was flushed long ago.
   std::string first_;
@@ -115,8 +112,9 @@ class TabletCensus {
   std::vector<std::move_only_function<void(Result<RowSum>)>> uncounted_;  // wait for the scan
   bool scanning_ = false;
   std::optional<DuePass> pass_;  // It fills `due_`. This is how it stood before the leg that is running.
-  Instant scan_again_ = 0;       // not before
-  Instant scan_began_ = 0;
+  bool awaits_turn_ = false, awaits_urgent_scan_ = false;
+  // A take_due() has asked for a leg of a pass, and this is the time of the last call. 0: none has.
+  uint64_t leg_asked_ms_ = 0;
   uint64_t hidden_bytes_ = 0;
   uint64_t taken_ms_ = 0;  // time of the newest take_due()
   Instant asked_;          // when that call came, or when this was made

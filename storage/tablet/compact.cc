@@ -224,6 +224,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.writer = store_.writer_options(stays ? compression_ : fast_compression());
   output.writer.filter = FilterKind::kFuse;  // what a compaction writes stays for a while
   output.table_bytes_max = plan.output_table_bytes_max;
+  output.table_rows_max = store_.options().table_rows_max;
   output.one_table = plan.incremental;
   output.run = plan.output_run;
   output.level = plan.output_level;

@@ -16,13 +16,17 @@ constexpr uint64_t kFilterBytesPerLook = 64U << 20;  // So much is read before t
 void take_up_filters(TabletImpl& tablet) {
   tablet.set_version(make_version(tables_of(*tablet.version()), tablet.version()->families));
 }
-}  // namespace
 
-std::vector<bool> FilterKeeper::choose(std::span<const std::shared_ptr<const Version>> versions) {
+std::vector<RunMemory> memory_of_runs(std::span<const std::shared_ptr<const Version>> versions) {
   std::vector<RunMemory> runs;
   for (const auto& version : versions) {
     for (const Run& run : version->runs) runs.push_back(run.memory);
   }
+  return runs;
+}
+}  // namespace
+
+std::vector<bool> FilterKeeper::choose(std::span<const RunMemory> runs) {
   const uint64_t bytes_max = store_.options().index_bytes_max;
   FilterChoice choice = choose_filters(runs, bytes_max);
   lacks_filters_ = std::ranges::find(choice.holds, false) != choice.holds.end();
@@ -33,7 +37,14 @@ std::vector<bool> FilterKeeper::choose(std::span<const std::shared_ptr<const Ver
 }
 
 std::vector<const Sstable*> FilterKeeper::choose_at_start(std::span<const std::shared_ptr<const Version>> versions) {
-  const std::vector<bool> holds = choose(versions);
+  const std::vector<RunMemory> runs = memory_of_runs(versions);
+  std::vector<bool> holds = choose(runs);
+  uint64_t bytes = 0;
+  for (size_t i = 0; i < runs.size(); ++i) bytes += holds[i] ? runs[i].filter_bytes : 0;
+  if (bytes > store_.options().start_filter_bytes) {
+    holds = choose_filters(runs, 0).holds;
+    look_soon();
+  }
   std::vector<const Sstable*> tables;
   size_t next = 0;
   for (const auto& version : versions) {
@@ -62,7 +73,7 @@ void FilterKeeper::look() {
   const std::vector<RangeId> ranges = store_.tablets();
   std::vector<std::shared_ptr<const Version>> versions;
   for (const RangeId range : ranges) versions.push_back(store_.find_impl(range)->version());
-  const std::vector<bool> holds = choose(versions);
+  const std::vector<bool> holds = choose(memory_of_runs(versions));
   std::vector<Read> reads;
   uint64_t read_bytes = 0;
   for (size_t i = 0, next = 0; i < ranges.size(); ++i) {
@@ -77,9 +88,10 @@ void FilterKeeper::look() {
       } else if (lacking_bytes > 0) {
         lacks_filters_ = true;
         if (reading_ || tablet.damaged() || read_bytes >= kFilterBytesPerLook) continue;
-        read_bytes += lacking_bytes;
         for (const auto& table : run.tables) {
-          if (table->lacks_filter()) reads.push_back({ranges[i], table});
+          if (!table->lacks_filter() || unread_.contains(table->number())) continue;
+          read_bytes += table->filter_bytes();
+          reads.push_back({ranges[i], table});
         }
       }
     }
@@ -106,27 +118,44 @@ void FilterKeeper::read(std::vector<Read> reads) {
       });
 }
 
-// The next look asks again for a filter that could not be read, or whose table has gone to another tablet.
+// The next look asks again for a filter whose table has gone to another tablet.
 void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
   reading_ = false;
   std::set<RangeId> changed;
-  std::vector<const Read*> damaged;
+  std::vector<const Read*> damaged, failed;
   for (const Read& one : *reads) {
     const TabletImpl* tablet = store_.find_impl(one.range);
     if (tablet == nullptr || tablet->table(one.table->number()) != one.table) continue;
     if (one.filter) {
       one.table->set_filter(*one.filter);
       changed.insert(one.range);
-    } else if (one.filter.error().code == ErrorCode::kCorruption) {
-      damaged.push_back(&one);
+    } else {
+      (one.filter.error().code == ErrorCode::kCorruption ? damaged : failed).push_back(&one);
     }
   }
   for (const RangeId range : changed) take_up_filters(*store_.find_impl(range));
   for (const Read* one : damaged) {
     if (TabletImpl* tablet = store_.find_impl(one->range)) tablet->report_corruption(one->filter.error());
   }
+  if (!failed.empty()) pause_after(failed);
+  if (unread_.empty()) errors_.succeeded();
   store_.release_in_background({std::move(reads)});
   look_soon();
+}
+
+// The owner hears of one failure for each pause, and the pauses grow. Other filters are read meanwhile.
+void FilterKeeper::pause_after(const std::vector<const Read*>& failed) {
+  const bool is_pausing = !unread_.empty();
+  for (const Read* one : failed) unread_.insert(one->table->number());
+  if (is_pausing) return;
+  const auto& env = store_.env();
+  const Error& error = failed.front()->filter.error();
+  env.loop->run_after(errors_.failed(error, env.clock->wall_ms()), [this, alive = store_.alive()] {
+    if (alive.expired()) return;
+    unread_.clear();
+    look_soon();
+  });
+  if (env.on_unread_filter) env.on_unread_filter(failed.front()->range, error);
 }
 
 }  // namespace cairn::storage

@@ -3,10 +3,12 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <span>
 #include <vector>
 
 #include "base/types.h"
+#include "storage/tablet/background_errors.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -21,7 +23,8 @@ class FilterKeeper {
  public:
   explicit FilterKeeper(StoreImpl& store) : store_(store) {}
 
-  // Returns the tables whose filters belong into memory. For the start, when `versions` are all and have no filters.
+  // Returns the tables whose filters the start has to read. `versions` are all, and have no filters. If that would be
+  // much, the filters that may stay on disk follow in the background.
   std::vector<const Sstable*> choose_at_start(std::span<const std::shared_ptr<const Version>> versions);
   void tables_changed();
   // See StoreResources.
@@ -34,17 +37,20 @@ class FilterKeeper {
     std::shared_ptr<Sstable> table;
     Result<std::shared_ptr<const Filter>> filter = nullptr;
   };
-  // Says for each run of `versions`, in their order, whether its filters belong into memory.
-  std::vector<bool> choose(std::span<const std::shared_ptr<const Version>> versions);
+  // Says for each run whether its filters belong into memory.
+  std::vector<bool> choose(std::span<const RunMemory> runs);
   void look_soon();
   void look();
   void read(std::vector<Read> reads);
   void was_read(std::shared_ptr<std::vector<Read>> reads);
+  void pause_after(const std::vector<const Read*>& failed);
 
   StoreImpl& store_;
   bool looks_soon_ = false, reading_ = false;
   bool lacks_filters_ = false;  // Some filter was on disk only, at the last look.
   uint64_t all_bytes_ = 0, least_bytes_ = 0;
+  std::set<uint64_t> unread_;  // The filters of these tables could not be read, and wait for the end of a pause.
+  BackgroundErrors errors_;
 };
 
 }  // namespace cairn::storage

@@ -145,7 +145,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   sealed_.erase(sealed_.begin());
   set_version(make_version(std::move(tables), store_.options().families), std::move(dead));
   flushing_ = false;
-  if (census_) store_.save_row_sums();
+  if (census_) store_.census().save_sums();
   store_.mutable_metrics().flush_time.record_owned(store_.env().clock->now() - flush_began_);
   store_.sample_rates();
   account();

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <set>
 #include <utility>
 
 #include "base/assert.h"
@@ -85,16 +84,17 @@ void MissingTables::look() {
 void MissingTables::compare(const std::vector<std::string>& names) {
   CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
-  std::set<uint64_t> listed;
+  std::vector<uint64_t> listed;
   for (const std::string& name : names) {
-    if (const auto number = parse_sstable_name(name)) listed.insert(*number);
+    if (const auto number = parse_sstable_name(name)) listed.push_back(*number);
   }
+  if (!std::ranges::is_sorted(listed)) std::ranges::sort(listed);  // The store's own names sort like their numbers.
   for (const RangeId range : store_.tablets()) {
     const TabletImpl& tablet = *store_.find_impl(range);
     if (tablet.damaged()) continue;
     for (const Run& run : tablet.version()->runs) {
       for (const auto& table : run.tables) {
-        if (!listed.contains(table->number())) rewrite(range, table);
+        if (!std::ranges::binary_search(listed, table->number())) rewrite(range, table);
       }
     }
   }

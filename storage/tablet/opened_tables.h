@@ -14,7 +14,9 @@ struct OpenedTables {
 };
 
 // Returns the tables of each tablet of `state`, in its order. They have the filters that `keeper` chooses.
-Result<std::vector<OpenedTables>> open_all_tables(const StoreShared& shared, const ManifestState& state,
-                                                  const RowFamilies& families, FilterKeeper& keeper);
+// The threads of `background` help with many tables, but the call does not depend on them.
+Result<std::vector<OpenedTables>> open_all_tables(const StoreShared& shared, BackgroundExecutor& background,
+                                                  const ManifestState& state, const RowFamilies& families,
+                                                  FilterKeeper& keeper);
 
 }  // namespace cairn::storage

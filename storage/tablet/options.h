@@ -3,6 +3,7 @@
 
 #include <cstdint>
 
+#include "storage/census/due_pass_limits.h"
 #include "storage/census/row_class.h"
 #include "storage/compaction/options.h"
 #include "storage/io/io_pace.h"
@@ -42,6 +43,11 @@ struct TabletStoreOptions {
   uint64_t large_blocks_from_bytes = UINT64_MAX;
   // If the indexes and filters of all SSTables would take more memory, the filters of the oldest runs stay on disk.
   uint64_t index_bytes_max = UINT64_MAX;
+  // If the filters that fit take more than this, a start leaves those of the oldest runs to the background.
+  uint64_t start_filter_bytes = 64U << 20;
+  // A compaction closes a table at so many rows, because building its filter takes about 50 bytes of memory for each.
+  uint64_t table_rows_max = UINT64_MAX;
+  DuePassLimits due_pass = {};
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

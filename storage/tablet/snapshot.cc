@@ -24,14 +24,14 @@ class CheckpointJob {
       : shared_(std::move(shared)), version_(image.version()), all_(tables_of(*version_)), state_(image.state()) {
     checkpoint_.position = image.position();
   }
-  bool step() {
+  PacedSlice step() {
     auto more = work();
-    if (more && *more) return true;
+    if (more && *more) return {true, std::exchange(read_bytes_, 0)};
     if (!more) {
       if (!checkpoint_.dir.empty()) (void)remove_tree(*shared_->fs, checkpoint_.dir);
       result_ = Result<Checkpoint>(std::move(more).error());
     }
-    return false;
+    return {};
   }
   std::optional<Result<Checkpoint>> result_;
 
@@ -61,7 +61,10 @@ class CheckpointJob {
         CAIRN_TRY(auto file, fs.open(path, OpenMode::kRead));
         CAIRN_TRY(linked_.file.bytes, file->size());
         hash_.emplace(std::move(file));
-        check_->pass_blocks_to([this](std::string_view bytes) { hash_->add(bytes); });
+        check_->pass_blocks_to([this](std::string_view bytes) {
+          hash_->add(bytes);
+          read_bytes_ += bytes.size();
+        });
         return true;
       }
       if (check_) {
@@ -91,6 +94,7 @@ class CheckpointJob {
   std::unique_ptr<TableScrub> check_;  // of the table that is next
   SnapshotTable linked_;               // the same
   std::optional<SlicedFileHash> hash_;
+  uint64_t read_bytes_ = 0;  // The rows that the present slice has read.
   Checkpoint checkpoint_;
 };
 
@@ -181,16 +185,17 @@ void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> an
   image([this, done](Result<std::shared_ptr<const TabletImage>> made) {
     if (!made) return (*done)(std::move(made).error());
     auto job = std::make_shared<CheckpointJob>(store_.shared(), **made);
-    store_.env().background->submit(JobPriority::kLow, [job, done, loop = store_.env().loop, store = store_.alive(),
-                                                        weak = weak_from_this(), life = life_] {
-      if (job->step()) return true;
+    store_.jobs().submit(JobKind::kCopy, [job, done, loop = store_.env().loop, store = store_.alive(),
+                                          weak = weak_from_this(), life = life_] {
+      const PacedSlice slice = job->step();
+      if (slice.more) return slice;
       loop->post([job, done, store, weak, life] {
         if (store.expired()) return;
         const auto self = weak.lock();
         if (!*job->result_ && self && self->life_ == life) self->report_corruption(job->result_->error());
         (*done)(std::move(*job->result_));
       });
-      return false;
+      return slice;
     });
   });
 }

@@ -26,6 +26,7 @@
 #include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
+#include "storage/tablet/store_census.h"
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_store.h"
 #include "storage/version/manifest.h"
@@ -102,6 +103,7 @@ class StoreImpl final : public TabletStore {
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
   StoreSpace* space() override { return &space_; }
+  BackgroundJobs* background_jobs() override { return &jobs_; }
   bool has_memory() const override {
     return sealed_bytes_ == 0 || memtable_bytes_ < kMemtableLimit * options_.memtable_budget_bytes;
   }
@@ -159,8 +161,7 @@ class StoreImpl final : public TabletStore {
   // milliseconds. Call after everything else has let go of it.
   void release_in_background(std::vector<std::shared_ptr<const void>> owned);
   void sample_rates();  // when counters of RecentRates have grown
-  size_t tablet_count() const { return tablets_.size(); }
-  void save_row_sums();  // some tablet knows another number of rows; written a moment later
+  StoreCensus& census() { return census_; }
   bool failed() const { return failed_; }
   std::weak_ptr<StoreImpl*> alive() const { return self_; }  // expired once the store is gone
 
@@ -173,7 +174,6 @@ class StoreImpl final : public TabletStore {
   Result<void> reshaped(ReshapeJob& job, const std::vector<std::shared_ptr<TabletImpl>>& parents);
 
   void touch_slabs_ahead();
-  void write_row_sums();
   void tend_cache();
 
   Environment env_;
@@ -202,13 +202,12 @@ class StoreImpl final : public TabletStore {
   FlushRate flush_rate_;
   RecentRates rates_;
   bool sealing_posted_ = false;
-  std::string row_sums_path_;
-  bool saving_row_sums_ = false;
   int out_of_space_ = 0;
   bool failed_ = false;
   std::vector<std::string> leftovers_;
   MissingTables missing_tables_{*this};
   FilterKeeper filters_{*this};
+  StoreCensus census_{*this};
   StoreSpace space_;
   Scrubber scrubber_;
 };

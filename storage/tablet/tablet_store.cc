@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "storage/census/row_sums.h"
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/opened_tables.h"
@@ -14,9 +13,8 @@
 namespace cairn::storage {
 namespace {
 
-constexpr unsigned kShardShift = 48;                        // file numbers: shard in the top 16 bits
-constexpr uint64_t kSealAtLeast = 64u << 10;                // the memory budget never makes tables smaller than this
-constexpr Duration kSaveRowSumsAfter = 500 * kMillisecond;  // several tablets are flushed in a row
+constexpr unsigned kShardShift = 48;          // file numbers: shard in the top 16 bits
+constexpr uint64_t kSealAtLeast = 64u << 10;  // the memory budget never makes tables smaller than this
 
 // DATA/shard-N -> N
 uint64_t shard_of(const std::string& dir) {
@@ -125,15 +123,8 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
   }
   shared_->last_number = last;
   leftovers_ = unnamed_tables(*shared_, shard_, names);  // no tablet exists yet, so nothing is being written
-  row_sums_path_ = join_path(manifest_dir, kRowSumsName);
-  // Lives are counted from the beginning again: what the file says of them is of others.
-  CAIRN_TRY(const bool has_sums, fs.exists(row_sums_path_));
-  if (has_sums && shared_->manifest->set_aside()) CAIRN_TRY_VOID(fs.remove(row_sums_path_));
-  StoredSums sums;
-  if (options_.classify != nullptr) {
-    if (const auto bytes = read_file(fs, row_sums_path_)) sums = decode_row_sums(*bytes);
-  }
-  CAIRN_TRY(auto found, open_all_tables(*shared_, state, options_.families, filters_));
+  CAIRN_TRY(const StoredSums sums, census_.load_sums(manifest_dir));
+  CAIRN_TRY(auto found, open_all_tables(*shared_, *env_.background, state, options_.families, filters_));
   for (size_t next = 0; const auto& [life, tablet] : state.tablets) {
     auto& [tables, damage] = found[next++];
     const auto stored = sums.find(life);
@@ -257,29 +248,6 @@ Result<void> StoreImpl::collect_garbage() {
     });
   }
   return {};
-}
-
-void StoreImpl::save_row_sums() {
-  if (std::exchange(saving_row_sums_, true)) return;
-  env_.loop->run_after(kSaveRowSumsAfter, [weak = std::weak_ptr(self_)] {
-    if (const auto self = weak.lock()) (*self)->write_row_sums();
-  });
-}
-
-// A failure costs the next start a count, no more: a sum that is older than its tablet fits none.
-void StoreImpl::write_row_sums() {
-  StoredSums sums;
-  for (const auto& [range, tablet] : tablets_) {
-    if (const auto rows = tablet->table_rows()) sums[tablet->life()] = {tablet->flushed().index, *rows};
-  }
-  env_.background->submit(JobPriority::kLow, [shared = shared_, path = row_sums_path_, bytes = encode_row_sums(sums),
-                                              loop = env_.loop, weak = std::weak_ptr(self_)] {
-    (void)write_file_atomic(*shared->fs, path, bytes);
-    loop->post([weak] {
-      if (const auto self = weak.lock()) (*self)->saving_row_sums_ = false;
-    });
-    return false;
-  });
 }
 
 // Above the budget the largest memtable is written out; small ones too, but not while others wait for that already.

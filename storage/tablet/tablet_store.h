@@ -27,6 +27,7 @@
 namespace cairn::storage {
 
 class AsyncReader;
+class BackgroundJobs;
 class CachedReader;
 class PacedDeleter;
 class StoreSpace;
@@ -74,6 +75,8 @@ class TabletStore {
     AsyncReader* direct_reader = nullptr;
     // It is asked before files are written. Empty: each compaction looks at the free space by itself.
     ClaimDisk claim = {};
+    // The filter of an SSTable could not be read. The store serves without it, and tries again. May be empty.
+    std::function<void(RangeId range, const Error& error)> on_unread_filter = nullptr;
   };
 
   // `manifest_dir` = DATA/shard-N, `sst_dir` = DATA/sst, `snap_dir` = DATA/snap. Reads the manifest; does not
@@ -150,6 +153,8 @@ class TabletStore {
   // False while a flush could not get space: new writes are refused with MISCONF until true again.
   virtual bool has_room() const = 0;
   virtual StoreSpace* space() { return nullptr; }  // Null: the store takes no part in an account of the disk.
+  // The owner's own background work on the device goes there, and then yields to reads. Null: the store paces nothing.
+  virtual BackgroundJobs* background_jobs() { return nullptr; }
   // False while flushes lag: the memtables take kMemtableLimit times memtable_budget_bytes, and some of them wait to be
   // written. New writes wait until on_flushed finds it true again.
   virtual bool has_memory() const = 0;

@@ -35,6 +35,7 @@ void check_store(Machine& machine) {
   store.look_for_missing_tables();
   require(unsupported(machine.loop.await([&](auto done) { store.reshape({}, done); })));
   require(store.table_bytes() > 0 && store.table_bytes() == inner->table_bytes() && store.temp_bytes() == 0);
+  require(store.background_jobs() == nullptr && inner->background_jobs() != nullptr);
   require(store.leftovers().empty() && store.drop_all(ranges) && store.tablets().empty());
 }
 

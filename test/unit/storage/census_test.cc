@@ -8,8 +8,10 @@
 
 #include "base/random.h"
 #include "storage/census/due_rows.h"
+#include "storage/census/due_shares.h"
 #include "storage/census/row_census.h"
 #include "storage/census/row_sums.h"
+#include "storage/census/scan_turns.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {
@@ -505,13 +507,128 @@ TEST_CASE("no pass for due rows waits for a time from which the range has gone b
   CHECK(f.expiries.size() == 0);
 }
 
-TEST_CASE("an index of due rows whose share shrinks forgets the latest") {
-  DueRows due(1 << 20);
-  for (uint64_t i = 0; i < 10'000; ++i) due.add("row " + std::to_string(i), 1000 + i * 10, 0);
-  REQUIRE(due.complete_until_ms() == DueRows::kForEver);
-  due.set_bytes_max(64 << 10);
-  CHECK(due.bytes() <= 64 << 10);
-  CHECK(due.complete_until_ms() < 50'000);
+TEST_CASE("a tablet among many has the part of the index of due rows that the others do not need") {
+  ManyExpiring f(1);
+  f.options.due_rows_bytes = 512 << 10;  // A 64th of it holds about 400 rows.
+  REQUIRE(f.open());
+  for (uint64_t range = 2; range <= 64; ++range) {
+    std::string value = "e";
+    put_u64(value, 2 * f.kBeginMs);
+    put(f.tablet(range), 1, "k", value);
+  }
+  for (uint64_t i = 0; i < 60'000; ++i) f.write("k" + std::to_string(i), i % 20 == 0 ? f.now_ms + 20'000 + i : 0);
+  if (GENERATE(false, true)) {
+    for (const RangeId range : f.store->tablets()) f.store->find(range)->flush();
+    f.machine.settle();
+    REQUIRE(f.open());
+    for (const RangeId range : f.store->tablets()) (void)f.store->find(range)->has_due(f.now_ms);
+  }
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 100'000) f.tick(100);
+  CHECK(f.expiries.size() == 0);
+  CHECK(f.latest_ms <= 100 + DueRows::kPreciseMs);
+}
+
+TEST_CASE("indexes of due rows that are too large together shrink to a common size, and small ones keep all") {
+  constexpr size_t kBytes = 1 << 20;
+  DueShares shares(kBytes);
+  std::vector<DueRows> indexes(10, DueRows(kBytes));
+  for (DueRows& index : indexes) shares.join(index);
+  const auto fill = [&](DueRows& index, uint64_t rows) {
+    for (uint64_t i = 0; i < rows; ++i) {
+      const size_t before = index.bytes();
+      index.add("row " + std::to_string(i), 1000 + (rows - i) * 10, 0);
+      shares.grew(index, before);
+      REQUIRE(shares.bytes() <= kBytes + kBytes / 16);
+    }
+  };
+  fill(indexes[0], 1000);
+  fill(indexes[1], 40'000);
+  CHECK(indexes[1].complete_until_ms() == DueRows::kForEver);
+  CHECK(shares.share_of(indexes[2]) == (kBytes - indexes[0].bytes()) / 2);
+  fill(indexes[2], 40'000);
+  CHECK(indexes[0].complete_until_ms() == DueRows::kForEver);
+  for (const size_t large : {1, 2}) {
+    CHECK(indexes[large].complete_until_ms() != DueRows::kForEver);
+    CHECK((indexes[large].bytes() > kBytes / 3 && indexes[large].bytes() < kBytes * 6 / 10));
+  }
+  shares.leave(indexes[1]);
+  CHECK(shares.share_of(indexes[2]) == kBytes - indexes[0].bytes());
+}
+
+TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long one only for a while") {
+  Machine machine;
+  ScanTurns turns(machine.loop, machine.clock);
+  std::vector<std::pair<uint64_t, Instant>> begun;
+  const auto ask = [&](uint64_t bytes) {
+    turns.ask(bytes, [&, bytes] {
+      begun.emplace_back(bytes, machine.clock.now());
+      return true;
+    });
+  };
+  REQUIRE(turns.take_at_once());
+  ask(1000);
+  ask(300);
+  turns.ask(1, [] { return false; });
+  CHECK(begun.empty());
+  CHECK_FALSE(turns.take_at_once());
+  turns.end();
+  while (begun.size() < 5) {
+    ask(300);
+    machine.clock.advance(kSecond);
+    turns.end();
+    REQUIRE(machine.loop.fire_timer());
+  }
+  for (size_t i = 0; i < begun.size(); ++i) {
+    CHECK(begun[i].first == (i == 3 ? 1000 : 300));
+    CHECK(begun[i].second == begun[0].second + i * 5 * kSecond);
+  }
+}
+
+TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
+  Machine machine;
+  ScanTurns turns(machine.loop, machine.clock);
+  int asked = 0;
+  for (int i = 0; i < 5; ++i) turns.ask_urgently([&] { return ++asked != 3; });  // The third is no longer needed.
+  CHECK(asked == 2);
+  machine.clock.advance(kSecond);
+  turns.end_urgent();
+  CHECK(asked == 4);
+}
+
+TEST_CASE("a tablet that goes during its scan, or before it, leaves the turn to the others") {
+  Counted f(1);
+  for (const uint64_t range : {1, 2, 3}) {
+    put(f.tablet(range), 1, "k", "e5000");
+    f.tablet(range)->flush();
+  }
+  f.machine.settle();
+  REQUIRE(f.open());
+  std::vector<std::string> keys;
+  for (const uint64_t range : {1, 2, 3}) f.tablet(range)->take_due(6000, 10, keys);
+  REQUIRE(f.store->drop({1}));
+  REQUIRE(f.store->drop({2}));
+  f.machine.settle();
+  f.tablet(3)->take_due(6000, 10, keys);
+  CHECK(keys == std::vector<std::string>{"k"});
+}
+
+TEST_CASE("the lookups of first writes read each block once") {
+  constexpr uint64_t kRows = 2000;
+  Counted f(1);
+  f.options.memtable_bytes = f.options.memtable_budget_bytes = 8 << 20;
+  f.options.block_cache_bytes = GENERATE(1 << 10, 1 << 20);
+  REQUIRE(f.open());
+  const auto write_all = [&](uint64_t first_index) {
+    for (uint64_t i = 0; i < kRows; ++i)
+      put(f.tablet(), first_index + i, "k" + std::to_string(i * 761 % kRows), "value");
+  };
+  write_all(1);
+  f.tablet()->flush();
+  f.machine.settle();
+  const uint64_t before = f.faulty.calls(FileOp::kRead);
+  write_all(kRows + 1);
+  CHECK(f.count().rows == kRows);
+  CHECK(f.faulty.calls(FileOp::kRead) - before < kRows / 20);
 }
 
 TEST_CASE("a table of expired rows counts as obsolete and goes when its time has come") {

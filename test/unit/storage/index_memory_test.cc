@@ -207,10 +207,12 @@ TEST_CASE("a filter that cannot be read is tried again, and a damaged one is rep
   SECTION("the read fails") {
     f.faulty.set_policy(
         failing([&](FileOp op, const std::string& file) { return op == FileOp::kRead && file == path; }));
-    f.settle();
+    for (int i = 0; i < 40; ++i) f.settle();
     f.faulty.set_policy({});
+    REQUIRE((f.unread_filters.size() >= 5 && f.unread_filters.size() <= 8));  // The pauses double, for 140 s.
+    CHECK(f.unread_filters.front().message.contains(path));
     CHECK(f.searches_in_vain(f.tablet(1)) >= 180);
-    f.settle();
+    for (int i = 0; i < 20; ++i) f.settle();
     CHECK(f.searches_in_vain(f.tablet(1)) < 20);
     CHECK(f.corruptions.empty());
   }
@@ -222,6 +224,39 @@ TEST_CASE("a filter that cannot be read is tried again, and a damaged one is rep
     REQUIRE(f.open());
     CHECK(f.tablet(1)->stats().corrupt);
   }
+}
+
+TEST_CASE("a start with many filters leaves those of the oldest runs to the background") {
+  SizedStore f;
+  f.options.start_filter_bytes = 1000;
+  REQUIRE(f.open());
+  f.load(f.tablet(), SizedValues::kRandom100, 0, 5000);
+  f.compact(f.tablet());
+  REQUIRE(f.open());
+  CHECK(f.searches_in_vain(f.tablet()) >= 180);
+  CHECK(f.store->resources().all_index_bytes == 0);  // Status has nothing to say.
+  f.settle();
+  CHECK(f.searches_in_vain(f.tablet()) < 20);
+}
+
+TEST_CASE("a compaction closes its tables at the limit of rows, and a start opens many of them") {
+  SizedStore f;
+  f.options.table_rows_max = 50;
+  REQUIRE(f.open());
+  for (const uint64_t range : {1, 2}) {
+    for (const uint64_t from : {0, 2000}) f.load(f.tablet(range), SizedValues::kRandom100, from, 3000);
+    f.compact(f.tablet(range));
+    for (const SstableInfo& table : f.tablet(range)->tables()) REQUIRE(table.entries <= 50);
+  }
+  const auto rows = f.everything(f.tablet(1));
+  REQUIRE(rows.size() == 5000);
+  const uint64_t lost = f.tablet(2)->tables().at(70).id;
+  f.store.reset();
+  REQUIRE(f.fs.remove(fmt::format("/data/sst/{:016x}.sst", lost)));
+  REQUIRE(f.open());
+  CHECK(f.everything(f.tablet(1)) == rows);
+  CHECK(f.searches_in_vain(f.tablet(1)) < 20);
+  CHECK(f.tablet(2)->stats().corrupt);
 }
 
 // `test_storage -s "indexes and filters take*"` prints the shares that docs/operating/memory.md gives.

@@ -146,6 +146,12 @@ TEST_CASE("a compaction waits for its turn while a read from the device is under
   CHECK(f.store->metrics().io_waits.get() > 0);
   CHECK(f.machine.clock.now() - began > kSecond);  // 1.6 MB at 1 MiB/s
   CHECK(f.store->metrics().io_wait_ns.get() > kSecond / 2);
+  const Instant asked = f.machine.clock.now();
+  bool has_checkpoint = false;
+  tablet->checkpoint([&](const Result<Checkpoint>& result) { has_checkpoint = result.has_value(); });
+  for (f.machine.settle(); !has_checkpoint && f.machine.loop.fire_timer();) f.machine.settle();
+  CHECK(has_checkpoint);
+  CHECK(f.machine.clock.now() - asked > 300 * kMillisecond);  // The checkpoint of a move yields too, for 400 KB.
   for (auto& done : std::exchange(reader.waiting, {})) done(Error{ErrorCode::kIoError, "the device is gone"});
   f.machine.settle();
   CHECK(answered);

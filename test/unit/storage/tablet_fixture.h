@@ -49,6 +49,7 @@ struct TabletFixture {
   std::unique_ptr<TabletStore> store;
   std::optional<Error> fatal;
   std::vector<std::pair<RangeId, Error>> corruptions;
+  std::vector<Error> unread_filters;
   bool log_always_durable = true;
   std::vector<std::pair<LogIndex, Task>> waiting;
   LogIndex log_durable;
@@ -74,7 +75,8 @@ struct TabletFixture {
                            .on_flushed = [this](RangeId) { ++flush_events; },
                            .on_corruption = [this](RangeId r, const Error& e) { corruptions.emplace_back(r, e); },
                            .on_fatal = [this](const Error& e) { fatal = e; },
-                           .claim = claim},
+                           .claim = claim,
+                           .on_unread_filter = [this](RangeId, const Error& e) { unread_filters.push_back(e); }},
                           "/data/shard-1", "/data/sst", "/data/snap", options);
     if (!opened) return opened.error();
     store = std::move(*opened);

@@ -1,0 +1,35 @@
+// Divides the memory for indexes of due rows among the tablets that need it.
+#pragma once
+
+#include <cstddef>
+#include <set>
+
+#include "storage/census/due_rows.h"
+
+namespace cairn::storage {
+
+// An index may take all that the others leave. Once they are too large together, the largest ones shrink to a common
+// size, so an index with less than an even share never forgets a row.
+//
+// Thread safety: none. The indexes are measured only after some growth, so they can exceed the limit by a sixteenth.
+class DueShares {
+ public:
+  explicit DueShares(size_t bytes_max) : bytes_max_(bytes_max), room_(bytes_max) {}
+
+  // An index must leave before it dies.
+  void join(DueRows& index) { indexes_.insert(&index); }
+  void leave(DueRows& index) { indexes_.erase(&index); }
+  // Tells that rows were added to `index`, which had `bytes_before`. Any index may shrink.
+  void grew(const DueRows& index, size_t bytes_before);
+  size_t share_of(const DueRows& index) const;  // What the index could keep if it had rows without end.
+  size_t bytes() const;
+
+ private:
+  size_t common_size(const DueRows* endless) const;
+
+  const size_t bytes_max_;
+  size_t room_;  // After this growth the indexes are measured again.
+  std::set<DueRows*> indexes_;
+};
+
+}  // namespace cairn::storage

@@ -1,0 +1,74 @@
+#include "storage/census/scan_turns.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/assert.h"
+
+namespace cairn::storage {
+namespace {
+constexpr Duration kRestsOfScan = 4;  // The rest is so many times as long as the scan.
+// A scan that has met a standstill of the disk or of the process must not hold up the others for much longer.
+constexpr Duration kScanRestMax = 60 * kSecond;
+constexpr size_t kUrgentScansMax = 2;
+}  // namespace
+
+void ScanTurns::ask(uint64_t bytes, Begin begin) {
+  waiting_.emplace(begun_bytes_ + bytes, Waiting{bytes, std::move(begin)});
+  give_turn();
+}
+
+void ScanTurns::ask_urgently(Begin begin) {
+  urgent_.push_back(std::move(begin));
+  begin_urgent();
+}
+
+void ScanTurns::end_urgent() {
+  CAIRN_ASSERT(urgent_running_ > 0);
+  --urgent_running_;
+  begin_urgent();
+}
+
+void ScanTurns::begin_urgent() {
+  while (urgent_running_ < kUrgentScansMax && !urgent_.empty()) {
+    Begin begin = std::move(urgent_.front());
+    urgent_.pop_front();
+    if (begin()) ++urgent_running_;
+  }
+}
+
+bool ScanTurns::take_at_once() {
+  if (holder_ != Holder::kNobody) return false;
+  holder_ = Holder::kUrgent;
+  return true;
+}
+
+void ScanTurns::end() {
+  CAIRN_ASSERT_MSG(holder_ != Holder::kNobody, "only the scan that has the turn ends it");
+  const Instant now = clock_.now();
+  if (holder_ == Holder::kQueued) rests_until_ = now + std::min(kRestsOfScan * (now - began_), kScanRestMax);
+  holder_ = Holder::kNobody;
+  give_turn();
+}
+
+void ScanTurns::give_turn() {
+  while (holder_ == Holder::kNobody && !waiting_.empty()) {
+    began_ = clock_.now();
+    if (began_ < rests_until_) {
+      if (std::exchange(is_armed_, true)) return;
+      loop_.run_after(rests_until_ - began_, [weak = std::weak_ptr(self_)] {
+        const auto self = weak.lock();
+        if (!self) return;
+        (*self)->is_armed_ = false;
+        (*self)->give_turn();
+      });
+      return;
+    }
+    Waiting next = std::move(waiting_.extract(waiting_.begin()).mapped());
+    begun_bytes_ += next.bytes + 1;
+    holder_ = Holder::kQueued;
+    if (!next.begin()) holder_ = Holder::kNobody;
+  }
+}
+
+}  // namespace cairn::storage

@@ -1,0 +1,117 @@
+#include "storage/tablet/row_lookup.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+
+namespace cairn::storage {
+namespace {
+constexpr size_t kLookupSliceRows = 1024;
+constexpr size_t kLookupBatchKeys = 32;  // A client's read may find so many reads ahead of it at the device.
+constexpr size_t kLastBlocksMax = 16;
+}  // namespace
+
+RowSum weight_of_row(std::string_view key, size_t value_bytes) {
+  return {.bytes = static_cast<int64_t>(key.size() + value_bytes)};
+}
+
+RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value) {
+  const RowSum count = RowSum::of(row.tag());
+  return has_weight != nullptr && has_weight(key) ? count + weight_of_row(key, value.size()) : count;
+}
+
+Result<const Block*> RowLookup::LastBlocks::load(const Sstable& table, uint32_t ordinal, BlockUse /*use*/) {
+  const auto known = std::ranges::find(held_, &table, &Held::table);
+  if (known != held_.end() && known->ordinal == ordinal) return known->block.get();
+  CAIRN_TRY(auto block, table.read_block(ordinal));
+  if (known != held_.end()) held_.erase(known);
+  if (held_.size() == kLastBlocksMax) held_.erase(held_.begin());
+  return held_.emplace_back(&table, ordinal, std::move(block)).block.get();
+}
+
+bool RowLookup::step() {
+  if (sorted_.empty()) {
+    for (Decoder in(keys); !in.at_end();) sorted_.push_back(in.bytes());
+    std::ranges::sort(sorted_);
+  }
+  const size_t end = std::min(sorted_.size(), next_ + kLookupSliceRows);
+  while (next_ < end && !failed) look_up_batch();
+  for (size_t rows = 0; rows < kLookupSliceRows && !prefixes.empty() && !failed; ++rows) weigh_next_row();
+  return (next_ < sorted_.size() || !prefixes.empty()) && !failed;
+}
+
+void RowLookup::look_up_batch() {
+  std::vector<HashedKey> batch;
+  batch.reserve(kLookupBatchKeys);
+  for (const size_t end = std::min(sorted_.size(), next_ + kLookupBatchKeys); next_ < end; ++next_) {
+    const HashedKey wanted{sorted_[next_], hash64(sorted_[next_])};
+    if (!look_in_memtables(wanted)) batch.push_back(wanted);
+  }
+  if (expects_device && batch.size() > 1) announce_blocks(batch);
+  for (auto wanted = batch.begin(); wanted != batch.end() && !failed; ++wanted) look_in_tables(*wanted);
+}
+
+bool RowLookup::look_in_memtables(const HashedKey& wanted) {
+  uint64_t covered = 0;
+  std::string_view value;
+  return std::ranges::any_of(below.memtables, [&](const auto& table) {
+    const MemtableAnswer answer = find_in_memtable(*table, wanted.key, wanted.hash, covered, value);
+    if (answer == MemtableAnswer::kFound)
+      before += sum_of_row(classify(wanted.key, value), has_weight, wanted.key, value);
+    return answer != MemtableAnswer::kNothing;
+  });
+}
+
+// A key needs a block of each run without filters, up to the first run whose filter lets it pass.
+void RowLookup::announce_blocks(const std::vector<HashedKey>& batch) const {
+  const std::span<const Run> runs = below.version->runs_of(Family::kPlain);
+  std::vector<BlockPlace> announced(runs.size());  // The last block of each run.
+  for (const auto& [key, hash] : batch) {
+    for (size_t run = 0; run < runs.size(); ++run) {
+      const RunTable found = table_for(runs[run], key);
+      if (!found.may_contain(hash)) continue;
+      const BlockPlace place{found.table, found.table->block_for(key)};
+      if (place.second < found.table->blocks() && std::exchange(announced[run], place) != place) {
+        const BlockHandle handle = found.table->handle(place.second);
+        if (const auto file = found.table->file_if_open()) file->will_read(handle.offset, handle.size);
+      }
+      if (runs[run].memory.held_filter_bytes != 0) break;
+    }
+  }
+}
+
+void RowLookup::look_in_tables(const HashedKey& wanted) {
+  RunsProbed ignored;
+  const FoundRow found =
+      find_in_runs(*below.version, below.clear_sequence, wanted.key, wanted.hash, 0, blocks_, ignored);
+  failed = found.error.has_value();
+  if (found.state != Lookup::State::kFound) return;
+  const RowClass row = classify(wanted.key, found.value);
+  before += sum_of_row(row, has_weight, wanted.key, found.value);
+  if (row.counted) hidden_bytes += wanted.key.size() + found.value.size() + row.more_bytes;
+}
+
+// Takes one step under the last of `prefixes`.
+void RowLookup::weigh_next_row() {
+  const UnweighedPrefix& deleted = prefixes.back();
+  const bool begins = !cursor_;
+  if (begins) {
+    page_.prefix = deleted.prefix;
+    cursor_ = merge_view(below, source_, page_);
+    cursor_->stay_within(page_);
+  }
+  const CursorState at = begins ? cursor_->seek(deleted.prefix) : cursor_->next();
+  failed = at == CursorState::kFailed;
+  if (at != CursorState::kRow || !cursor_->row().key.starts_with(deleted.prefix)) {
+    cursor_.reset();
+    return prefixes.pop_back();
+  }
+  const Row& row = cursor_->row();
+  if (row.kind == OpKind::kPut && has_weight(row.key) && deleted.hidden_prefixes.covering(row.key) == 0 &&
+      !std::ranges::binary_search(deleted.hidden_rows, row.key, std::less<>()))
+    before += weight_of_row(row.key, row.value.size());
+}
+
+}  // namespace cairn::storage

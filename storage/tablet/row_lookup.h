@@ -1,0 +1,79 @@
+// Finds out what rows were before their first write in a memtable, for TabletCensus. Internal to storage/.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "storage/census/row_class.h"
+#include "storage/version/cursors.h"
+#include "storage/version/version.h"
+
+namespace cairn::storage {
+
+RowSum weight_of_row(std::string_view key, size_t value_bytes);
+// Returns what a row adds to the sum of its tablet. `has_weight` is null if the tablet does not weigh its rows.
+RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value);
+
+// A prefix that was deleted in the mutable memtable. The rows under it that lie below that memtable are still to be
+// weighed, except those that the memtable had hidden before.
+struct UnweighedPrefix {
+  std::string prefix;
+  std::vector<std::string> hidden_rows = {};  // Their keys are sorted.
+  PrefixTombstones hidden_prefixes = {};
+};
+
+// The keys are looked up in their order, so each block is read once.
+// Thread safety: it is made on the loop, and then works in the background.
+class RowLookup {
+ public:
+  uint64_t number = 0;
+  uint64_t memtable = 0;  // The rows were written there.
+  std::string keys;       // Each key comes after its length.
+  std::vector<UnweighedPrefix> prefixes;
+  ReadView below;
+  RowClassifier classify = nullptr;
+  RowFilter has_weight = nullptr;
+  bool expects_device = false;  // The blocks of each batch of keys are asked for together, before the first is read.
+  RowSum before;
+  uint64_t hidden_bytes = 0;  // The bytes of the rows that were found in SSTables, as they were written.
+  bool failed = false;
+
+  bool step();  // True while more remains.
+
+ private:
+  struct HashedKey {
+    std::string_view key;
+    uint64_t hash;
+  };
+  // Reads from the device, and keeps the last block of the tables that were read most recently.
+  class LastBlocks final : public BlockSource {
+   public:
+    Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
+
+   private:
+    struct Held {
+      const Sstable* table;
+      uint32_t ordinal;
+      std::shared_ptr<const Block> block;
+    };
+    std::vector<Held> held_;  // The one that was read last is at the end.
+  };
+
+  void look_up_batch();
+  bool look_in_memtables(const HashedKey& wanted);  // False: no memtable knows the key.
+  void announce_blocks(const std::vector<HashedKey>& batch) const;
+  void look_in_tables(const HashedKey& wanted);
+  void weigh_next_row();
+
+  std::vector<std::string_view> sorted_;  // These are views into `keys`.
+  size_t next_ = 0;                       // The first of `sorted_` that is still to be looked up.
+  LastBlocks blocks_;
+  DiskSource source_{0};  // It serves `cursor_`.
+  RowPage page_;
+  std::unique_ptr<MergeCursor> cursor_;  // It is within the last of `prefixes`.
+};
+
+}  // namespace cairn::storage

@@ -1,0 +1,53 @@
+#include "storage/tablet/store_census.h"
+
+#include <utility>
+
+#include "storage/tablet/tablet_impl.h"
+
+namespace cairn::storage {
+namespace {
+constexpr Duration kSaveRowSumsAfter = 500 * kMillisecond;  // Several tablets are flushed in a row.
+}
+
+StoreCensus::StoreCensus(StoreImpl& store)
+    : store_(store),
+      due_shares_(std::make_shared<DueShares>(store.options().due_rows_bytes)),
+      scan_turns_(*store.env().loop, *store.env().clock) {}
+
+Result<StoredSums> StoreCensus::load_sums(const std::string& manifest_dir) {
+  FileSystem& fs = *store_.env().fs;
+  sums_path_ = join_path(manifest_dir, kRowSumsName);
+  // A new manifest counts lives from the beginning again, so the file speaks of other tablets.
+  CAIRN_TRY(const bool has_sums, fs.exists(sums_path_));
+  if (has_sums && store_.shared()->manifest->set_aside()) CAIRN_TRY_VOID(fs.remove(sums_path_));
+  if (store_.options().classify == nullptr) return StoredSums();
+  const auto bytes = read_file(fs, sums_path_);
+  return bytes ? decode_row_sums(*bytes) : StoredSums();
+}
+
+void StoreCensus::save_sums() {
+  if (std::exchange(saves_sums_, true)) return;
+  store_.env().loop->run_after(kSaveRowSumsAfter, [this, alive = store_.alive()] {
+    if (!alive.expired()) write_sums();
+  });
+}
+
+// A failure costs the next start a count, no more: a sum that is older than its tablet fits none.
+void StoreCensus::write_sums() {
+  StoredSums sums;
+  for (const RangeId range : store_.tablets()) {
+    const TabletImpl& tablet = *store_.find_impl(range);
+    if (const auto rows = tablet.table_rows()) sums[tablet.life()] = {tablet.flushed().index, *rows};
+  }
+  auto write = [this, shared = store_.shared(), path = sums_path_, bytes = encode_row_sums(sums),
+                loop = store_.env().loop, alive = store_.alive()] {
+    (void)write_file_atomic(*shared->fs, path, bytes);
+    loop->post([this, alive] {
+      if (!alive.expired()) saves_sums_ = false;
+    });
+    return false;
+  };
+  store_.env().background->submit(JobPriority::kLow, std::move(write));
+}
+
+}  // namespace cairn::storage
