@@ -126,7 +126,7 @@ def restart(node: Node, keys: int, prefix: Sequence[str] = ()) -> None:
     node.terminate()
     node.start(prefix).wait_ready(180)
     wait_quiet([node.pid])
-    wait_for(lambda: gets(node, keys, 2, PIPELINE) and metrics(node.admin)["cairn_lsm_direct_reads_total"], "direct reads", 120)
+    wait_for(lambda: gets(node, keys, 2, PIPELINE) and metrics(node.admin)["cairn_lsm_direct_reads_total"], "direct reads", PATIENCE)
 
 
 def cold(run: Run) -> None:

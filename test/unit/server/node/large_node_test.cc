@@ -43,7 +43,13 @@ TEST_CASE("a node whose table indexes outgrow their memory serves, and every sta
   const auto flush_and_expect = [&](const std::vector<std::string>& names) {
     c.h.run_for(kSecond);
     c.nodes[1]->replicas().at({1})->tablet().flush();
-    c.h.run_for(5 * kSecond);
+    c.h.run_for(3 * kSecond);
+    NodeFacts facts;  // The daemon's admin service collects these for the health reports.
+    facts.load.emplace();
+    facts.disk = c.nodes[1]->admin().disk_facts();
+    facts.table_indexes = c.nodes[1]->admin().table_index_facts();
+    c.nodes[1]->admin().set_facts(facts);
+    c.h.run_for(3 * kSecond);
     for (const test::UnwellNode& node : c.nodes) CHECK(index_messages(node) == names);
   };
   flush_and_expect({});

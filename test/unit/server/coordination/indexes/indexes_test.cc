@@ -126,6 +126,7 @@ TEST_CASE_METHOD(Indexed, "a backfill takes short steps only beside clients, and
   Commands commands;
   for (int n = 0; n < kDocuments; ++n) commands.push_back({"HSET", "d{a}" + std::to_string(n), "n", "1"});
   pipeline(session, commands);
+  h.frame_delay = 5 * kMillisecond;  // Without it a whole pass would take no time.
   const auto all_steps = [&] {
     uint64_t steps = 0;
     for (const auto* node : nodes) steps += node->node->data_plane().counters().indexes.steps.get();
@@ -144,8 +145,8 @@ TEST_CASE_METHOD(Indexed, "a backfill takes short steps only beside clients, and
     h.run_for(kMillisecond);
   }
   h.run_for(3 * kSecond);
-  CHECK(alone < 40);
-  CHECK(all_steps() - before > 70);
+  CHECK(alone < kDocuments / 16);
+  CHECK(all_steps() - before > kDocuments / 12);
   CHECK(index_rows() == rows);
   CHECK(last_reply(session, {count("@n:[1 1]")}) == total(kDocuments));
 }
