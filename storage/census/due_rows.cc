@@ -37,9 +37,18 @@ uint64_t DueRows::look_at(uint64_t expiry_ms, uint64_t now_ms) {
 }
 
 void DueRows::add(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
-  if (expiry_ms >= complete_until_ms_) return;
+  if (expiry_ms >= complete_until_ms_) {
+    if (expiry_ms >= fill_at_ms_) return;
+    if (--rows_until_fill_ == 0) fill_at_ms_ = 0;
+  }
   put(key, expiry_ms, now_ms);
-  if (bytes_ > bytes_max_) shrink();
+  keep_within(bytes_max_);
+}
+
+void DueRows::defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows) {
+  deferred_at_ms_ = now_ms;
+  fill_at_ms_ = ms > complete_until_ms_ && rows > 0 ? ms : 0;
+  rows_until_fill_ = rows;
 }
 
 void DueRows::put(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
@@ -63,15 +72,16 @@ void DueRows::drop(Slots::iterator slot) {
 
 // The latest slots go until there is some room again. No row of a slot expires earlier than one narrow slot before it
 // is looked at. A slot that is most of the index loses only some rows: no later fill would find room for all of them.
-void DueRows::shrink() {
-  const size_t wanted = bytes_max_ - bytes_max_ / 8;
+void DueRows::keep_within(size_t bytes) {
+  if (bytes_ <= bytes) return;
+  const size_t wanted = bytes - bytes / 8;
   while (!slots_.empty() && bytes_ > wanted) {
     const auto last = std::prev(slots_.end());
     complete_until_ms_ = std::min(complete_until_ms_, last->first - std::min(last->first, kPreciseMs));
     Slot& slot = last->second;
     size_t others = bytes_ - kSlotBytes;
     for (const std::string& rows : slot.pieces) others -= rows.size();
-    if (others > bytes_max_ / 2) {
+    if (others > bytes / 2) {
       drop(last);
       continue;
     }
@@ -124,6 +134,7 @@ void DueRows::clear() {
   slots_.clear();
   bytes_ = 0;
   complete_until_ms_ = kForEver;
+  fill_at_ms_ = 0;
 }
 
 // Whole slots move: a row may stand in any that is looked at in time.
@@ -138,7 +149,7 @@ void DueRows::fill(DueRows&& other) {
     }
   }
   other.bytes_ = 0;
-  if (bytes_ > bytes_max_) shrink();
+  keep_within(bytes_max_);
 }
 
 }  // namespace cairn::storage

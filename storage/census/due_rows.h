@@ -37,13 +37,21 @@ class DueRows {
 
   // Somebody goes through all rows and adds those to another index that expire from complete_until_ms() on. What is
   // written meanwhile comes here. fill() puts both together.
-  void fill_begun() { complete_until_ms_ = kForEver; }
+  void fill_begun() {
+    complete_until_ms_ = kForEver;
+    fill_at_ms_ = 0;
+  }
   void fill(DueRows&& other);
+  // The next fill waits until `ms`, although the index ends before. Rows that are added meanwhile and expire before
+  // that are kept as far as they fit. After `rows` of them the fill waits no longer, nor once the time has gone back
+  // behind `now_ms`.
+  void defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows);
+  bool defers_fill(uint64_t now_ms) const { return deferred_at_ms_ <= now_ms && now_ms < fill_at_ms_; }
 
   bool needs_fill(uint64_t by_ms) const;  // to go on until then
   uint64_t complete_until_ms() const { return complete_until_ms_; }
   size_t bytes() const { return bytes_; }
-  size_t bytes_max() const { return bytes_max_; }
+  void keep_within(size_t bytes);  // If the index is larger, it forgets its latest rows.
   bool empty() const { return slots_.empty(); }
 
  private:
@@ -61,10 +69,10 @@ class DueRows {
   // expired. True: there are more.
   bool look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
   void drop(Slots::iterator slot);
-  void shrink();
 
   size_t bytes_max_;
   uint64_t complete_until_ms_;
+  uint64_t deferred_at_ms_ = 0, fill_at_ms_ = 0, rows_until_fill_ = 0;  // See defer_fill().
   Slots slots_;
   size_t bytes_ = 0;
 };

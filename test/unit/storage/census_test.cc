@@ -3,12 +3,15 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 #include <set>
 
 #include "base/random.h"
 #include "storage/census/due_rows.h"
+#include "storage/census/due_shares.h"
 #include "storage/census/row_census.h"
 #include "storage/census/row_sums.h"
+#include "storage/census/scan_turns.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {
@@ -373,6 +376,259 @@ TEST_CASE("a tablet has due rows until they are taken, also before a scan has fo
   f.tablet()->take_due(20'000, 1000, keys);
   CHECK(keys.size() == 5);
   CHECK_FALSE(f.tablet()->has_due(20'000));
+}
+
+namespace {
+
+// A tablet with far more expiring rows than its index of due rows holds, and an owner who deletes what is due.
+struct ManyExpiring : Counted {
+  static constexpr uint64_t kBeginMs = 1'000'000;
+  explicit ManyExpiring(uint64_t seed) : Counted(seed) {
+    options = {.memtable_bytes = 1 << 20, .compaction = {}, .io = {}, .due_rows_bytes = 32 << 10};
+    options.classify = [](std::string_view key, std::string_view value) {
+      classified += !value.empty();
+      const bool expires = value.starts_with('e');
+      return RowClass{key.starts_with('k'), expires ? get_fixed<uint64_t>(value.data() + 1) : 0};
+    };
+    REQUIRE(open());
+  }
+  void write(const std::string& key, uint64_t expiry_ms) {
+    std::string value(1, expiry_ms != 0 ? 'e' : 'v');
+    put_u64(value, expiry_ms);
+    while (value.size() < 100) put_u64(value, machine.random.next());
+    WriteBatch batch;
+    batch.put(key, value);
+    apply(batch);
+    expiries.erase(key);
+    if (expiry_ms != 0) expiries[key] = expiry_ms;
+    if (index % 1000 == 0) machine.settle();
+  }
+  void apply(const WriteBatch& batch) { REQUIRE(tablet()->apply({{++index}, {1}, now_ms, 0}, batch.bytes())); }
+  void tick(uint64_t ms) {
+    now_ms += ms;
+    std::vector<std::string> keys;
+    while (tablet()->take_due(now_ms, 1000, keys)) {
+    }
+    WriteBatch batch;
+    for (const std::string& key : keys) {
+      const auto found = expiries.find(key);
+      if (found == expiries.end() || found->second > now_ms) continue;
+      latest_ms = std::max(latest_ms, now_ms - found->second);
+      expiries.erase(found);
+      batch.remove(key);
+    }
+    if (!batch.bytes().empty()) apply(batch);
+    machine.settle();
+  }
+  static inline uint64_t classified = 0;
+  std::map<std::string, uint64_t> expiries;  // The rows that are still to be deleted.
+  uint64_t now_ms = kBeginMs, index = 0, latest_ms = 0;
+};
+
+}  // namespace
+
+// `test_storage -s "rows that far exceed*"` prints the figure that docs/operating/limits-of-size.md gives.
+TEST_CASE("rows that far exceed the index of due rows expire within few passes") {
+  constexpr uint64_t kRows = 150'000, kLifeMs = 2'000'000;
+  ManyExpiring f(1);
+  for (uint64_t i = 0; i < kRows; ++i) f.write("k" + std::to_string(i), f.now_ms + 1 + f.machine.random.below(kLifeMs));
+  f.machine.settle();
+  ManyExpiring::classified = 0;
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 2 * kLifeMs) f.tick(250);
+  CHECK(f.expiries.size() == 0);
+  const double passes = static_cast<double>(ManyExpiring::classified) / kRows;
+  CHECK(passes < 20);
+  CHECK(f.latest_ms < kLifeMs / 12);
+  CHECK(f.count().rows == 0);
+}
+
+TEST_CASE("a pass for due rows that goes in legs loses none, beside writes, counts, compactions and starts") {
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    ManyExpiring f(seed);
+    Random& random = f.machine.random;
+    std::set<std::string> lasting;
+    const auto write = [&](uint64_t expiry_ms) {
+      const std::string key = "k" + std::to_string(random.below(30'000));
+      const bool lasts = random.chance(0.1);
+      f.write(key, lasts ? 0 : expiry_ms);
+      lasting.erase(key);
+      if (lasts) lasting.insert(key);
+    };
+    for (int i = 0; i < 20'000; ++i) write(f.now_ms + (random.chance(0.6) ? 5000 : 1 + random.below(60'000)));
+    for (int i = 0; i < 150; ++i) {
+      f.tick(100);
+      for (uint64_t n = random.below(20); n > 0; --n) write(f.now_ms + 1 + random.below(20'000));
+      if (random.chance(0.03)) f.tablet()->compact([](const Result<void>&) {});
+      if (random.chance(0.05)) REQUIRE(f.count().rows == std::ssize(f.expiries) + std::ssize(lasting));
+      if (random.chance(0.01)) {
+        f.tablet()->flush();
+        f.machine.settle();
+        REQUIRE(f.open());
+      }
+    }
+    for (int i = 0; i < 1000 && !f.expiries.empty(); ++i) f.tick(200);
+    REQUIRE(f.expiries.size() == 0);
+    REQUIRE(f.count().rows == std::ssize(lasting));
+  }
+}
+
+TEST_CASE("while a pass is deferred, new rows expire in time, and the old ones within the longest wait") {
+  ManyExpiring f(1);
+  for (uint64_t i = 0; i < 60'000; ++i) f.write("k" + std::to_string(i), i % 20 == 0 ? f.now_ms + 20'000 + 2 * i : 0);
+  while (f.expiries.size() > 2900) f.tick(100);
+  f.tablet()->flush();
+  f.machine.settle();
+  REQUIRE(f.open());  // The first pass comes at once, and defers the second.
+  const auto is_late = [&] { return std::ranges::min(f.expiries | std::views::values) + 2000 < f.now_ms; };
+  while (!f.expiries.empty() && !is_late()) f.tick(1000);
+  REQUIRE(!f.expiries.empty());
+  f.write("knew", f.now_ms + 100);
+  f.tick(100 + DueRows::kPreciseMs);
+  CHECK_FALSE(f.expiries.contains("knew"));
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 2'000'000) f.tick(100);
+  CHECK(f.expiries.size() == 0);
+  CHECK(f.latest_ms < f.store->table_bytes() / (32 << 10) * 1000);
+}
+
+TEST_CASE("no pass for due rows waits for a time from which the range has gone back") {
+  constexpr uint64_t kAheadMs = 86'400'000, kLifeMs = 300'000;
+  ManyExpiring f(1);
+  const auto write_rows = [&](const std::string& prefix, uint64_t rows) {
+    for (uint64_t i = 0; i < rows; ++i) f.write(prefix + std::to_string(i), f.now_ms + 20'000 + kLifeMs * i / rows);
+  };
+  const bool defers_while_ahead = GENERATE(false, true);
+  f.now_ms += kAheadMs;
+  if (defers_while_ahead) write_rows("kahead", 40'000);
+  f.tick(30'000);
+  f.expiries.clear();  // The rows so far keep their deadlines, which are a day away again.
+  f.now_ms = f.kBeginMs;
+  write_rows("k", defers_while_ahead ? 2000 : 30'000);
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 3 * kLifeMs) f.tick(500);
+  CHECK(f.expiries.size() == 0);
+}
+
+TEST_CASE("a tablet among many has the part of the index of due rows that the others do not need") {
+  ManyExpiring f(1);
+  f.options.due_rows_bytes = 512 << 10;  // A 64th of it holds about 400 rows.
+  REQUIRE(f.open());
+  for (uint64_t range = 2; range <= 64; ++range) {
+    std::string value = "e";
+    put_u64(value, 2 * f.kBeginMs);
+    put(f.tablet(range), 1, "k", value);
+  }
+  for (uint64_t i = 0; i < 60'000; ++i) f.write("k" + std::to_string(i), i % 20 == 0 ? f.now_ms + 20'000 + i : 0);
+  if (GENERATE(false, true)) {
+    for (const RangeId range : f.store->tablets()) f.store->find(range)->flush();
+    f.machine.settle();
+    REQUIRE(f.open());
+    for (const RangeId range : f.store->tablets()) (void)f.store->find(range)->has_due(f.now_ms);
+  }
+  while (!f.expiries.empty() && f.now_ms < f.kBeginMs + 100'000) f.tick(100);
+  CHECK(f.expiries.size() == 0);
+  CHECK(f.latest_ms <= 100 + DueRows::kPreciseMs);
+}
+
+TEST_CASE("indexes of due rows that are too large together shrink to a common size, and small ones keep all") {
+  constexpr size_t kBytes = 1 << 20;
+  DueShares shares(kBytes);
+  std::vector<DueRows> indexes(10, DueRows(kBytes));
+  for (DueRows& index : indexes) shares.join(index);
+  const auto fill = [&](DueRows& index, uint64_t rows) {
+    for (uint64_t i = 0; i < rows; ++i) {
+      const size_t before = index.bytes();
+      index.add("row " + std::to_string(i), 1000 + (rows - i) * 10, 0);
+      shares.grew(index, before);
+      REQUIRE(shares.bytes() <= kBytes + kBytes / 16);
+    }
+  };
+  fill(indexes[0], 1000);
+  fill(indexes[1], 40'000);
+  CHECK(indexes[1].complete_until_ms() == DueRows::kForEver);
+  CHECK(shares.share_of(indexes[2]) == (kBytes - indexes[0].bytes()) / 2);
+  fill(indexes[2], 40'000);
+  CHECK(indexes[0].complete_until_ms() == DueRows::kForEver);
+  for (const size_t large : {1, 2}) {
+    CHECK(indexes[large].complete_until_ms() != DueRows::kForEver);
+    CHECK((indexes[large].bytes() > kBytes / 3 && indexes[large].bytes() < kBytes * 6 / 10));
+  }
+  shares.leave(indexes[1]);
+  CHECK(shares.share_of(indexes[2]) == kBytes - indexes[0].bytes());
+}
+
+TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long one only for a while") {
+  Machine machine;
+  ScanTurns turns(machine.loop, machine.clock);
+  std::vector<std::pair<uint64_t, Instant>> begun;
+  const auto ask = [&](uint64_t bytes) {
+    turns.ask(bytes, [&, bytes] {
+      begun.emplace_back(bytes, machine.clock.now());
+      return true;
+    });
+  };
+  REQUIRE(turns.take_at_once());
+  ask(1000);
+  ask(300);
+  turns.ask(1, [] { return false; });
+  CHECK(begun.empty());
+  CHECK_FALSE(turns.take_at_once());
+  turns.end();
+  while (begun.size() < 5) {
+    ask(300);
+    machine.clock.advance(kSecond);
+    turns.end();
+    REQUIRE(machine.loop.fire_timer());
+  }
+  for (size_t i = 0; i < begun.size(); ++i) {
+    CHECK(begun[i].first == (i == 3 ? 1000 : 300));
+    CHECK(begun[i].second == begun[0].second + i * 5 * kSecond);
+  }
+}
+
+TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
+  Machine machine;
+  ScanTurns turns(machine.loop, machine.clock);
+  int asked = 0;
+  for (int i = 0; i < 5; ++i) turns.ask_urgently([&] { return ++asked != 3; });  // The third is no longer needed.
+  CHECK(asked == 2);
+  machine.clock.advance(kSecond);
+  turns.end_urgent();
+  CHECK(asked == 4);
+}
+
+TEST_CASE("a tablet that goes during its scan, or before it, leaves the turn to the others") {
+  Counted f(1);
+  for (const uint64_t range : {1, 2, 3}) {
+    put(f.tablet(range), 1, "k", "e5000");
+    f.tablet(range)->flush();
+  }
+  f.machine.settle();
+  REQUIRE(f.open());
+  std::vector<std::string> keys;
+  for (const uint64_t range : {1, 2, 3}) f.tablet(range)->take_due(6000, 10, keys);
+  REQUIRE(f.store->drop({1}));
+  REQUIRE(f.store->drop({2}));
+  f.machine.settle();
+  f.tablet(3)->take_due(6000, 10, keys);
+  CHECK(keys == std::vector<std::string>{"k"});
+}
+
+TEST_CASE("the lookups of first writes read each block once") {
+  constexpr uint64_t kRows = 2000;
+  Counted f(1);
+  f.options.memtable_bytes = f.options.memtable_budget_bytes = 8 << 20;
+  f.options.block_cache_bytes = GENERATE(1 << 10, 1 << 20);
+  REQUIRE(f.open());
+  const auto write_all = [&](uint64_t first_index) {
+    for (uint64_t i = 0; i < kRows; ++i)
+      put(f.tablet(), first_index + i, "k" + std::to_string(i * 761 % kRows), "value");
+  };
+  write_all(1);
+  f.tablet()->flush();
+  f.machine.settle();
+  const uint64_t before = f.faulty.calls(FileOp::kRead);
+  write_all(kRows + 1);
+  CHECK(f.count().rows == kRows);
+  CHECK(f.faulty.calls(FileOp::kRead) - before < kRows / 20);
 }
 
 TEST_CASE("a table of expired rows counts as obsolete and goes when its time has come") {

@@ -39,8 +39,8 @@ def address(node: Node) -> str:
     return f"--address=127.0.0.1:{node.admin}"
 
 
-def finish(load: LoadTool) -> dict[str, float]:
-    got = load.result(PATIENCE)
+def finish(load: LoadTool, limit: float | None = PATIENCE) -> dict[str, float]:
+    got = load.result(limit)
     expect(got["errors"] == 0 and got["nulls"] == 0, f"{got['nulls']} empty replies, {got['errors']} errors: {got['error']}")
     return dict(got)
 
@@ -126,7 +126,7 @@ def restart(node: Node, keys: int, prefix: Sequence[str] = ()) -> None:
     node.terminate()
     node.start(prefix).wait_ready(180)
     wait_quiet([node.pid])
-    wait_for(lambda: gets(node, keys, 2, PIPELINE) and metrics(node.admin)["cairn_lsm_direct_reads_total"], "direct reads", 120)
+    wait_for(lambda: gets(node, keys, 2, PIPELINE) and metrics(node.admin)["cairn_lsm_direct_reads_total"], "direct reads", PATIENCE)
 
 
 def cold(run: Run) -> None:
