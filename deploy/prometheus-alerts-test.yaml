@@ -87,6 +87,8 @@ tests:
       - {series: 'cairn_transaction_oldest_intent_seconds{instance="c"}', values: '0+60x50'}
       - {series: 'cairn_jobs_progress{instance="c"}', values: '7x50'}
       - {series: 'cairn_status_messages{instance="c",name="link_slow"}', values: '0x39 1 0 1 0 1 0 1'}
+      - {series: 'cairn_status_messages{instance="c",name="feed_lags"}', values: '0x40 1x10'}
+      - {series: 'cairn_status_messages{instance="c",name="feed_gap"}', values: '0x44 1x5'}
       - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
@@ -102,5 +104,7 @@ tests:
           - {labels: '{alertname="CairnJobBlocked"}', value: 1}
           - {labels: '{alertname="CairnJobStuck"}', value: 1}
           - {labels: '{alertname="CairnIntentsStay"}', value: 1}
+          - {labels: '{alertname="CairnFeedLags"}', value: 1}
+          - {labels: '{alertname="CairnFeedGap"}', value: 1}
           - {labels: '{alertname="CairnBackupTooOld"}', value: 1}
           - {labels: '{alertname="CairnCertificateExpires"}', value: 1}

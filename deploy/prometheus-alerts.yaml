@@ -64,6 +64,19 @@ groups:
         annotations:
           summary: "A keyspace is at its size limit, and refuses writes with OOM"
           action: "`cairnd status` names it. Delete keys, raise its limit, or let it evict."
+      - alert: CairnFeedLags
+        expr: max by (job) (cairn_status_messages{name="feed_lags"}) > 0
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "Changes wait for the stream of a feed, and a queue above 64 MiB is dropped"
+          action: "`cairnd status` names the keyspace and the error."
+      - alert: CairnFeedGap
+        expr: max by (job) (cairn_status_messages{name="feed_gap"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A feed has dropped changes, so its readers have to scan again"
+          action: "`cairnd status` names the keyspace. Mend the range of its stream, or narrow the feed."
       - alert: CairnMemoryRefused
         expr: increase(cairn_memory_refusals_total[10m]) > 0
         labels: {severity: warning}

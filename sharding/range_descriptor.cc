@@ -48,7 +48,7 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
-  const bool has_tail = d.accept_quorum != 0 || d.index_version != 0;
+  const bool has_tail = d.accept_quorum != 0 || d.index_version != 0 || !d.feed.empty();
   if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && !has_tail) return;
   put_bytes(out, d.order.key);
   put_u8(out, d.order.fences ? 1 : 0);
@@ -56,9 +56,10 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.fenced.size());
   for (const std::string& prefix : d.fenced) put_bytes(out, prefix);
   if (has_tail) put_varint(out, d.accept_quorum);
-  if (d.index_version == 0) return;
+  if (d.index_version == 0 && d.feed.empty()) return;
   put_varint(out, d.index_version);
   put_bytes(out, d.indexes);
+  if (!d.feed.empty()) put_bytes(out, d.feed);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -93,6 +94,7 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
     d.index_version = in.varint();
     d.indexes = in.bytes();
   }
+  if (!in.at_end()) d.feed = in.bytes();
   if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
     in.fail();
 }

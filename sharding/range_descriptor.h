@@ -27,7 +27,7 @@ struct RangeOrder {
   uint32_t slot = 0;    // kSplit: the first one of the new range
   RangeId other;        // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
   std::string key;      // kSplit in an ordered keyspace: the first one of the new range
-  bool fences = false;  // the range may not know RangeDescriptor::fenced or its indexes yet
+  bool fences = false;  // the range may not know RangeDescriptor::fenced, its indexes or its feed yet
   bool merges() const { return kind == Kind::kFreeze || kind == Kind::kPrepareMerge; }
   friend bool operator==(const RangeOrder&, const RangeOrder&) = default;
 };
@@ -69,6 +69,7 @@ struct RangeDescriptor {
   uint32_t accept_quorum = 0;  // of Multi-Paxos; 0: a majority
   uint64_t index_version = 0;  // of `indexes`; 0: its keyspace has never had one
   std::string indexes = {};    // the definitions that its writes follow; the server reads them
+  std::string feed = {};       // Where its changes go; the server reads it. Empty: its keyspace has never had a feed.
 
   bool has_indexes() const { return indexes.size() > sizeof(uint32_t); }  // behind the last id that was given out
 

@@ -15,6 +15,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
+#include "server/commands/rows/feed.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "server/node/data_plane/data_plane_facts.h"
@@ -52,7 +53,22 @@ void add_zones(MetricsText& page, const NodeAdmin& node) {
   }
 }
 
+void add_feeds(MetricsText& page, const NodeAdmin& node) {
+  std::vector<HealthReport::Feed> feeds = node.health().feeds;
+  for (const auto& [id, feed] : node.directory().feeds()) {
+    if (Feed::decode(feed).is_on())
+      HealthReport::Feed{is_default(id) ? "default" : node.directory().keyspace(id).name}.join(feeds);
+  }
+  for (const HealthReport::Feed& feed : feeds) {
+    page.gauge("cairn_feed_lag_seconds", "Age of the oldest change that waits for the stream of a feed, in any range.",
+               number(feed.lag_ms) / 1000, label("keyspace", feed.keyspace));
+    page.gauge("cairn_feed_queue_bytes", "Size of the largest queue of a feed. One above 64 MiB is dropped for a gap.",
+               number(feed.bytes), label("keyspace", feed.keyspace));
+  }
+}
+
 void add_cluster(MetricsText& page, const NodeAdmin& node) {
+  add_feeds(page, node);
   const HealthSummary& health = node.health();
   for (const auto& [state, count] :
        {std::pair("leaderless", health.leaderless), std::pair("refusing_writes", health.refusing),
@@ -76,7 +92,7 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
   std::map<std::string, bool> present;
   for (const char* name :
        {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "node_restarts", "commands_fail",
-        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low"})
+        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low", "feed_lags", "feed_gap"})
     present[name] = false;
   for (const HealthMessage& message : node.health().messages) present[message.name] = true;
   for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;
@@ -161,6 +177,10 @@ void add_sessions(MetricsText& page, const DataPlaneFacts& facts) {
     page.counter("cairn_resp_indeterminate_total", "Replies INDETERMINATE to the clients of this node.", *count,
                  label("cause", cause));
   }
+  page.counter("cairn_feed_events_total", "Events that ranges led here have queued for feeds.",
+               facts.own.replica.feed_events);
+  page.counter("cairn_feed_gaps_total", "Queues of feeds that ranges led here have dropped at their limit.",
+               facts.own.replica.feed_gaps);
   page.counter("cairn_index_queries_total", "Queries of the clients of this node.", facts.own.indexes.queries);
   page.counter("cairn_index_steps_total", "Steps that build an index or empty an outbox, in ranges led here.",
                facts.own.indexes.steps);

@@ -10,6 +10,7 @@
 #include "server/call/transaction_steps.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
+#include "server/commands/feed/feed_steps.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
@@ -88,10 +89,11 @@ const CommandSpec* find_any_command(std::string_view name) {
                                           &indexing::kDeletePageCommand,  &indexing::kTermOwnersCommand,
                                           &indexing::kIndexStatusCommand, &indexing::kIndexPassCommand,
                                           &indexing::kIndexDrainCommand,  &indexing::kQueryRanksCommand};
+  static constexpr std::array kOfFeeds{&feeds::kTakeCommand, &feeds::kAppendCommand, &feeds::kTendCommand};
   if (!is_internal(name)) return find_command(name);
   using Family = std::span<const CommandSpec* const>;
   for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfRanges, kOfKeys,
-                                                           kOfSeries, kOfIndexing, kCutSteps}) {
+                                                           kOfSeries, kOfIndexing, kCutSteps, kOfFeeds}) {
     if (const auto found = std::ranges::find(family, name, &CommandSpec::name); found != family.end()) return *found;
   }
   return find_queued_command(name);

@@ -43,6 +43,7 @@ struct KeyspaceChoices {
   std::map<uint32_t, KeyspaceId> by_number;  // The keyspace of each number that SELECT takes, without `default`.
   // Maps each keyspace that a running import writes into to the id of that import.
   std::map<KeyspaceId, std::string> imports;
+  std::vector<KeyspaceId> with_feed;
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
   bool known = true;        // False while a node that has started has not read its keyspaces yet.
 

@@ -10,6 +10,7 @@
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
@@ -18,6 +19,10 @@ namespace cairn::server {
 
 bool has_databases(const sharding::RangeDescriptor& range) { return range.whole && is_default(range.keyspace_id); }
 bool has_databases(const EvalContext& ctx) { return ctx.rows.range != nullptr && has_databases(*ctx.rows.range); }
+
+bool has_feed(const EvalContext& ctx) {
+  return ctx.rows.range != nullptr && Feed::decode(ctx.rows.range->feed).is_on();
+}
 
 uint32_t number_of(const EvalContext& ctx) {
   return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
@@ -30,7 +35,7 @@ bool passes_fence(const CommandSpec& spec, Argv argv, uint32_t level) {
       "\001STEP", "\001FREE",                          // The coordinator of the convergent write has judged it.
       "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
       "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
-      "\001PROBE",                                     // It changes no key.
+      "\001PROBE", "\001FEEDTAKE",                     // They change no key.
   });
   // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
   if (spec.evaluate == &evaluate_flush_of_range)
@@ -116,6 +121,7 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (first == second) return answer_ok(ctx);
+  if (has_feed(ctx)) return fail(ctx, kHasFeed);
   if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return fail(ctx, kSwapBesideRule);
   if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return fail(ctx, kSwapBesideIndex);
   std::swap(all->ids.at(first), all->ids.at(second));
@@ -125,6 +131,7 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
 EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   if (!is_flush_mode(argv.subspan(1))) return fail(ctx, kSyntaxError);
   if (!has_databases(ctx)) return fail(ctx, kNoSuchDatabase);
+  if (has_feed(ctx)) return fail(ctx, kHasFeed);
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (all->next + 1 == kDatabaseOfDefault)

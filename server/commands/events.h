@@ -29,15 +29,17 @@ enum EventClass : uint32_t {
 std::optional<uint32_t> parse_event_classes(std::string_view letters);  // None: a letter is unknown.
 std::string event_classes_text(uint32_t classes);                       // Returns the letters as CONFIG GET shows them.
 
-void send_event(EvalContext& ctx, std::string_view event, std::string_view key);
+// Returns what RowView::events needs for the feed of a range. Requires: the range has had one.
+uint32_t classes_for_feed(const sharding::RangeDescriptor& range);
+void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key);
 
-// Whether one of these classes is on, and somebody may listen.
+// Whether one of these classes is on, and somebody may listen or a feed needs it.
 inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.rows.events & classes) != 0; }
 
 // Queues a keyspace notification. It is sent when the evaluation's writes are committed, and never if they are undone.
 inline void notify(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
   if (notifies(ctx, of)) [[unlikely]]
-    send_event(ctx, event, key);
+    send_event(ctx, of, event, key);
 }
 
 }  // namespace cairn::server

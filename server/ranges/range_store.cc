@@ -4,6 +4,7 @@
 
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/retention_rules.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_families.h"
 #include "server/commands/rows/row_format.h"
@@ -200,7 +201,8 @@ void RangeStore::follow_durability(Replica& replica) {
 void RangeStore::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = host_.import_for(replica);
-  replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
+  // With a feed, guard_due_keys() decides anew at the next entry.
+  replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});
   replica.tablet().set_windows(windows_of(replica.keyspace(), record));

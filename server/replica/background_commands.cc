@@ -292,7 +292,8 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   batches_.propose_open();  // what was evaluated before comes first
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
-  if (batches_.has_open() || batches_.awaits_commits(size + 4 * BlockingReceipts::kReplyMax)) return false;
+  if (batches_.has_open() || batches_.awaits_commits(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
+    return false;
   if (!validate_listing(waiting)) return true;
 
   runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again

@@ -56,13 +56,13 @@ bool CommandRunner::log_is_full() const {
 }
 
 bool CommandRunner::idle() const {
-  return queues_.all().empty() && staged_rows_.swept() && participant_.idle() &&
+  return queues_.all().empty() && staged_rows_.swept() && participant_.idle() && batches_.feed().is_current() &&
          replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
 Replica::Backlog CommandRunner::backlog() const {
   return {batches_.pending_bytes(), long_commands_.script_count(), leadership_.blocking().waiters().size(),
-          staged_rows_.writes_chunks()};
+          staged_rows_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
 }
 
 std::string CommandRunner::waiting_text() const {

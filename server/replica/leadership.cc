@@ -92,7 +92,8 @@ void Leadership::pursue(const sharding::RangeDescriptor& row) {
   if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
   if (row.generation != shape.generation) return;
   if (row.serial > shape.serial) {
-    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced || row.index_version != shape.index_version)
+    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced ||
+        row.index_version != shape.index_version || row.feed != shape.feed)
       return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
     closing_ = false;
     return propose_shape({ShapeEntry::Step::kTakeOrder, row});
@@ -125,6 +126,11 @@ void Leadership::prepare_split() {
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!runner_->staged_rows().load()) return;
+  if (!replica_.shape.feed.empty()) {
+    const size_t open_bytes = batches().open_bytes();
+    if (!batches().feed().prepare()) return;
+    if (batches().open_bytes() != open_bytes) runner_->begin_turn();
+  }
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();

@@ -99,6 +99,12 @@ void Replica::dismiss_waiters(NodeId node) {
 
 TransactionParticipant* Replica::participant() { return leads() ? &leadership_->runner().participant() : nullptr; }
 
+FeedQueue* Replica::feed_queue() {
+  if (!leads()) return nullptr;
+  leadership_->runner().begin_turn();
+  return &leadership_->batches().feed();
+}
+
 void Replica::resume_held() {
   if (leadership_) leadership_->runner().resume_held();
 }

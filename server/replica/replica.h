@@ -15,6 +15,7 @@
 
 namespace cairn::server {
 
+class FeedQueue;
 class TransactionParticipant;
 
 inline constexpr std::string_view kBusy = "BUSY too many commands wait for the disk";
@@ -26,7 +27,8 @@ class Replica final : private LogDriverOwner {
   struct Backlog {
     uint64_t pending_bytes = 0;  // of effects proposed and not committed
     size_t long_scripts = 0, waiters = 0;
-    bool writes_chunks = false;  // chunks of a long string are on their way into the log
+    bool writes_chunks = false;       // chunks of a long string are on their way into the log
+    const FeedQueue* feed = nullptr;  // Null: the keyspace has never had a feed.
   };
 
   Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_view descriptor,
@@ -87,8 +89,10 @@ class Replica final : private LogDriverOwner {
   // has.
   bool expire_due(size_t keys_max);
   TransactionParticipant* participant();  // in transactions across ranges; null: it does not lead
-  void dismiss_waiters(NodeId node);      // the blocked clients and the transactions of a node that is lost
-  void tick();                            // ends waits that were not renewed, and scripts that have run for too long
+  // Null: the replica does not lead. What the caller writes with it is proposed at the end of the turn.
+  FeedQueue* feed_queue();
+  void dismiss_waiters(NodeId node);  // the blocked clients and the transactions of a node that is lost
+  void tick();                        // ends waits that were not renewed, and scripts that have run for too long
   // Runs the writes that waited for memory. Cheap if there are none.
   void resume_held();
 

@@ -46,6 +46,8 @@ void CommandRunner::begin_turn() {
   }
   if (replica_.shape.index_version != 0 && std::exchange(maintained_, index_state()) != index_state())
     replica_.host.maintain_indexes(replica_.range, true);
+  if (!replica_.shape.feed.empty()) [[unlikely]]
+    batches_.feed().follow();
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
       replica_.host.level() >= kMarkRowsLevel)
@@ -405,6 +407,11 @@ bool CommandRunner::expire_due(size_t keys_max) {
   const bool replied =
       execute({&kExpireDueCommand, argv, {rows, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, writer);
   if (replied && reply.starts_with('-')) return false;  // too much waits: they are tried again
+  if (!replica_.shape.feed.empty()) {
+    std::vector<std::string> sent;
+    std::ranges::copy_if(due, std::back_inserter(sent), std::not_fn(elsewhere));
+    recheck_due_keys(replica_, std::move(sent));
+  }
   std::erase_if(due, std::not_fn(elsewhere));
   return more || !due.empty();
 }

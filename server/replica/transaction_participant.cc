@@ -401,6 +401,10 @@ bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply,
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || misses_index(step))
     return say(reply, kLocksLost);
+  // An origin that knows an older feed may have left events out.
+  if (const Feed& feed = runner_.batches().feed().feed();
+      feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
+    return say(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
   const size_t start = reply.size();

@@ -48,7 +48,7 @@ cairn_lives(stays 321400719 321400719 2 REST)  # Each life of a node in a crash 
 cairn_lives(transactions 341200155 341200155 4 REST)  # Only a learner has the newest entry of a range.
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
-foreach(mode multipaxos zab durability quorum sites series transactions addresses)
+foreach(mode multipaxos zab durability quorum sites series transactions addresses feed)
   cairn_lives(${mode} 1 2 3 QUICK)
   cairn_lives(${mode} 3 20 20 REST)
 endforeach()

@@ -138,6 +138,7 @@ class Life {
       o.whole = false;
       if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
       if (options_.mode == "cuts") o.export_page_bytes = r.between(100, 4000);
+      if (options_.mode == "feed" && r.chance(0.1)) o.replica.feed_queue_bytes_max = r.between(1000, 20000);
       if (with_transactions() && r.chance(0.3)) o.wait_for_leader = r.between(200, 2000) * kMillisecond;
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
@@ -285,6 +286,7 @@ class Life {
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
     const auto make = options_.mode == "series" ? &make_series_workload
                       : options_.mode == "cuts" ? &make_moment_workload
+                      : options_.mode == "feed" ? &make_feed_workload
                       : with_transactions()     ? &make_transaction_workload
                       : convergent              ? &make_convergent_workload
                                                 : &make_durability_workload;

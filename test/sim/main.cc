@@ -38,7 +38,7 @@ struct Arguments {
 int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
-               "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
+               "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|feed|crossing"
                "|addresses|directed|traces|backups|stays] [--fault list|NAME[,NAME]] [--resting] [--pairs] "
                "[--trace-hash] [--verbose]%s\n"
                "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",

@@ -87,6 +87,12 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
   } else if (mode == "cuts") {
     if (random.chance(0.4)) draw_durability(choice, random);
     draw_transactions(choice, false, random);
+  } else if (mode == "feed") {
+    if (random.chance(0.25)) draw_durability(choice, random);
+    draw_transactions(choice, random.chance(0.05), random);
+    if (choice.keyspace.sharding == server::Sharding::kHash && random.chance(0.2))
+      choice.keyspace.sharding = server::Sharding::kCompound;
+    if (random.chance(0.7)) chosen.protocol = Protocol::kRaft;
   } else {
     return std::nullopt;
   }

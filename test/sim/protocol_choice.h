@@ -1,6 +1,6 @@
 // The modes whose clients work in a keyspace of their own: multipaxos, zab, durability, quorum, sites, series,
-// transactions, one-slot, indexes and cuts. Each life draws the choices of its keyspace, and they say what it must
-// keep.
+// transactions, one-slot, indexes, cuts and feed. Each life draws the choices of its keyspace, and they say what it
+// must keep.
 #pragma once
 
 #include <optional>

@@ -36,6 +36,7 @@ class ProtocolWorkload {
 
 std::unique_ptr<ProtocolWorkload> make_convergent_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_durability_workload(ProtocolWorkload::Stage stage);
+std::unique_ptr<ProtocolWorkload> make_feed_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_moment_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_series_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_transaction_workload(ProtocolWorkload::Stage stage);

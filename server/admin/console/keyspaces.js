@@ -60,11 +60,28 @@ function keyspaceRow(k) {
   );
 }
 
+function feedRow({ name, feed }) {
+  return holding(
+    "tr",
+    "",
+    make("td", "id bounds", name),
+    make("td", "bounds", `${feed.stream} in ${feed.keyspace}`),
+    make("td", "", feed.events),
+    make("td", "bounds", feed.prefix || "–"),
+    make("td", "", feed.keep),
+    make("td", "num", feed.lag_ms ? seconds(feed.lag_ms / 1000).join(" ") : "none"),
+    make("td", "num", sizeText(feed.queue_bytes)),
+  );
+}
+
 export function showKeyspaces(keyspaces) {
   const ranges = keyspaces.reduce((sum, k) => sum + k.ranges, 0);
   $("n-keyspaces").textContent =
     `${count(keyspaces.length, "keyspace")}; with the system range, the cluster has ${plain.format(ranges + 1)} ranges`;
   fillTable("keyspaces", keyspaces.map(keyspaceRow));
+  const fed = keyspaces.filter((k) => k.feed);
+  $("feeds-card").hidden = fed.length === 0;
+  fillTable("feeds", fed.map(feedRow));
   offerKeyspaces(
     $("series-keyspace"),
     keyspaces.map((k) => k.name),

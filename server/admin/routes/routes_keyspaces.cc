@@ -8,7 +8,9 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
+#include "server/admin/routes/feed_choice.h"
 #include "server/backup/job/backup_service.h"
+#include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
@@ -26,7 +28,7 @@ using nlohmann::json;
 // The leader of the system range searches to the end. This search only brings the refusal of a rule early.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
-json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
+json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr) {
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   json active = json::array(), pending = json::array();
   for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
@@ -58,6 +60,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"max_bytes", chosen(facts.chosen.limit.max_bytes)},
           {"eviction", to_string(facts.chosen.limit.policy)},
           {"used_bytes", facts.used_bytes ? json(*facts.used_bytes) : json(nullptr)},
+          {"feed", std::move(feed)},
           {"compaction", std::move(compaction)},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
@@ -66,7 +69,8 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
 AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
   if (name == "system") return json_reply(keyspace_facts_json(name, node.system_keyspace()));
   const auto id = node.directory().keyspace_named(name);
-  return id ? json_reply(keyspace_facts_json(name, node.keyspace(*id)), status) : no_keyspace("name").reply();
+  return id ? json_reply(keyspace_facts_json(name, node.keyspace(*id), feed_json(node, *id)), status)
+            : no_keyspace("name").reply();
 }
 
 AdminReply conflict(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
@@ -310,6 +314,8 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
   if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
     return done(conflict(why, "max_bytes"));
+  if (const std::string why = feed_objection_to_limit(directory, {}, record.limit); !why.empty())
+    return done(conflict(why, "eviction"));
   if (dry_run) return done(grant_of("+keyspace default is changed\r\n", true, "/v1/keyspaces"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
@@ -331,11 +337,20 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return done(Problem{.status = 400,
                         .detail = "nothing is chosen",
                         .hint = "Name compaction, retention, compression, rebalancing, ranges_min, replication_factor, "
-                                "prefixes, max_bytes, eviction, durability or a quorum.",
+                                "prefixes, max_bytes, eviction, feed, durability or a quorum.",
                         .field = "compaction"}
                     .reply());
   }
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (body.contains("feed")) {
+    json rest = body;
+    rest.erase("feed");
+    std::function<void(AdminDone)> change_rest;
+    if (!rest.empty())
+      change_rest = [=, &s](AdminDone next) { change_keyspace(s, name, rest, dry_run, std::move(next)); };
+    return change_feed(
+        s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
+  }
   if (dry_run) done = telling_loss(loss_of_change(s.node->directory(), *id, body), done);
   if (is_default(*id)) return change_default(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
@@ -429,8 +444,8 @@ json keyspaces_json(const NodeAdmin& node) {
   std::ranges::sort(ids, {}, [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); });
   json list = json::array();
   for (const KeyspaceId id : ids)
-    list.push_back(
-        keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name, node.keyspace(id)));
+    list.push_back(keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name,
+                                       node.keyspace(id), feed_json(node, id)));
   return list;
 }
 

@@ -18,6 +18,7 @@
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
@@ -195,6 +196,8 @@ class Restoration {
     if (live == kCursorKeyspace) return objection("SCAN needs the keyspace {}", name_of(saved));
     if (live_.import_of(live) != 0)
       return objection("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
+    if (order_.replace && Feed::decode(live_.feed(live)).is_on())
+      return objection("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that", name_of(saved));
     // Applications select it by its number. A `default` with databases has the low ones.
     const uint32_t number = saved_.keyspace(saved).number;
     if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {

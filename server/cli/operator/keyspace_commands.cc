@@ -44,7 +44,14 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
               {kEvictionPolicyNames.begin(), kEvictionPolicyNames.end()}),
        "/eviction"},
       {{"--prefix", "PREFIX", "keys that begin so belong to it; may be repeated", false, true}, "/prefixes"}};
-  if (!of_new) return options;
+  if (!of_new) {
+    options.insert(options.end(),
+                   {{{"--feed", "KEY|off", "the stream that gets its changes"}, "/feed/stream"},
+                    {{"--feed-events", "CLASSES|default", "of the feed, such as g$hx (A: all)"}, "/feed/events"},
+                    {{"--feed-prefix", "PREFIX", "the feed has only keys that begin so"}, "/feed/prefix"},
+                    {{"--feed-keep", "TIME|default", "how long entries stay in the stream (1d)"}, "/feed/keep"}});
+    return options;
+  }
   options.insert(
       options.begin(),
       {{choice("--consensus", "how it replicates", {"raft", "multipaxos", "zab", "quorum", "sites"}), "/consensus"},
@@ -69,11 +76,13 @@ json option_value(const CliArgument& argument, const CliInput& input) {
   return argument.value.starts_with('N') && parse_whole_text(text, number) ? json(number) : json(text);
 }
 
-json keyspace_body(const CliInput& input) {
+json keyspace_body(const CliInput& input, bool of_new) {
   json body = json::object();
-  for (const auto& [argument, pointer] : keyspace_options(true)) {
+  for (const auto& [argument, pointer] : keyspace_options(of_new)) {
     if (input.has(argument.name)) body[json::json_pointer(pointer)] = option_value(argument, input);
   }
+  if (input.has("--feed-prefix"))
+    body["feed"]["prefix"] = input.text("--feed-prefix");  // It may be the word `default`.
   if (input.has("--window") && !input.has("--compaction")) body["compaction"]["strategy"] = "twcs";
   return body;
 }
@@ -90,6 +99,20 @@ std::string size_limit_cell(const json& keyspace) {
                      human_bytes(limit.get<uint64_t>()), value_cell(keyspace.at("eviction")));
 }
 
+// A line follows the table for each feed. An older node does not tell of them.
+std::string feeds_view(const json& keyspaces) {
+  std::string lines;
+  for (const json& keyspace : keyspaces) {
+    const json feed = keyspace.value("feed", json());
+    if (feed.is_null()) continue;
+    lines +=
+        terminal_text(fmt::format("the feed of {} goes to {}, with a lag of {} ms", value_cell(keyspace.at("name")),
+                                  value_cell(feed.at("stream")), feed.at("lag_ms").get<uint64_t>())) +
+        "\n";
+  }
+  return lines;
+}
+
 std::string keyspaces_view(const json& keyspaces) {
   return table_view({{"KEYSPACE", "/name"},
                      {"NUMBER", "/number"},
@@ -103,7 +126,8 @@ std::string keyspaces_view(const json& keyspaces) {
                      {"COMPRESSION", "/compression/algorithm"},
                      {"RETENTION", "/retention"},
                      {"LIMIT", "", size_limit_cell},
-                     {"PREFIXES", "/prefixes"}})(keyspaces);
+                     {"PREFIXES", "/prefixes"}})(keyspaces) +
+         feeds_view(keyspaces);
 }
 
 Result<void> send_keyspace(const OperatorCall& call, const std::string& method, const std::string& path,
@@ -119,7 +143,7 @@ Result<void> send_keyspace(const OperatorCall& call, const std::string& method, 
 }
 
 Result<void> create_a_keyspace(const OperatorCall& call) {
-  json body = keyspace_body(call.input);
+  json body = keyspace_body(call.input, true);
   body["name"] = call.input.text("name");
   return send_keyspace(call, "POST", "/v1/keyspaces", body);
 }
@@ -132,7 +156,12 @@ Result<void> confirm_loss(const OperatorCall& call, const json& change) {
 }
 
 Result<void> change_a_keyspace(const OperatorCall& call) {
-  json body = keyspace_body(call.input);
+  json body = keyspace_body(call.input, false);
+  if (call.input.has("--feed") && call.input.text("--feed") == "off") {
+    if (body.at("feed").size() > 1)
+      return Error{ErrorCode::kInvalidArgument, "--feed off goes with no other choice of the feed"};
+    body["feed"] = nullptr;
+  }
   if (body.empty())
     return Error{ErrorCode::kInvalidArgument, "nothing is chosen. `cairnd keyspace set --help` lists the choices"};
   CAIRN_TRY(const json present, call.client.get(keyspace_path(call)));

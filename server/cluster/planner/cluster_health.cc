@@ -58,6 +58,7 @@ class Summary {
     std::ranges::move(outcome_messages(view_), std::back_inserter(out_.messages));
     tell_next_failure();
     tell_clocks();
+    tell_feeds();
     out_.notes = probation_notes(view_);
     return std::move(out_);
   }
@@ -416,6 +417,32 @@ class Summary {
                         ms > middle ? "ahead of" : "behind",
                         clocks.size() == 2 ? "that of the other node" : "the others"),
             "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
+    }
+  }
+
+  void tell_feeds() {
+    for (const ViewedNode& node : view_.nodes) {
+      if (!reports(node)) continue;
+      for (const HealthReport::Feed& feed : node.report->feeds) feed.join(out_.feeds);
+    }
+    for (const HealthReport::Feed& feed : out_.feeds) {
+      if (feed.lags) {
+        tell(
+            "feed_lags",
+            fmt::format("the feed of keyspace {} {}: changes have waited for {} s, and its largest queue has {}{}{}",
+                        feed.keyspace, feed.trouble.empty() ? "lags" : "cannot write to its stream", feed.lag_ms / 1000,
+                        human_bytes(feed.bytes), feed.trouble.empty() ? "" : "; the error is ", feed.trouble),
+            feed.trouble.starts_with("WRONGTYPE")
+                ? "The key of the stream holds something else. Delete or rename it, and the feed goes on by itself."
+                : "Writes go on, and a queue above 64 MiB is dropped for a gap. Mend the range of the stream, or "
+                  "narrow the feed with --feed-events and --feed-prefix.");
+      }
+      if (feed.has_dropped) {
+        tell(
+            "feed_gap",
+            fmt::format("the feed of keyspace {} has dropped changes, because a queue was full", feed.keyspace),
+            "Its readers meet the entry `gap`, and have to scan the keyspace again. This message stays for 5 minutes.");
+      }
     }
   }
 

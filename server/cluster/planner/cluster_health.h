@@ -77,13 +77,14 @@ struct HealthMessage {
 struct HealthSummary {
   size_t ranges = 0;
   size_t leaderless = 0;
-  size_t refusing = 0;                  // Ranges that have a leader, but too few copies that can take a write.
-  size_t short_of_copies = 0;           // Ranges of which a copy is lost or was never made.
-  size_t led_short_of_copies = 0;       // The ranges in `short_of_copies` that this node leads.
-  size_t at_risk = 0;                   // Ranges that take writes, but may stop if one more node is lost.
-  std::map<NodeId, size_t> decisive;    // For each node, the number of ranges in `at_risk` that depend on it.
-  std::vector<HealthMessage> messages;  // The errors come first.
-  std::vector<HealthMessage> notes;     // These do not count for the status.
+  size_t refusing = 0;                    // Ranges that have a leader, but too few copies that can take a write.
+  size_t short_of_copies = 0;             // Ranges of which a copy is lost or was never made.
+  size_t led_short_of_copies = 0;         // The ranges in `short_of_copies` that this node leads.
+  size_t at_risk = 0;                     // Ranges that take writes, but may stop if one more node is lost.
+  std::map<NodeId, size_t> decisive;      // For each node, the number of ranges in `at_risk` that depend on it.
+  std::vector<HealthMessage> messages;    // The errors come first.
+  std::vector<HealthMessage> notes;       // These do not count for the status.
+  std::vector<HealthReport::Feed> feeds;  // It lacks the feeds that are well and idle.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }

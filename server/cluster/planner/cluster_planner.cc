@@ -333,8 +333,10 @@ SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
     if (record) step.rows.emplace_back(keyspace_row_key(id), record->encode());
     if (!record) step.removed.insert(step.removed.end(), {keyspace_row_key(id), slot_map_row_key(id)});
     if (!record && directory.all_indexes().contains(id)) step.removed.push_back(indexes_row_key(id));
+    if (!record && directory.feeds().contains(id)) step.removed.push_back(feed_row_key(id));
   }
   for (const auto& [id, record] : change.indexes) step.rows.emplace_back(indexes_row_key(id), record.encode());
+  for (const auto& [id, feed] : change.feeds) step.rows.emplace_back(feed_row_key(id), feed);
   for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
     sharding::SlotMapPolicy policy = kOwners;
     policy.lends = lends_slots(directory, keyspace);

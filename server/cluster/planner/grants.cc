@@ -6,6 +6,7 @@
 #include <set>
 
 #include "consensus/quorum_rule.h"
+#include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/range_change_orders.h"
@@ -64,6 +65,7 @@ class Grant {
       case Request::Kind::kDropIndex:
       case Request::Kind::kChangeIndex:
       case Request::Kind::kTellOfIndex: return grant_index(request_, *facts_.directory);
+      case Request::Kind::kSetFeed: return grant_feed(request_, facts_);
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }

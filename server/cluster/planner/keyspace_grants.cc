@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/replication_rules.h"
@@ -140,6 +141,7 @@ class KeyspaceGrant {
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
     if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
+    if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
     if (directory_.import_of(id) != 0)
       return objection("it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
     for (const auto& [other, record] : directory_.keyspaces()) {
@@ -220,6 +222,8 @@ class KeyspaceGrant {
       return objection("the keyspace {} holds no keys of clients", kCursorsName);
     if (const std::string why = size_limit_objection(record, directory_.level()); !why.empty())
       return objection("{}", why);
+    if (const std::string why = feed_objection_to_limit(directory_, id, record.limit); !why.empty())
+      return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
@@ -258,6 +262,8 @@ class KeyspaceGrant {
     if (const search::Definition* index = index_beside_rule(directory_, giver, prefix))
       return objection("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
                        sharding::quoted(index->name));
+    if (const std::string why = feed_objection_to_rule(directory_, giver, prefix); !why.empty())
+      return objection("{}", why);
     return giver;
   }
 
@@ -325,6 +331,8 @@ Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& 
   record.limit = wanted->applied_to(record.limit);
   if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
     return objection("{}", why);
+  if (const std::string why = feed_objection_to_limit(directory, id, record.limit); !why.empty())
+    return objection("{}", why);
   DirectoryChange change;
   change.events = {fmt::format("keyspace {} has maxmemory {} and the policy {}",
                                is_default(id) ? "default" : record.name, record.limit.max_bytes,
@@ -361,7 +369,9 @@ void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
       directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
   for (const auto& [id, row] : directory.ranges()) {
     const std::vector<std::string>& wanted = fences[row.keyspace_id];
-    const bool follows = row.fenced == wanted && row.index_version == directory.indexes(row.keyspace_id).record.version;
+    const bool follows = row.fenced == wanted &&
+                         row.index_version == directory.indexes(row.keyspace_id).record.version &&
+                         row.feed == directory.feed(row.keyspace_id);
     if (follows || directory.with_orders().contains(id)) continue;
     if (under_way++ >= kFenceOrdersMax) return;
     edits.fence(row, wanted);
@@ -372,7 +382,7 @@ bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
   const std::vector<std::string> wanted = fences_of(directory)[keyspace];
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
-    return row.fenced == wanted && !row.order.fences;
+    return row.fenced == wanted && row.feed == directory.feed(keyspace) && !row.order.fences;
   });
 }
 

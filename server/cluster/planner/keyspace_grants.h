@@ -31,9 +31,10 @@ Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& 
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
 
 // Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
-// or whose indexes differ from those of its keyspace.
+// or whose indexes or feed differ from those of its keyspace.
 void follow_rules(const Directory& directory, RangeChangeOrders& edits);
-// Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces.
+// Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces, and
+// have its feed.
 bool fences_stand(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);

@@ -85,9 +85,12 @@ struct DirectoryChange {
   std::vector<NodeRecord> nodes;
   std::map<KeyspaceId, std::optional<KeyspaceRecord>> keyspaces;
   std::map<KeyspaceId, IndexRecord> indexes;
+  std::map<KeyspaceId, std::string> feeds;  // Each is an encoded Feed.
   std::optional<ClusterRecord> cluster;
   std::vector<std::string> events;  // Sentences that describe the change, for the log and for the operator.
-  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && !cluster; }
+  bool empty() const {
+    return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && feeds.empty() && !cluster;
+  }
 };
 
 }  // namespace cairn::server

@@ -58,7 +58,10 @@ void RangeChangeOrders::fence(const RangeDescriptor& row, const std::vector<std:
   const KnownIndexes& indexes = facts_.directory->indexes(row.keyspace_id);
   next.index_version = indexes.record.version;
   next.indexes = indexes.catalog_bytes;
-  const std::string_view what = row.fenced != prefixes ? "the prefix rules" : "its indexes";
+  next.feed = facts_.directory->feed(row.keyspace_id);
+  const std::string_view what = row.fenced != prefixes  ? "the prefix rules"
+                                : row.feed != next.feed ? "its feed"
+                                                        : "its indexes";
   // What an operator has made of the range must stay protected from the planner.
   const bool pinned =
       row.decision.by_operator && facts_.wall_ms < row.decision.time_ms + facts_.settings->settle_time / kMillisecond;

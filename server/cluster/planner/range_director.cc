@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/plant.h"
+#include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_change_orders.h"
@@ -267,6 +268,7 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
       hindrance = "only one of the two has collections of the first format, so they cannot merge";
   }
   if (left.index_version != right.index_version) hindrance = "the two do not have the same indexes yet";
+  if (left.feed != right.feed) hindrance = "the two do not have the same feed yet";
   if (!hindrance.empty()) {
     MergePause& pause = merge_pauses_[left.id];
     pause.length = std::clamp(2 * pause.length, kFirstMergePause, kLongestMergePause);
@@ -309,6 +311,7 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
   if (!plan_is_due(facts, cluster.nodes)) return {};
   shed_given_up(directory, edits);
+  if (edits.change.empty()) renew_feeds(facts, edits.change);
   if (edits.change.empty()) follow_rules(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
   record_crossing(facts, edits.change);

@@ -19,6 +19,7 @@ constexpr char kRangeRow = 'r';
 constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
 constexpr char kIndexesRow = 'x';
+constexpr char kFeedRow = 'd';
 constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u';
@@ -46,6 +47,7 @@ std::string slot_map_row_key(KeyspaceId keyspace) {
 std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
 
 std::string indexes_row_key(KeyspaceId keyspace) { return numbered(kIndexesRow, keyspace.value); }
+std::string feed_row_key(KeyspaceId keyspace) { return numbered(kFeedRow, keyspace.value); }
 
 std::string ClusterRecord::encode() const {
   std::string out;
@@ -191,6 +193,11 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kSlotMapRow: return apply_slot_map({static_cast<uint32_t>(id)}, value);
     case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
     case kIndexesRow: return apply_indexes({static_cast<uint32_t>(id)}, value);
+    case kFeedRow:
+      ++ranges_version_;
+      feeds_.erase({static_cast<uint32_t>(id)});
+      if (value) feeds_.emplace(KeyspaceId{static_cast<uint32_t>(id)}, *value);
+      return true;
     case kLibrariesRow:
     case kImportsRow:
     case kUsersRow:

@@ -77,6 +77,7 @@ std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
 std::string keyspace_row_key(KeyspaceId keyspace = {});
 std::string indexes_row_key(KeyspaceId keyspace);
+std::string feed_row_key(KeyspaceId keyspace);
 std::string slot_map_row_key(KeyspaceId keyspace = {});
 
 struct RangeDecision {
@@ -118,6 +119,9 @@ class Directory {
   std::optional<KeyspaceId> keyspace_named(std::string_view name) const;
   const std::map<KeyspaceId, KnownIndexes>& all_indexes() const { return indexes_; }
   const KnownIndexes& indexes(KeyspaceId id) const;  // empty if it has never had one
+  // These have the encoded Feed of each keyspace that has ever had one. That of any other is empty.
+  const std::map<KeyspaceId, std::string>& feeds() const { return feeds_; }
+  std::string_view feed(KeyspaceId id) const { return feeds_.contains(id) ? feeds_.at(id) : std::string_view(); }
   bool deleted(KeyspaceId id) const {
     return !keyspaces_.contains(id) && id != kCursorKeyspace && cluster_ && serial_of(id) <= cluster_->last_keyspace;
   }
@@ -156,6 +160,7 @@ class Directory {
   std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};
   std::map<KeyspaceId, KnownIndexes> indexes_;
+  std::map<KeyspaceId, std::string> feeds_;
   std::map<char, Shared> shared_;
   std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made

@@ -11,6 +11,7 @@ namespace {
 constexpr uint64_t kRangesMax = 1u << 17;  // of one report
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
+constexpr char kFeedsFollow = '\xff';  // The facts, which may stand in the same place, begin with a small length.
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
@@ -157,6 +158,17 @@ NodeFacts get_facts(Decoder& in) {
 
 }  // namespace
 
+void HealthReport::Feed::join(std::vector<Feed>& all) const {
+  const auto known = std::ranges::find(all, keyspace, &Feed::keyspace);
+  if (known == all.end()) return all.push_back(*this);
+  *known = {keyspace,
+            std::max(known->lag_ms, lag_ms),
+            std::max(known->bytes, bytes),
+            known->lags || lags,
+            known->has_dropped || has_dropped,
+            known->trouble.empty() ? trouble : known->trouble};
+}
+
 std::string HealthReport::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(FrameKind::kHealth));
@@ -184,6 +196,13 @@ std::string HealthReport::encode() const {
   for (const Unwell& part : unwell) {
     put_u8(out, static_cast<uint8_t>(part.state));
     put_ranges(out, part.ranges);
+  }
+  if (!feeds.empty()) put_varint(out += kFeedsFollow, feeds.size());
+  for (const Feed& feed : feeds) {
+    put_bytes(out, feed.keyspace);
+    for (const uint64_t number : {feed.lag_ms, feed.bytes}) put_varint(out, number);
+    for (const bool flag : {feed.lags, feed.has_dropped}) put_u8(out, flag ? 1 : 0);
+    put_bytes(out, feed.trouble);
   }
   if (facts) put_facts(out, *facts);
   return out;
@@ -220,6 +239,13 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
     Unwell& part = report.unwell.emplace_back();
     part.state = get_state(in);
     part.ranges = get_ranges(in, left);
+  }
+  if (in.ok() && !in.at_end() && frame[frame.size() - in.remaining()] == kFeedsFollow) {
+    (void)in.u8();
+    for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+      report.feeds.push_back(
+          {std::string(in.bytes()), in.varint(), in.varint(), in.u8() != 0, in.u8() != 0, std::string(in.bytes())});
+    }
   }
   if (in.ok() && !in.at_end()) report.facts = get_facts(in);
   if (!in.ok()) return std::nullopt;

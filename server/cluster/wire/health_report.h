@@ -56,6 +56,15 @@ struct HealthReport {
     std::vector<RangeId> ranges;
     friend bool operator==(const Unwell&, const Unwell&) = default;
   };
+  struct Feed {  // The worst figures among some ranges of a keyspace with a feed.
+    std::string keyspace;
+    uint64_t lag_ms = 0, bytes = 0;  // The age of the oldest change that waits, and the size of the largest queue.
+    bool lags = false, has_dropped = false;
+    std::string trouble = {};  // An error that a step has got.
+
+    void join(std::vector<Feed>& all) const;  // Adds these figures to those of the keyspace in `all`.
+    friend bool operator==(const Feed&, const Feed&) = default;
+  };
 
   bool has_room = true;
   bool log_full = false;  // The sender's disk is full, so it takes only entries that no majority can commit without it.
@@ -66,6 +75,7 @@ struct HealthReport {
   std::vector<Group> led;
   std::vector<Lag> lags;
   std::vector<Unwell> unwell;
+  std::vector<Feed> feeds = {};    // It has no feeds that are well and idle, and none below kFeedsLevel.
   std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
 
   // Requires: all lists of ranges are ascending.

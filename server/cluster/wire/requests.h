@@ -41,6 +41,7 @@ struct Request {
     // `text` has the words of an FT.ALTER, FT.ALIASADD, FT.ALIASUPDATE or FT.ALIASDEL for the keyspace `slot`, each as
     // bytes. The first is in upper case.
     kChangeIndex,
+    kSetFeed,  // The keyspace with the id `slot` takes the Feed in `text`. One without a stream ends its feed.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -51,7 +52,8 @@ struct Request {
   std::string text = {};
 
   bool of_keyspace() const {
-    return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace;
+    return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace ||
+           kind == Kind::kSetFeed;
   }
   bool names_index() const {
     return kind == Kind::kCreateIndex || kind == Kind::kDropIndex || kind == Kind::kChangeIndex;
@@ -75,7 +77,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kChangeIndex ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kSetFeed ? std::optional(r) : std::nullopt;
   }
 };
 

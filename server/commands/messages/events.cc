@@ -4,6 +4,8 @@
 
 #include "server/commands/databases.h"
 #include "server/commands/messages/subscriber_counts.h"
+#include "server/commands/rows/feed.h"
+#include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -38,8 +40,19 @@ std::string event_classes_text(uint32_t classes) {
   return letters;
 }
 
-void send_event(EvalContext& ctx, std::string_view event, std::string_view key) {
+// With the class `n` a command reads a key before it overwrites it, and so notices that the key has expired.
+uint32_t classes_for_feed(const sharding::RangeDescriptor& range) {
+  const uint32_t classes = Feed::decode(range.feed).classes;
+  return classes | ((classes & kExpiredEvent) != 0 ? kNewKeyEvent : 0U);
+}
+
+void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
   if (ctx.keyspace == kCursorKeyspace) return;
+  if (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty()) {
+    if (const Feed feed = Feed::decode(ctx.rows.range->feed); (feed.classes & of) != 0 && key.starts_with(feed.prefix))
+      ctx.rows.notices.push_back({Notice::Kind::kFeedEvent, std::string(key), std::string(event), 0, ctx.database});
+    if ((ctx.rows.audience->events() & of) == 0) return;
+  }
   const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {
     if ((ctx.rows.events & on) == 0) return;
     std::string channel = (std::string(prefix) + std::to_string(number_of(ctx)) + "__:").append(name);

@@ -33,6 +33,7 @@ struct Notice {
     kCommand = 5,       // A script has run the words in `data`, in the database `number`.
     kLogLine = 6,       // A script logs `data` at the level `number`.
     kScriptCalls = 7,   // `data` counts the commands of a script  (scripting/script_run.cc)
+    kFeedEvent = 8,     // The key `name` of the database `number` has had the event `data`. Only its range takes this.
 
     kListeners = 16,      // The sending node has `number` listeners for the topic `slot` and the name `name`.
     kListenersAnew = 17,  // The sending node has no listeners but those that follow.

@@ -8,6 +8,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/clients/empty_database.h"
@@ -32,6 +33,10 @@ KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
   }
   std::sort(slots.begin(), slots.end());
   return slots;
+}
+
+bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& hub) {
+  return std::ranges::find_first_of(keyspaces, hub.keyspaces.with_feed) != keyspaces.end();
 }
 
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
@@ -109,6 +114,8 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
+  if (flushes && has_feed_among(keyspaces_of(call), hub_))
+    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, error_reply(kHasFeed)); });
   if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
   ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
 }
@@ -131,10 +138,11 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
   flush_guard_.await_backup(
       {std::string(call.spec->name), needs_backup, is_wanted}, [this, call](std::string_view reply) {
         if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
-        // An import or a restore may have begun meanwhile.
+        // An import, a restore or a feed may have begun meanwhile.
         const std::vector<KeyspaceId> keyspaces = keyspaces_of(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
+        if (has_feed_among(keyspaces, hub_)) return range_router_.deliver(call.target, error_reply(kHasFeed));
         ask_keyspaces(call, keyspaces, kNever, false);
       });
 }

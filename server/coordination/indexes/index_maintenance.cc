@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};                // of drains, and of passes
+constexpr std::array<size_t, 4> kStepsAtOnce{4, 1, 64, 64};        // of each Kind
 constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
 constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
@@ -22,19 +22,24 @@ constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an i
 }  // namespace
 
 void IndexMaintenance::wake(RangeId range, bool all) {
-  if (all) add({range, true});
-  add({range, false});
+  if (all) add({range, kPass});
+  add({range, kDrain});
+}
+
+void IndexMaintenance::wake_feed(RangeId range, bool tends) {
+  add({range, kPublishFeed});
+  if (tends) add({range, kTendFeed});
 }
 
 void IndexMaintenance::add(Name name) {
   const auto [chore, fresh] = chores_.try_emplace(name);
   chore->second.again = !fresh;
-  if (fresh) queue(name, name.second ? 0 : kGatherFor);
+  if (fresh) queue(name, name.second == kPass ? 0 : kGatherFor);
 }
 
 void IndexMaintenance::queue(Name name, Duration pause) {
   Task task = [this, name] {
-    queued_.at(name.second ? 1 : 0).push_back(name);
+    queued_.at(name.second).push_back(name);
     run_queued();
   };
   pause == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(pause, std::move(task)));
@@ -54,12 +59,17 @@ void IndexMaintenance::run_queued() {
 void IndexMaintenance::step(Name name) {
   const Replica* replica = ranges_.find(name.first);
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(chores_.erase(name));
-  if (!replica->leads()) return queue(name, kAfterTrouble);
-  ++running_.at(name.second ? 1 : 0);
+  if (!replica->leads()) return queue(name, name.second == kPublishFeed ? kGatherFor : kAfterTrouble);
+  ++running_.at(name.second);
+  if (name.second >= kPublishFeed) {
+    chores_.at(name).again = false;
+    auto done = [this, name](std::optional<Duration> pause) { pause ? end_step(name, *pause) : go_on(name, {}); };
+    return name.second == kTendFeed ? feeds_.tend(name.first, done) : feeds_.publish(name.first, done);
+  }
   counters_.indexes.steps.add_owned();
   Chore& chore = chores_.at(name);
   if (chore.position.empty()) chore.again = false;
-  const CommandSpec& spec = name.second ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
+  const CommandSpec& spec = name.second == kPass ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
   const std::string position = chore.position;
   const std::array<std::string_view, 2> argv{spec.name, position};
   // What it tells of an index must outlive this node, whatever the durability of the keyspace is.
@@ -70,7 +80,7 @@ void IndexMaintenance::step(Name name) {
                          {{}, Consistency::kQuorum}};
   auto done = [this, name, began = loop_.now()](std::string_view reply) {
     Task next = [this, name, reply = std::string(reply)] { stepped(name, reply); };
-    const Duration rest = name.second && has_served_others() ? (loop_.now() - began) * kRestOfPass : 0;
+    const Duration rest = name.second == kPass && has_served_others() ? (loop_.now() - began) * kRestOfPass : 0;
     rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(std::min(rest, kRestMax), std::move(next)));
   };
   range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
@@ -108,7 +118,7 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
     if (reply.starts_with('+')) {
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
       // It looks once more, for a publication may leave some terms to the next one.
-      if (!name.second) chores_.at(name).again = true;
+      if (name.second == kDrain) chores_.at(name).again = true;
       return go_on(name, next, pause);
     }
     if (take_head(reply).type == '*') {
@@ -131,16 +141,16 @@ void IndexMaintenance::go_on(Name name, std::string next, Duration pause) {
   Chore& chore = chores_.at(name);
   chore.position = std::move(next);
   if (!chore.position.empty()) return end_step(name, pause);
-  if (name.second) add({name.first, false});  // for what the pass has left
+  if (name.second == kPass) add({name.first, kDrain});  // for what the pass has left
   if (chore.again) return end_step(name, kGatherFor);
   chores_.erase(name);
-  --running_.at(name.second ? 1 : 0);
+  --running_.at(name.second);
   loop_.run_later([this] { run_queued(); });
 }
 
 void IndexMaintenance::end_step(Name name, Duration pause) {
-  CAIRN_ASSERT_MSG(running_.at(name.second ? 1 : 0) > 0, "each step ends once");
-  --running_.at(name.second ? 1 : 0);
+  CAIRN_ASSERT_MSG(running_.at(name.second) > 0, "each step ends once");
+  --running_.at(name.second);
   queue(name, pause);
   if (pause != 0) loop_.run_later([this] { run_queued(); });
 }

@@ -1,11 +1,12 @@
 // Drives the background work on the indexes of the ranges that this node leads: passes that build an index, and drains
 // that publish terms from the outbox (server/commands/index/maintenance_step.h). All progress is in the ranges' rows,
-// so the next leader goes on with it.
+// so the next leader goes on with it. The steps of feeds take their turns here too.
 #pragma once
 
 #include <deque>
 #include <map>
 
+#include "server/coordination/feed/feed_publisher.h"
 #include "server/routing/range_router.h"
 
 namespace cairn::server {
@@ -27,10 +28,11 @@ class IndexMaintenance : DataPlanePart {
   // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
   // that indexes the range's rows. It calls no replica.
   void wake(RangeId range, bool all);
+  void wake_feed(RangeId range, bool tends);  // See ReplicaHost::publish_feed().
 
  private:
-  // Identifies a background task of a range. The flag is true for building indexes, and false for publishing updates.
-  using Name = std::pair<RangeId, bool>;
+  enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kTendFeed, kKinds };
+  using Name = std::pair<RangeId, Kind>;  // Identifies a background task of a range.
   // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
   // it is woken meanwhile.
   struct Chore {
@@ -55,9 +57,9 @@ class IndexMaintenance : DataPlanePart {
   SystemRowStore& system_rows_;
   TransactionCoordinator& transactions_;
   std::map<Name, Chore> chores_;
-  // The tasks that wait to run: [0] those that publish index updates, [1] those that build indexes.
-  std::array<std::deque<Name>, 2> queued_;
-  std::array<size_t, 2> running_{};
+  FeedPublisher feeds_{*this, ranges_, range_router_};
+  std::array<std::deque<Name>, kKinds> queued_;  // The tasks that wait to run.
+  std::array<size_t, kKinds> running_{};
   uint64_t publications_ = 0, evaluations_ = 0;
 };
 

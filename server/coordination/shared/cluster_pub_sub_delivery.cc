@@ -64,6 +64,7 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
         client_node == self() || level() < kJoinedNoticesLevel ? deliver(std::move(notice))
                                                                : tell_before_reply(client_node, notice);
         break;
+      case Notice::Kind::kFeedEvent: break;  // Its command has changed nothing.
       default: changes.push_back(std::move(notice));
     }
   }

@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/events.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/feed.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
@@ -43,6 +44,7 @@ void SystemRowStore::follow_directory() {
   std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (record.number != 0) choices.by_number[record.number] = id;
+    if (Feed::decode(node_.directory.feed(id)).is_on()) choices.with_feed.push_back(id);
     for (const PrefixRule& rule : record.rules) {
       if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
     }

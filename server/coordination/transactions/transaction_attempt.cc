@@ -8,6 +8,7 @@
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/commands/index/catalog.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/resp/messages.h"
@@ -321,9 +322,12 @@ size_t TransactionAttempt::release_share(size_t share) {
 std::vector<std::string> TransactionAttempt::step_words() {
   const indexing::Catalog* indexes = evaluation().facts().indexes.get();
   const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
+  const std::string& feed = evaluation().facts().keyspace.feed;
   std::vector<std::string> words;
-  if (indexes != nullptr || time_us != 0) put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
-  if (time_us != 0) put_varint(words.emplace_back(), time_us);
+  if (indexes != nullptr || time_us != 0 || !feed.empty())
+    put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
+  if (time_us != 0 || !feed.empty()) put_varint(words.emplace_back(), time_us);
+  if (!feed.empty()) put_varint(words.emplace_back(), Feed::decode(feed).version);
   return words;
 }
 

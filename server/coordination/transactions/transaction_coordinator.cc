@@ -320,6 +320,7 @@ TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace
       loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
   facts.keyspace.number = record.number;
+  facts.keyspace.feed = node_.directory.feed(keyspace);
   facts.indexes = node_.directory.indexes(keyspace).catalog;
   // So a script learns in its own words that a key is not its own. The leaders refuse such a key in any case.
   for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {

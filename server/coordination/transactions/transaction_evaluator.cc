@@ -154,6 +154,7 @@ bool TransactionEvaluator::await_fetch() {
 
 TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
   events = audience->events();
+  if (!range->feed.empty()) events |= classes_for_feed(*range);
   Result result = Result::kDone;
   for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
     running = std::ranges::count(refusals_, Refusal::kNone);
@@ -232,6 +233,10 @@ void TransactionEvaluator::share_out() {
   for (Notice& notice : notices) {
     if (notice.kind == Notice::Kind::kScriptCalls) {
       script_calls_.push_back(std::move(notice.data));
+      continue;
+    }
+    if (notice.kind == Notice::Kind::kFeedEvent) {  // It enters the queue of its key's range, also for a RENAME.
+      notice.encode(parts_.at(rows_.want(notice.name).share).notices);
       continue;
     }
     notice.encode(is_key_event(notice) && !events_together ? parts_.at(rows_.want(key_of_event(notice)).share).notices

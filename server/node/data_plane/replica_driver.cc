@@ -104,6 +104,10 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
 
 void ReplicaDriver::maintain_indexes(RangeId range, bool all) { coordination_.index_maintenance().wake(range, all); }
 
+void ReplicaDriver::publish_feed(RangeId range, bool tends) {
+  coordination_.index_maintenance().wake_feed(range, tends);
+}
+
 void ReplicaDriver::touch_those_with_orders() {
   for (const RangeId range : node_.directory.with_orders()) {
     if (Replica* replica = store_.ranges().find(range)) touch(*replica);

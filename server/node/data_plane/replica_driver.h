@@ -54,6 +54,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   bool takes_messages() const override { return !coordination_.pub_sub().congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void maintain_indexes(RangeId range, bool all) override;
+  void publish_feed(RangeId range, bool tends) override;
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }

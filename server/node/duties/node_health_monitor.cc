@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/node/data_plane/data_plane.h"
+#include "server/replica/commit/feed_queue.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
@@ -27,7 +28,8 @@ bool has_whole_copies(const HealthReport::Group& group) {
 
 bool tells_of_no_trouble(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
-         report.lags.empty() && report.unwell.empty() && std::ranges::all_of(report.led, has_whole_copies);
+         report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
+         std::ranges::all_of(report.led, has_whole_copies);
 }
 }  // namespace
 
@@ -89,7 +91,7 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
 // Thousands of idle replicas are looked at less often.
 bool NodeHealthMonitor::nothing_happened(Instant now) const {
   return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
-         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() &&
+         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
          std::ranges::all_of(own_.led, has_whole_copies);
 }
 
@@ -121,6 +123,13 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
     survey_->unwell[CopyState::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
+  if (const FeedQueue* queue = replica.backlog().feed) {
+    const FeedQueue::Facts feed = queue->facts();
+    if (feed.lag_ms != 0 || feed.has_dropped || !feed.trouble.empty()) {
+      HealthReport::Feed{replica.shape().keyspace, feed.lag_ms, feed.bytes, feed.lags, feed.has_dropped, feed.trouble}
+          .join(survey_->feeds);
+    }
+  }
   if (replica.convergent()) return survey_->led[data_plane_.convergent().copies(range)].push_back(range);
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
@@ -175,6 +184,7 @@ void NodeHealthMonitor::send(Instant now) {
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
+  report.feeds = std::move(survey_->feeds);
   marks_ = std::move(survey_->marks);
   pauses_ = std::move(survey_->pauses);
   survey_.reset();

@@ -75,6 +75,7 @@ class NodeHealthMonitor : NodePart {
     std::map<std::vector<HealthReport::Copy>, std::vector<RangeId>> led;
     std::map<NodeId, HealthReport::Lag> lags;
     std::map<CopyState, std::vector<RangeId>> unwell;
+    std::vector<HealthReport::Feed> feeds;
     Marks marks;
     Pauses pauses;
   };

@@ -172,6 +172,7 @@ void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
 
 void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
+  if (!notices.empty()) feed_.capture(notices);
   if (!notices.empty()) send_counts(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
@@ -229,6 +230,7 @@ void ProposalBatcher::propose(const CommandCall& call, std::string payload, Repl
 }
 
 bool ProposalBatcher::append(std::string payload) {
+  if (feed_.open_bytes() != 0) feed_.seal(payload);
   const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
   // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
   const bool answerable =

@@ -6,6 +6,7 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
 
+#include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/evaluation/evaluator.h"
@@ -48,10 +49,12 @@ class ProposalBatcher {
   // the next batch.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);
 
+  FeedQueue& feed() { return feed_; }
+  const FeedQueue& feed() const { return feed_; }
   bool has_open() const { return !evaluator_.pending().batch.empty(); }
   size_t open_bytes() const {
     return evaluator_.pending().batch.bytes().size() + replica_.receipts.open_bytes() +
-           replica_.write_receipts.open_bytes();
+           replica_.write_receipts.open_bytes() + feed_.open_bytes();
   }
   void force_entry();  // Makes sure that the open batch becomes an entry, even if no command has effects in it.
   // True: a batch of this size must wait. The log has no room, or it would refuse the batch, as during a transfer of
@@ -110,6 +113,7 @@ class ProposalBatcher {
   ReplyGate& gate_;
   const Lifetime& life_;
   Task refused_;
+  FeedQueue feed_{replica_, evaluator_.pending(), life_};
   uint64_t turn_ms_ = 0;  // The Unix time that the commands of this event loop iteration see. 0: none has run yet.
   // turn_ms_ is the time of an earlier iteration of the event loop, whose effects are still in the open batch.
   bool turn_over_ = false;

@@ -47,7 +47,8 @@ struct ReplicaMetrics {
   Counter write_holds;    // Background runs for which all other writes of a range had to wait.
   Counter leader_changes;
   Counter indeterminate;
-  Counter lock_waits;             // Commands and transactions that have waited for a transaction across ranges.
+  Counter feed_events, feed_gaps;  // Events that were queued for feeds, and queues that were dropped at their limit.
+  Counter lock_waits;              // Commands and transactions that have waited for a transaction across ranges.
   LockContentionStats hot_locks;  // The keys whose locks were waited for most often. Only the range loop may read this.
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
@@ -113,6 +114,9 @@ class ReplicaHost {
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
+  // Reports that changes may wait for the stream of the range's feed, and with `tends` that this range looks after that
+  // stream. The host calls no replica inside this call.
+  virtual void publish_feed(RangeId range, bool tends) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   // Reports operations of the system range that the tablet has applied, in the order of the log.

@@ -66,6 +66,8 @@ struct ReplicaState {
   Intents intents{shape.keyspace_id};
   // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.
   std::vector<std::string> due_keys = {};
+  // Until then a key that the tablet has reported as due may still be there. 0: no feed guards the due keys.
+  Instant keeps_due_until = 0;
   LoadSample load = {};
   bool copies_full = false;  // So many other replicas have a full disk that no write would commit.
   Instant served_at = 0;     // When the lease was last checked for a read.

@@ -19,6 +19,7 @@ namespace {
 constexpr size_t kPiecesWorthSplitting = 4;
 constexpr size_t kShareWorthMoving = 16;  // a collection has at least this part of a full entry
 constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
+constexpr size_t kFeedRowsMax = 8192;  // The events of one entry take no more rows of a queue.
 constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
 }  // namespace
@@ -82,6 +83,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       last_version_(facts.version_counter),
       bulk_(options.bulk_piece_bytes) {
   events = audience->events();
+  if (!range->feed.empty()) events |= classes_for_feed(*range);
   memory_.turn() = std::move(turn);
   if (takes_memory_turn(*command_.spec())) work_memory = &memory_;
 }
@@ -93,6 +95,12 @@ bool DetachedCommand::use_key(std::string_view key) {
 
 bool DetachedCommand::sends_messages() const {
   return std::ranges::any_of(notices, [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; });
+}
+
+size_t DetachedCommand::feed_bytes() const {
+  size_t bytes = 0;
+  for (const Notice& notice : notices) bytes += notice.kind == Notice::Kind::kFeedEvent ? notice.bytes() : 0;
+  return bytes;
 }
 
 void DetachedCommand::step() {
@@ -127,7 +135,8 @@ void DetachedCommand::evaluate() {
   own.take(effects_, [this](std::string_view from, std::string_view to) { bulk_.add_copy(from, to); });
   const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
   if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, own);
-  if (effects_.count() + (bulk_.empty() ? 0 : 1) <= kEntryOperationsMax) return;
+  if (effects_.count() + (bulk_.empty() ? 0 : 1) + (feed_bytes() != 0 ? kFeedRowsMax : 0) <= kEntryOperationsMax)
+    return;
   effects_.reset();
   notices.clear();
   reply_ = kTooManyRows;

@@ -100,6 +100,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   using RowView::listed_keys;
   // Whether the command tells subscribers something, which has to come in the order of the writes.
   bool sends_messages() const;
+  size_t feed_bytes() const;  // Its events for a feed add at most so much to its log entry.
   // The keys that the evaluation has declared with use_key().
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }
   Notices take_notices() { return std::exchange(notices, {}); }

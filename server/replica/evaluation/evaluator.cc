@@ -41,6 +41,8 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   databases = {};
   notices.clear();
   events = audience->events();
+  if (!bounds_.feed.empty()) [[unlikely]]
+    events |= classes_for_feed(bounds_);
   static_cast<RowLimits&>(*this) = options_;
   if (state == nullptr) return;
   seed_ = state->seed;

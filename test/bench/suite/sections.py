@@ -1,9 +1,9 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, cache, collections, console, documents, failover, ill_nodes, indexes, job_queues, large_commands,
-                       larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding, socket_threads,
-                       transfer)
+from .features import (any_keys, backups, cache, collections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
+                       large_commands, larger_than_memory, long_scripts, memory, messages, placement, scripts, security, series, sharding,
+                       socket_threads, transfer)
 from .results import ETCD
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -74,6 +74,7 @@ FEATURES = {
     "long-scripts": Section(long_scripts.long_scripts, rounds=3),
     "fresh-merges": Section(long_scripts.fresh_merges, rounds=20),
     "fanout": Section(messages.fanout, rounds=3),
+    "feed": Section(feeds.feed, rounds=3, seconds=2, before=None),
     "kill": Section(failover.kill, rounds=50),
     "pause": Section(failover.pause, rounds=30),
     "cut": Section(failover.cut, rounds=30),

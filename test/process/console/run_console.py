@@ -19,7 +19,7 @@ import folders  # noqa: F401
 from browser import Browser
 from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
 from command_line import cairnd_at
-from operations import contend, get, id_of
+from operations import call, contend, create_keyspace, get, id_of
 from run_admin import TOKEN, single
 from run_roles import set_user
 from tls import Certs
@@ -479,6 +479,21 @@ def balancer(ports):
             server.shutdown()
 
 
+def shows_feeds(workspace):
+    cluster = Cluster(workspace.path, 1, {"cluster.ranges": 2}).start()
+    node, stream = cluster.nodes[0], "feed:" + MARKUP
+    create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
+    expect(call(node, "PATCH", "/v1/keyspaces/default", {"feed": {"stream": stream}})[0] == 200, "the feed")
+    with contextlib.closing(Browser(workspace.path)) as browser, node.client_connection() as client:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/#keyspaces" % node.admin)
+        shows(browser, "#feeds tbody", stream + " in feeds")
+        shows(browser, "#feeds td.num", "none")
+        client.pipeline([("SET", stream, "no stream"), ("SET", "waits", 1)])
+        browser.until("/[0-9] m?s$/.test(document.querySelector('#feeds td.num').textContent)", "the lag")
+        clean(browser, node.admin)
+
+
 def notices_a_balancer(workspace):
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
     ports = [cluster.nodes[0].admin]
@@ -697,7 +712,7 @@ def main():
     runner = Runner(__doc__)
     for check in (shows_the_cluster, browses_keys, says_that_its_node_is_gone, keeps_tls_and_login_while_gone,
                   links_only_where_a_browser_can_go, notices_a_balancer, asks_for_the_token, follows_the_role, draws_series, keeps_backups,
-                  is_used_as_by_a_user):
+                  shows_feeds, is_used_as_by_a_user):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

@@ -24,7 +24,8 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       if (verbose) fmt::print("trial: {}\n", choices.text());
       stage.keep_sole_range();
       Trial trial(stage, planned, coverage);
-      trial.run();
+      trial.run(plan.seed % 2 == 1);
+      if (trial.had_feed()) ++report.faults["(trials with a feed)"];
       report.operations += trial.commands();
       ++report.faults[fmt::format("({})", trial.choices().name(kMeanwhile))];
     }

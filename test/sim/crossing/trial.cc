@@ -7,6 +7,7 @@
 
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
+#include "test/sim/crossing/feed_reader.h"
 #include "test/sim/crossing/node_events.h"
 
 namespace cairn::sim::crossing {
@@ -61,6 +62,13 @@ bool Trial::has(bool (Command::*trait)() const) const {
 }
 
 bool Trial::flushes() const { return has(&Command::flushes); }
+
+// A feed refuses flushes and swaps, and CONFIG SET may end the notifications that it is compared with.
+bool Trial::allows_feed() const {
+  const bool swaps = choices_.is(kMeanwhile, "SWAPDB") || choices_.is(kMeanwhile, "FLUSHDB") || form_.watches;
+  return FeedReader::fits(stage_) && !flushes() && !(swaps && stage_.has_databases()) &&
+         !choices_.is(kMeanwhile, "SWAPDB") && (last_ == nullptr || last_->name != "CONFIG");
+}
 
 bool Trial::may_lose_writes() const {
   return choices_.is(kLevel, "ONE") || is_weak(static_cast<server::Durability>(choices_.index(kDurability)));
@@ -361,7 +369,7 @@ void Trial::record(Verdict of_contents, Verdict of_listener) {
   coverage_.count_trial(commands_, judged);
 }
 
-void Trial::run() {
+void Trial::run(bool with_feed) {
   Cluster& cluster = stage_.subject();
   door_ = choose_door();
   stage_.avoid(choices_.is(kDoor, "loading node") ? door_ : nullptr);
@@ -378,6 +386,9 @@ void Trial::run() {
   prepare_rows(usual, first);
   if (choices_.is(kRows, "none")) stage_.keep_index();
 
+  had_feed_ = with_feed && allows_feed();
+  std::optional<FeedReader> feed;
+  if (had_feed_) feed.emplace(stage_);
   std::optional<Listeners> listeners;
   std::optional<Happening> happening;
   {
@@ -413,6 +424,7 @@ void Trial::run() {
   cluster.audit_files();
   const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
   listeners.reset();
+  if (feed) feed->finish(judge_.saw_failure() || allowance().anything);
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   write_to_moved_keys();

@@ -14,13 +14,16 @@ class Trial {
  public:
   Trial(Stage& stage, const TrialPlan& plan, Coverage& coverage);
 
-  void run();  // requires: the subject is at rest. So it is afterwards
+  // Requires: the subject is at rest. So it is afterwards. `with_feed`: the keyspace gets a feed if it can have one.
+  void run(bool with_feed);
+  bool had_feed() const { return had_feed_; }
   const Choices& choices() const { return choices_; }
   uint64_t commands() const { return commands_; }
 
  private:
   bool has(bool (Command::*trait)() const) const;
   bool flushes() const;
+  bool allows_feed() const;
   bool may_lose_writes() const;
   Allowance allowance() const;
 
@@ -53,6 +56,7 @@ class Trial {
   MovedKeys moved_{stage_, judge_};
   SimMachine* door_ = nullptr;
   uint64_t commands_ = 0;
+  bool had_feed_ = false;
   bool several_ranges_ = false;  // The commands may have run in different ones.
 };
 

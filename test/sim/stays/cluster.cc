@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 
 #include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/commands/events.h"
+#include "server/commands/rows/feed.h"
 #include "server/replica/replica.h"
 
 namespace cairn::sim::stays {
@@ -134,6 +137,19 @@ void Cluster::form() {
     ask_for_keyspace();
     return "it does not exist";
   });
+  if (shape_.has_feed) {
+    machine(0).run_on_loop([&node = *machine(0).node()] {
+      const server::Feed feed{.keep_ms = 10'000, .classes = *server::parse_event_classes("A"), .stream = "feed"};
+      node.admin().request({.kind = server::Request::Kind::kSetFeed,
+                            .slot = node.directory().keyspace_named(kKeyspaceName)->value,
+                            .text = feed.encode()},
+                           false, [](const std::string&) {});
+    });
+    await("the feed", [](server::Node& node) {
+      const KeyspaceId id = *node.directory().keyspace_named(kKeyspaceName);
+      return !node.directory().feed(id).empty() && server::fences_stand(node.directory(), id) ? "" : "a range lacks it";
+    });
+  }
   run_for(kSecond + 10 * network_.distance);
   await("the end of the planner's work", unrest_of);
 }

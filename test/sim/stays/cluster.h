@@ -25,6 +25,7 @@ struct Shape {
   uint32_t ranges = 3;
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   bool resting = false;
+  bool has_feed = false;  // Its stream lies in `default`.
 };
 
 inline constexpr uint32_t kKeyspaceNumber = 20;

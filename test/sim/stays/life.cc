@@ -31,12 +31,13 @@ struct Plan {
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
 
-  Plan(Random& random, const LifeOptions& options) {
+  Plan(Random& random, uint64_t seed, const LifeOptions& options) {
     shape.nodes = random.chance(0.3) ? 5 : 3;
     if (options.fault.contains(',')) shape.nodes = 5;  // Only five nodes can bear two faults.
     shape.ranges = static_cast<uint32_t>(random.between(shape.nodes, shape.nodes + 1));
     shape.protocol = kProtocols[random.below(std::size(kProtocols))];
     shape.resting = options.resting;
+    shape.has_feed = seed % 4 == 0 && !is_convergent(shape.protocol);
     if (options.fault.empty() ? !random.chance(0.125) : options.fault != kNoFault) {
       faults = Faults(random, shape.nodes, options.fault);
     } else if (const uint64_t dice = random.below(3); dice == 0) {
@@ -53,6 +54,7 @@ struct Plan {
   std::string text() const {
     std::string text = fmt::format("{}; {} nodes, {}", faults.text(), shape.nodes, to_string(shape.protocol));
     if (idle) text += ", idle";
+    if (shape.has_feed) text += ", with a feed";
     if (distance != 0) text += ", distance " + seconds_text(distance);
     if (slowness != 1) text += fmt::format(", all {} times slower", slowness);
     return text;
@@ -61,7 +63,7 @@ struct Plan {
 
 class Life {
  public:
-  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(world_.random, options) {
+  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(world_.random, seed, options) {
     world_.verbose = options.verbose;
     report_.seed = seed;
   }
@@ -124,10 +126,21 @@ class Life {
     demands_.no_errors({has_fault ? served.from : before.from, served.to});
     demands_.true_status({judged.from, served.to});
     demands_.true_readiness(judged);
+    if (plan_.shape.has_feed) judge_feed();
     if (plan_.faults.any(FaultKind::kMild)) return;
     demands_.rest(judged);
     if (plan_.idle) return demands_.logs_keep_their_length(judged);
     if (has_fault) judge_speed(before, judged);
+  }
+
+  void judge_feed() {
+    ++report_.faults["(feed)"];
+    for (size_t node = 0; node < cluster_.size(); ++node) {
+      if (!plan_.faults.is_healthy(node) || !cluster_.machine(node).running()) continue;
+      for (const server::HealthMessage& message : status_of(*cluster_.machine(node).node())) {
+        if (message.name.starts_with("feed_")) demands_.miss("feed lags", message.text);
+      }
+    }
   }
 
   // Whoever is about as fast as before the fault has passed. The others are compared with the ill nodes dead.

@@ -70,6 +70,18 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});
 }
 
+TEST_CASE("a health report has its feeds with and without facts, and the worst figures of a keyspace count") {
+  HealthReport report = sample();
+  HealthReport::Feed{"default", 7000, 100, true, false, "WRONGTYPE"}.join(report.feeds);
+  HealthReport::Feed{"carts", 1, 2}.join(report.feeds);
+  HealthReport::Feed{"default", 20, 900, false, true}.join(report.feeds);
+  CHECK(report.feeds ==
+        std::vector<HealthReport::Feed>{{"default", 7000, 900, true, true, "WRONGTYPE"}, {"carts", 1, 2}});
+  CHECK(HealthReport::decode(report.encode()) == report);
+  report.facts.reset();
+  CHECK(HealthReport::decode(report.encode()) == report);
+}
+
 TEST_CASE("a report on thousands of ranges takes a few bytes") {
   HealthReport report;
   report.led.push_back(

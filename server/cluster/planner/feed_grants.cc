@@ -1,0 +1,152 @@
+#include "server/cluster/planner/feed_grants.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/cluster/state/retention_rules.h"
+#include "server/commands/events.h"
+#include "server/commands/rows/feed.h"
+
+namespace cairn::server {
+namespace {
+std::string keyspace_name(const Directory& directory, KeyspaceId id) {
+  return is_default(id) ? "default" : directory.keyspace(id).name;
+}
+
+bool loses_keys(const SizeLimit& limit) { return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction; }
+
+// Names the keyspace whose stream lies in `keyspace` and passes the test. Empty: there is none.
+std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
+                             const std::function<bool(KeyspaceId source, std::string_view stream)>& test = {}) {
+  for (const auto& [source, bytes] : directory.feeds()) {
+    const Feed feed = Feed::decode(bytes);
+    if (feed.is_on() && feed.keyspace == keyspace && (!test || test(source, feed.stream)))
+      return keyspace_name(directory, source);
+  }
+  return {};
+}
+
+uint64_t history_of(const ClusterRecord& cluster) { return hash64(cluster.uuid, cluster.given_up.size()); }
+
+// The clock keeps versions rising even if a recovery has taken the system range back.
+uint64_t next_feed_version(const PlannerFacts& facts) {
+  uint64_t version = facts.wall_ms;
+  for (const auto& [id, bytes] : facts.directory->feeds()) version = std::max(version, Feed::decode(bytes).version);
+  return version + 1;
+}
+
+// The stream lies where a client without SELECT finds it. None: a rule for its prefix is not active yet.
+std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::string_view stream) {
+  KeyspaceId found;
+  size_t longest = 0;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (!stream.starts_with(rule.prefix)) continue;
+      if (!rule.active()) return std::nullopt;
+      if (rule.prefix.size() <= longest) continue;
+      longest = rule.prefix.size();
+      found = id;
+    }
+  }
+  return found;
+}
+
+std::string objection_to_feed(const Directory& directory, KeyspaceId source, const Feed& feed) {
+  constexpr uint32_t kNoChanges = kOnKeyspaceChannel | kOnEventChannel | kNewKeyEvent | kKeyMissEvent;
+  if (std::max(feed.stream.size(), feed.prefix.size()) > kFeedNameBytesMax)
+    return fmt::format("the stream and the prefix of a feed have at most {} bytes", kFeedNameBytesMax);
+  if (feed.classes == 0 || (feed.classes & kNoChanges) != 0)
+    return "the events of a feed are some of the classes g$lshzxetd, or A for all; K, E, m and n are none";
+  if (feed.keep_ms < kKeptMsMin || feed.keep_ms > kKeptMsMax) return "a feed keeps its entries for 1s to 100y";
+  if (consensus::is_convergent(source)) return "a feed needs one leader: the consensus quorum and sites have no events";
+  if (has_retention(source)) return "a keyspace with a retention has no feed, because its samples go without an event";
+  if (directory.import_of(source) != 0) return "a keyspace that follows an import or a restore cannot get a feed";
+  if (const std::string other = source_of_stream(directory, source); !other.empty())
+    return fmt::format("this keyspace has the stream of the feed of {}, so it cannot have a feed", other);
+  const std::string place = fmt::format("the stream {} would lie in keyspace {}", sharding::quoted(feed.stream),
+                                        keyspace_name(directory, feed.keyspace));
+  if (feed.keyspace == source) return place + " itself; create another keyspace with a prefix of the stream";
+  if (consensus::is_convergent(feed.keyspace)) return place + ", which is convergent";
+  if (loses_keys(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
+  if (Feed::decode(directory.feed(feed.keyspace)).is_on()) return place + ", which has a feed";
+  const auto is_taken = [&](KeyspaceId other, std::string_view key) { return other != source && key == feed.stream; };
+  const std::string rival = source_of_stream(directory, feed.keyspace, is_taken);
+  return rival.empty() ? "" : fmt::format("the feed of {} has the stream {}", rival, sharding::quoted(feed.stream));
+}
+}  // namespace
+
+Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts) {
+  const auto refuse = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
+  const Directory& directory = *facts.directory;
+  const KeyspaceId id{static_cast<uint32_t>(request.slot)};
+  if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
+  const Feed before = Feed::decode(directory.feed(id));
+  Feed feed = Feed::decode(request.text);
+  DirectoryChange change;
+  if (feed.stream.empty()) {
+    change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
+    if (before.is_on()) change.feeds[id] = Feed{next_feed_version(facts)}.encode();
+    return change;
+  }
+  if (directory.level() < kFeedsLevel) {
+    return refuse(
+        fmt::format("a feed needs level {}; docs/operating/upgrading.md tells when the level rises", kFeedsLevel));
+  }
+  if (id == kCursorKeyspace) return refuse("this keyspace holds no keys of clients");
+  const auto keyspace = keyspace_of_stream(directory, feed.stream);
+  if (!keyspace) return refuse("a rule for the prefix of the stream is not active yet");
+  feed.keyspace = *keyspace;
+  if (std::string why = objection_to_feed(directory, id, feed); !why.empty()) return refuse(std::move(why));
+  const bool goes_on = before.is_on() && before.stream == feed.stream;
+  feed.version = next_feed_version(facts);
+  feed.id = goes_on ? before.id : feed.version;
+  feed.history = goes_on ? before.history : history_of(*directory.cluster());
+  change.feeds[id] = feed.encode();
+  change.events = {fmt::format("the changes of keyspace {} go to the stream {} in keyspace {}",
+                               keyspace_name(directory, id), sharding::quoted(feed.stream),
+                               keyspace_name(directory, feed.keyspace))};
+  return change;
+}
+
+void renew_feeds(const PlannerFacts& facts, DirectoryChange& change) {
+  const uint64_t history = history_of(*facts.directory->cluster());
+  for (const auto& [id, bytes] : facts.directory->feeds()) {
+    Feed feed = Feed::decode(bytes);
+    if (!feed.is_on() || std::exchange(feed.history, history) == history) continue;
+    feed.id = feed.version = next_feed_version(facts);
+    change.feeds[id] = feed.encode();
+    change.events.push_back(fmt::format("the feed of keyspace {} begins anew, because writes may have been lost",
+                                        keyspace_name(*facts.directory, id)));
+  }
+}
+
+bool is_everywhere(const Directory& directory, KeyspaceId keyspace, uint64_t feed) {
+  const sharding::RangeMap& map = directory.range_map();
+  return map.covers(keyspace) && std::ranges::all_of(map.spans(keyspace), [&](const auto& span) {
+           const sharding::RangeDescriptor& row = *directory.find_range(span.range);
+           return Feed::decode(row.feed).id == feed && !row.order.fences;
+         });
+}
+
+std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId keyspace) {
+  const bool has_feed = Feed::decode(directory.feed(keyspace)).is_on();
+  const std::string source = has_feed ? keyspace_name(directory, keyspace) : source_of_stream(directory, keyspace);
+  if (source.empty()) return {};
+  return fmt::format("it has {}; `cairnd keyspace set {} --feed off` ends that",
+                     has_feed ? "a feed" : "the stream of a feed", source);
+}
+
+std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
+  const std::string source = loses_keys(limit) ? source_of_stream(directory, keyspace) : "";
+  return source.empty() ? "" : fmt::format("it has the stream of the feed of {}, so it cannot evict", source);
+}
+
+std::string feed_objection_to_rule(const Directory& directory, KeyspaceId giver, std::string_view prefix) {
+  const auto is_taken = [&](KeyspaceId /*source*/, std::string_view key) { return key.starts_with(prefix); };
+  const std::string source = source_of_stream(directory, giver, is_taken);
+  return source.empty() ? "" : fmt::format("the prefix would take the stream of the feed of {}", source);
+}
+
+}  // namespace cairn::server

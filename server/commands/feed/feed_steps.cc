@@ -1,0 +1,222 @@
+#include "server/commands/feed/feed_steps.h"
+
+#include "base/plant.h"
+#include "server/commands/eviction.h"
+#include "server/commands/import.h"
+#include "server/commands/rows/row_class.h"
+#include "server/commands/rows/token_row.h"
+#include "server/commands/stream/stream_rows.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/token_keys.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server::feeds {
+namespace {
+constexpr char kRowFormat = 'Q';  // No meta row and no TokenRow begins with it.
+constexpr uint64_t kPageRowsMax = 1024, kPageBytes = 48U << 10U, kTrimmedAtOnce = 4096;
+// A queue's mark outlives its entries by so long, for a range that was away with rows that it had published.
+constexpr uint64_t kMarkLifeMs = uint64_t{30} * 24 * 60 * 60 * 1000;
+constexpr std::string_view kGapEvent = "gap";
+constexpr std::string_view kMalformedBatch = "ERR internal error: a step of a feed could not be read";
+
+// The rows of feeds are of the kind of tokens. These numbers stand where the tokens of clients have 0.
+enum class FeedRow : uint8_t { kQueue = 1, kState = 2, kQueueMark = 3, kStreamMark = 4 };
+
+std::string rows_beside(KeyspaceId keyspace, std::string_view key, FeedRow kind) {
+  std::string row_key = sharding::token_row_key(prefix_of_key(keyspace, key), {});
+  row_key.back() = static_cast<char>(kind);
+  return row_key;
+}
+
+std::string numbered_row(std::string prefix, uint64_t number) {
+  put_big_u64(prefix, number);
+  return prefix;
+}
+
+EvalStatus take_page(EvalContext& ctx, Argv argv) {
+  Decoder in(argv[2]);
+  const uint64_t feed = in.varint(), generation = in.varint(), after = in.varint();
+  if (!in.ok()) return fail(ctx, kMalformedBatch);
+  const std::string prefix = queue_rows(ctx.rows.range->keyspace_id, feed, {generation, std::string(argv[1])});
+  std::string rows(1, '\0');
+  const auto take = [&](std::string_view row_key, std::string_view value) {
+    put_varint(rows, get_big_u64(&row_key[prefix.size()]));
+    put_bytes(rows, value);
+    return true;
+  };
+  const storage::RowPage page{
+      .prefix = prefix, .start_after = numbered_row(prefix, after), .rows_max = kPageRowsMax, .bytes_max = kPageBytes};
+  RowView::PageEnd end;
+  if (ctx.rows.page(page, take, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+  rows.front() = end.complete ? 1 : 0;
+  while (in.ok() && !in.at_end()) ctx.rows.remove(numbered_row(prefix, in.varint()));
+  return answer(ctx, std::optional<std::string_view>(rows));
+}
+
+// One evaluation of kAppendCommand or kTendCommand.
+class StreamKeeper {
+ public:
+  explicit StreamKeeper(Call& call) : call_(call), rows_(call.ctx.rows), stream_(call, call.argv[1]) {
+    Decoder in(call.argv[2]);
+    delivery_ = {in.varint(), in.varint(), in.u8() != 0, {in.varint(), std::string(in.bytes())}};
+    if (!in.ok()) call.refuse(kMalformedBatch);
+    rows_.entry_rows_max = UINT32_MAX;  // The size of a page bounds the rows of this evaluation.
+  }
+
+  void append() {
+    const auto page = Page::decode(call_.argv[3]);
+    if (!page || page->rows.empty()) return call_.refuse(kMalformedBatch);
+    if (rows_.cache.full) return call_.refuse(kOutOfMemory);
+    const std::string mark_key = numbered_row(numbered_row(mark(FeedRow::kQueueMark), delivery_.feed),
+                                              delivery_.queue.generation) += delivery_.queue.anchor;
+    const uint64_t reached = TokenRow::decode(read(mark_key)).value_or(TokenRow()).fingerprint;
+    if (!open()) return;
+    for (const Page::Row& row : page->rows) {
+      if (row.number <= reached && !CAIRN_PLANTED("feed-without-mark")) continue;
+      for (Decoder in(row.events); in.ok() && !in.at_end();) {
+        const std::string_view event = in.bytes(), key = in.bytes();
+        add(event, key, in.u8());
+      }
+    }
+    if (const uint64_t last = page->rows.back().number; last > reached)
+      rows_.put(mark_key, TokenRow{rows_.now_ms() + delivery_.keep_ms + kMarkLifeMs, last, 2, {}}.encode());
+    close(false);
+    call_.count(0);
+  }
+
+  // The newest entry stays, so a reader that has it can tell that it has missed nothing.
+  void tend() {
+    if (!open()) return;
+    const uint64_t now_ms = rows_.now_ms() / 1000 * 1000, most = std::min(kTrimmedAtOnce + 1, stream_.size());
+    const StreamId oldest_kept{now_ms - std::min(now_ms, delivery_.keep_ms), 0};
+    const uint64_t count = most > 1 ? stream_.count_below(oldest_kept, most - 1) : 0;
+    if (count > 0 && call_.ok()) stream_.trim(count);
+    close(count > 0);
+    call_.count(count == kTrimmedAtOnce ? 1 : 0);
+  }
+
+ private:
+  std::string mark(FeedRow kind) const { return rows_beside(call_.ctx.keyspace, call_.argv[1], kind); }
+
+  std::string_view read(const std::string& row_key) {
+    const RowResult row = rows_.get(row_key);
+    if (row.state == RowState::kNeedsRows) call_.rows_missing();
+    return row.value;
+  }
+
+  // The stream's mark says which feed has last written to it, and how many entries it had got by then.
+  // False: the command ends here.
+  bool open() {
+    Decoder in(read(mark(FeedRow::kStreamMark)));
+    (void)in.u8();
+    const uint64_t feed = in.u64(), added = in.u64();
+    if (!stream_.usable() || !call_.ok()) return false;
+    if (feed > delivery_.feed) return call_.reject("ERR the stream belongs to a newer feed");
+    if (stream_.last_id().ms == kHighestId.ms) return call_.reject("ERR the stream has no ids left");
+    added_before_ = stream_.added;
+    // A reader scans when it meets the first gap, so that gap waits until no change can pass the feed.
+    has_begun_ = feed == delivery_.feed || delivery_.is_everywhere;
+    if (has_begun_ && feed != delivery_.feed) add(kGapEvent, "start", 0);
+    if (feed == delivery_.feed && added_before_ < added) add(kGapEvent, "deleted", 0);
+    return true;
+  }
+
+  void add(std::string_view event, std::string_view key, uint8_t database) {
+    const std::string number = std::to_string(database);
+    const std::array<std::string_view, 6> fields{"event", event, event == kGapEvent ? "reason" : "key",
+                                                 key,     "db",  number};
+    stream_.append(std::max(stream_.last_id().next(), StreamId{rows_.now_ms(), 0}),
+                   Argv(fields).first(database != 0 ? 6 : 4));
+  }
+
+  void close(bool trimmed) {
+    const bool grown = stream_.added != added_before_;
+    if (!call_.ok() || (!grown && !trimmed)) return;
+    stream_.save();
+    if (grown) stream_.rows.announce("xadd");
+    if (trimmed) stream_.rows.announce("xtrim");
+    if (!grown || !has_begun_) return;
+    std::string row(1, kRowFormat);
+    for (const uint64_t number : {delivery_.feed, stream_.added}) put_u64(row, number);
+    rows_.put(mark(FeedRow::kStreamMark), row);
+  }
+
+  Call& call_;
+  RowView& rows_;
+  Stream stream_;
+  Delivery delivery_;
+  uint64_t added_before_ = 0;
+  bool has_begun_ = false;
+};
+
+void append_page(Call& call) { StreamKeeper(call).append(); }
+void tend_stream(Call& call) { StreamKeeper(call).tend(); }
+
+constexpr CommandSpec stream_command(std::string_view name, uint64_t flags, EvaluateFn evaluate) {
+  CommandSpec spec = internal_command(name, 4, flags, evaluate, true);
+  spec.last_key = 1;
+  return spec;
+}
+}  // namespace
+
+QueueName queue_of(const sharding::RangeDescriptor& range) {
+  if (is_ordered(range.keyspace_id)) return {range.generation, sharding::key_of_bound(range.start_key).value_or("")};
+  return {range.generation, std::string(ImportStep::key_of_slot(static_cast<uint16_t>(range.first_slot)))};
+}
+
+std::string queue_rows(KeyspaceId keyspace, uint64_t feed, const QueueName& queue) {
+  return numbered_row(numbered_row(rows_beside(keyspace, queue.anchor, FeedRow::kQueue), feed), queue.generation);
+}
+
+std::string state_row(KeyspaceId keyspace, std::string_view anchor) {
+  return rows_beside(keyspace, anchor, FeedRow::kState);
+}
+
+std::string row_head(uint64_t time_ms) {
+  std::string row(1, kRowFormat);
+  put_u64(row, time_ms);
+  return row;
+}
+
+void append_event(std::string& row, std::string_view event, std::string_view key, uint8_t database) {
+  put_bytes(row, event);
+  put_bytes(row, key);
+  put_u8(row, database);
+}
+
+void append_gap(std::string& row, std::string_view reason) { append_event(row, kGapEvent, reason, 0); }
+
+std::optional<Page> Page::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  Page page{in.u8() != 0};
+  while (in.ok() && !in.at_end()) {
+    const uint64_t number = in.varint();
+    Decoder row(in.bytes());
+    if (row.u8() != kRowFormat) return std::nullopt;
+    page.rows.push_back({number, row.u64(), row.rest()});
+  }
+  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
+}
+
+std::vector<std::string> take_words(uint64_t feed, const QueueName& queue, uint64_t after,
+                                    const std::vector<uint64_t>& published) {
+  std::string body;
+  for (const uint64_t number : {feed, queue.generation, after}) put_varint(body, number);
+  for (const uint64_t number : published) put_varint(body, number);
+  return {std::string(kTakeCommand.name), queue.anchor, std::move(body)};
+}
+
+std::string Delivery::encode() const {
+  std::string out;
+  for (const uint64_t number : {feed, keep_ms}) put_varint(out, number);
+  put_u8(out, is_everywhere ? 1 : 0);
+  put_varint(out, queue.generation);
+  put_bytes(out, queue.anchor);
+  return out;
+}
+
+const CommandSpec kTakeCommand = internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument, &take_page);
+const CommandSpec kAppendCommand = stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page>);
+const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&tend_stream>);
+
+}  // namespace cairn::server::feeds

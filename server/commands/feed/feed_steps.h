@@ -1,0 +1,62 @@
+// The rows of a feed's queues, and the internal commands that bring them into its stream
+// (docs/internals/decisions/feeds.md).
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/commands/command.h"
+
+namespace cairn::server::feeds {
+
+// Each generation of a range has a queue of its own. Its rows lie among those of the anchor, a key at the start of the
+// range, so they outlast splits and merges and can be found like any key.
+struct QueueName {
+  uint64_t generation = 0;
+  std::string anchor = {};
+  friend auto operator<=>(const QueueName&, const QueueName&) = default;
+};
+QueueName queue_of(const sharding::RangeDescriptor& range);
+
+// What the rows of a queue begin with. A number of 8 bytes follows, which rises in the order of the log.
+std::string queue_rows(KeyspaceId keyspace, uint64_t feed, const QueueName& queue);
+std::string state_row(KeyspaceId keyspace, std::string_view anchor);  // A FeedQueue keeps its state there.
+
+// The value of a queue's row is this head, and then events.
+std::string row_head(uint64_t time_ms);
+void append_event(std::string& row, std::string_view event, std::string_view key, uint8_t database);
+void append_gap(std::string& row, std::string_view reason);
+
+// The oldest rows of a queue. The views point into the reply of kTakeCommand.
+struct Page {
+  struct Row {
+    uint64_t number = 0, time_ms = 0;
+    std::string_view events;
+  };
+  bool is_last = false;  // No row of the queue lies behind these.
+  std::vector<Row> rows = {};
+
+  static std::optional<Page> decode(std::string_view bytes);
+};
+
+// Deletes the rows of a queue that are published, and replies with the Page behind the number `after`.
+extern const CommandSpec kTakeCommand;
+std::vector<std::string> take_words(uint64_t feed, const QueueName& queue, uint64_t after,
+                                    const std::vector<uint64_t>& published);
+
+struct Delivery {
+  uint64_t feed = 0, keep_ms = 0;
+  bool is_everywhere = false;  // All ranges of the keyspace are known to have the feed.
+  QueueName queue = {};
+
+  std::string encode() const;
+};
+// The arguments of these two are the stream, a Delivery and an encoded Page. Both add the entry `gap` if the stream is
+// new to the feed, or has been deleted. kAppendCommand appends the rows that the stream has not had yet, so it may be
+// repeated or come late.
+extern const CommandSpec kAppendCommand;
+// Trims the stream by age, also on a full disk. It takes no rows, and replies 1 if there is more to trim.
+extern const CommandSpec kTendCommand;
+
+}  // namespace cairn::server::feeds

@@ -1,0 +1,284 @@
+#include "server/replica/commit/feed_queue.h"
+
+#include <algorithm>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/commands/rows/row_class.h"
+#include "server/replica/commit/replica_state.h"
+#include "server/replica/evaluation/pending_effects.h"
+#include "sharding/slot.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+// The state has a copy behind all keys. A split leaves one copy to each half, and a merge keeps one of each parent.
+constexpr std::string_view kLastStateRow = "\xff\xff\xff\xff\007feed";
+constexpr char kStateFormat = 'S';
+constexpr size_t kQueueRowBytes = 16U << 10U;  // A fuller row takes no further event.
+constexpr size_t kQueueRowOverhead = 64;
+constexpr size_t kEntryWithEventsMax = 72U << 20U;  // A frame carries so much, beside the receipts of the entry.
+constexpr unsigned kRowOfEntryBits = 16;
+constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of the queue's limit.
+constexpr Duration kLagsAfter = 5 * kSecond;
+constexpr uint64_t kDropToldMs = 300'000;
+constexpr Duration kRecheckAfter = kSecond;
+constexpr uint64_t kOverdueMs = 30'000;  // Compactions drop what has expired twice as long ago.
+
+size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
+}  // namespace
+
+uint64_t FeedQueue::time_ms() const { return replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()); }
+
+bool FeedQueue::is_current() const { return encoded_ == replica_.shape.feed; }
+
+void FeedQueue::follow() {
+  if (is_current()) return;
+  CAIRN_ASSERT_MSG(open_rows_.empty(), "the feed changes while commands run");
+  const bool is_first_look = encoded_.empty();
+  const uint64_t before = feed_.id;
+  feed_ = Feed::decode(encoded_ = replica_.shape.feed);
+  if (is_first_look || feed_.id != before) {
+    own_ = feeds::queue_of(replica_.shape);
+    stored_ = Stored::kUnknown;
+    bytes_ = dropped_ms_ = after_ = 0;
+    undeleted_.clear();
+    troubles_ = {};
+    is_everywhere = false;
+    oldest_ms_ = feed_.is_on() ? time_ms() : 0;
+  }
+  replica_.host.publish_feed(replica_.range, tends_stream());
+}
+
+bool FeedQueue::tends_stream() const {
+  return feed_.is_on() &&
+         (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
+}
+
+void FeedQueue::capture(Notices& notices) {
+  const auto is_event = [](const Notice& notice) { return notice.kind == Notice::Kind::kFeedEvent; };
+  for (const Notice& notice : notices) {
+    if (!is_event(notice) || !feed_.is_on()) continue;
+    if (open_rows_.empty() || open_rows_.back().size() >= kQueueRowBytes) {
+      open_rows_.emplace_back();
+      open_bytes_ += 2 * (kQueueRowOverhead + own_.anchor.size());
+    }
+    const size_t before = open_rows_.back().size();
+    feeds::append_event(open_rows_.back(), notice.data, notice.name, static_cast<uint8_t>(notice.number));
+    open_bytes_ += open_rows_.back().size() - before;
+    replica_.metrics.feed_events.add_owned();
+  }
+  std::erase_if(notices, is_event);
+}
+
+void FeedQueue::seal(std::string& payload) {
+  const std::string prefix = feeds::queue_rows(replica_.shape.keyspace_id, feed_.id, own_);
+  const uint64_t now_ms = time_ms();
+  const bool was_empty = oldest_ms_ == 0;
+  if (was_empty) oldest_ms_ = now_ms;
+  for (const std::string& events : open_rows_) bytes_ += stored_bytes(events);
+  const bool drops =
+      bytes_ > replica_.options.feed_queue_bytes_max || payload.size() + open_bytes_ > kEntryWithEventsMax;
+  storage::WriteBatch rows;
+  if (drops) {
+    rows.remove_prefix(prefix);
+    open_rows_.assign(1, {});
+    feeds::append_gap(open_rows_.front(), "overflow");
+    bytes_ = stored_bytes(open_rows_.front());
+    dropped_ms_ = now_ms;
+    replica_.metrics.feed_gaps.add_owned();
+    if (stored_ == Stored::kCurrent) stored_ = Stored::kOutdated;
+  }
+  CAIRN_ASSERT(open_rows_.size() >> kRowOfEntryBits == 0);
+  sealed_ = replica_.core().last_index().next();
+  uint64_t number = sealed_.value << kRowOfEntryBits;
+  for (const std::string& events : std::exchange(open_rows_, {})) {
+    const std::string value = feeds::row_head(drops ? oldest_ms_ : now_ms) + events;
+    if (CAIRN_PLANTED("feed-publishes-before-commit") && was_empty && uncommitted.empty()) {
+      put_varint(uncommitted = "\1", number);
+      put_bytes(uncommitted, value);
+    }
+    std::string row_key = prefix;
+    put_big_u64(row_key, number++);
+    rows.put(row_key, value);
+  }
+  open_bytes_ = 0;
+  payload += rows.bytes();
+  replica_.host.publish_feed(replica_.range, false);
+}
+
+// ---- the stored state ----
+
+bool FeedQueue::prepare() {
+  follow();
+  if (stored_ == Stored::kUnknown) load();
+  if (stored_ < Stored::kOutdated) return false;
+  const uint64_t drift = std::max(bytes_, saved_bytes_) - std::min(bytes_, saved_bytes_);
+  if (stored_ == Stored::kOutdated ||
+      (drift > replica_.options.feed_queue_bytes_max / kSavedShare && replica_.admission.has_room()))
+    save();
+  return true;
+}
+
+void FeedQueue::load() {
+  stored_ = Stored::kLoading;
+  storage::FetchRequest request;
+  request.rows = {feeds::state_row(replica_.shape.keyspace_id, own_.anchor), std::string(kLastStateRow)};
+  replica_.tablet.fetch(std::move(request), life_.guard([this, id = feed_.id](Result<storage::FetchResult> result) {
+    if (id != feed_.id || stored_ != Stored::kLoading) return;
+    stored_ = Stored::kUnknown;
+    if (!result) return note_outcome(false, to_string(result.error()));
+    const std::string first = result->rows[0].value_or(""), last = result->rows[1].value_or("");
+    queues_ = {own_};
+    saved_bytes_ = 0;
+    take_state(first);
+    if (last != first) take_state(last);
+    std::ranges::sort(queues_);
+    CAIRN_ASSERT_MSG(queues_.back() == own_, "a range has a higher generation than all that it stems from");
+    if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {own_};
+    bytes_ += saved_bytes_;
+    const bool is_stored = first == last && first == (feed_.is_on() ? encode_state() : "");
+    stored_ = is_stored ? Stored::kCurrent : Stored::kOutdated;
+    replica_.touch();
+  }));
+}
+
+void FeedQueue::take_state(std::string_view row) {
+  const sharding::RangeDescriptor& shape = replica_.shape;
+  Decoder in(row);
+  if (in.u8() != kStateFormat) return;
+  const uint64_t id = in.u64(), bytes = in.varint(), dropped_ms = in.varint();
+  if (id == feed_.id) dropped_ms_ = std::max(dropped_ms_, dropped_ms);
+  while (in.ok() && !in.at_end()) {
+    const feeds::QueueName queue{in.varint(), std::string(in.bytes())};
+    const bool is_here = shape.holds(sharding::key_slot(queue.anchor), queue.anchor);
+    if (is_here && in.at_end() && queue.anchor != own_.anchor)
+      void_prefixes_.push_back(feeds::state_row(shape.keyspace_id, queue.anchor));
+    if (id != feed_.id) {
+      if (is_here) void_prefixes_.push_back(feeds::queue_rows(shape.keyspace_id, id, queue));
+    } else if (queue == own_) {
+      saved_bytes_ = bytes;
+    } else if (std::ranges::count(queues_, queue) == 0) {
+      queues_.push_back(queue);
+    }
+  }
+}
+
+std::string FeedQueue::encode_state() const {
+  std::string row(1, kStateFormat);
+  put_u64(row, feed_.id);
+  for (const uint64_t number : {saved_bytes_, dropped_ms_}) put_varint(row, number);
+  for (const feeds::QueueName& queue : queues_) {
+    put_varint(row, queue.generation);
+    put_bytes(row, queue.anchor);
+  }
+  return row;
+}
+
+void FeedQueue::save() {
+  stored_ = Stored::kCurrent;
+  saved_bytes_ = bytes_;
+  storage::WriteBatch& batch = pending_.open_batch();
+  for (const std::string& prefix : std::exchange(void_prefixes_, {})) batch.remove_prefix(prefix);
+  const std::string first = feeds::state_row(replica_.shape.keyspace_id, own_.anchor);
+  for (const std::string_view row_key : {std::string_view(first), kLastStateRow})
+    feed_.is_on() ? batch.put(row_key, encode_state()) : batch.remove(row_key);
+}
+
+// ---- the progress of publishing ----
+
+FeedQueue::Turn FeedQueue::next_turn() const {
+  const feeds::QueueName& queue = queues_.front();
+  return {feed_.id, queue, queue == own_, replica_.tablet.applied().index,
+          feeds::take_words(feed_.id, queue, after_, undeleted_)};
+}
+
+bool FeedQueue::is_first(const Turn& turn) const {
+  return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front();
+}
+
+bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
+  if (!is_first(turn)) return true;
+  undeleted_.clear();
+  if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
+  if (!page.rows.empty() || !page.is_last) return true;
+  if (!turn.is_own) {  // The queue had been closed before it was found empty.
+    queues_.erase(queues_.begin());
+    after_ = 0;
+    stored_ = Stored::kOutdated;
+    return true;
+  }
+  if (turn.queue != own_ || sealed_ > turn.applied) return true;
+  bytes_ = oldest_ms_ = 0;
+  return false;
+}
+
+void FeedQueue::published(const Turn& turn, const feeds::Page& page) {
+  if (!is_first(turn)) return;
+  for (const feeds::Page::Row& row : page.rows) {
+    undeleted_.push_back(after_ = row.number);
+    if (turn.queue == own_) bytes_ -= std::min(bytes_, stored_bytes(row.events));
+  }
+}
+
+void FeedQueue::note_outcome(bool of_tending, std::string_view error) {
+  Trouble& trouble = troubles_.at(of_tending ? 1 : 0);
+  trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
+}
+
+FeedQueue::Facts FeedQueue::facts() const {
+  const uint64_t now_ms = time_ms();
+  Facts facts{oldest_ms_ == 0 ? 0 : now_ms - std::min(now_ms, oldest_ms_), bytes_};
+  facts.lags =
+      facts.lag_ms >= kLagsAfter / kMillisecond || bytes_ >= replica_.options.feed_queue_bytes_max / kWarningShare;
+  facts.has_dropped = dropped_ms_ != 0 && now_ms < dropped_ms_ + kDropToldMs;
+  for (const Trouble& trouble : troubles_) {
+    if (trouble.error.empty()) continue;
+    if (facts.trouble.empty()) facts.trouble = trouble.error;
+    facts.lags = facts.lags || replica_.loop.now() >= trouble.since + kLagsAfter;
+  }
+  return facts;
+}
+
+// ---- expired keys ----
+
+// The rows of tokens expire too, and only compactions drop those. So a tablet keeps what has expired only while a key
+// is overdue.
+void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
+  if (!Feed::decode(replica.shape.feed).is_on()) {
+    if (std::exchange(replica.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
+    return;
+  }
+  const Instant now = replica.loop.now();
+  const bool is_overdue =
+      !CAIRN_PLANTED("feed-follower-drops-due-key") &&
+      (now < replica.keeps_due_until || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
+  replica.keeps_due_until = std::max(replica.keeps_due_until, now);
+  replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
+}
+
+void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) {
+  if (row_keys.empty() || !Feed::decode(replica.shape.feed).is_on()) return;
+  const auto look = [&replica](const std::vector<std::string>& keys, const Result<storage::FetchResult>& result) {
+    const uint64_t now_ms = replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now());
+    std::vector<std::string> due;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const uint64_t expiry_ms = !result           ? now_ms
+                                 : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
+                                                   : 0;
+      if (expiry_ms != 0 && expiry_ms <= now_ms) due.push_back(keys[i]);
+    }
+    if (due.empty()) return;
+    replica.keeps_due_until = replica.loop.now() + kOverdueMs * kMillisecond;
+    replica.tablet.keep_expired(true);
+    if (!result || replica.core().role() != consensus::Role::kLeader) return recheck_due_keys(replica, std::move(due));
+    replica.due_keys.insert(replica.due_keys.end(), due.begin(), due.end());
+    replica.touch();
+  };
+  replica.loop.run_after(kRecheckAfter, replica.life.guard([&replica, look, keys = std::move(row_keys)] {
+    replica.tablet.fetch({keys, {}, nullptr},
+                         replica.life.guard([look, keys](Result<storage::FetchResult> result) { look(keys, result); }));
+  }));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,116 @@
+// What the leader of a range knows of the changes that wait for the stream of its keyspace's feed
+// (docs/internals/decisions/feeds.md). It adds the events of each log entry to that entry, as rows of the range's
+// queue.
+#pragma once
+
+#include <array>
+#include <string>
+#include <vector>
+
+#include "base/lifetime.h"
+#include "server/commands/feed/feed_steps.h"
+#include "server/commands/rows/feed.h"
+
+namespace cairn::storage {
+class WriteBatch;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class PendingEffects;
+struct ReplicaState;
+
+// Invariant: queues_ has, oldest first, every queue that may still hold an event of one of the range's keys. The last
+// one is the range's own. A range publishes them in that order, wherever they lie, and so the events of a key keep
+// their order although no split or merge waits for the stream.
+// Thread safety: on the range loop.
+class FeedQueue {
+ public:
+  // What the next kTakeCommand is to do.
+  struct Turn {
+    uint64_t feed = 0;
+    feeds::QueueName queue = {};
+    bool is_own = false;
+    LogIndex applied = {};  // The page has at least the rows up to this entry.
+    std::vector<std::string> words = {};
+  };
+  struct Facts {
+    uint64_t lag_ms = 0, bytes = 0;
+    bool lags = false;         // An operator should know.
+    bool has_dropped = false;  // The queue was dropped for a gap some minutes ago at most.
+    std::string trouble = {};  // The error of the last step, if it has failed.
+  };
+
+  FeedQueue(ReplicaState& replica, PendingEffects& pending, const Lifetime& life)
+      : replica_(replica), pending_(pending), life_(life) {}
+  FeedQueue(const FeedQueue&) = delete;
+
+  const Feed& feed() const { return feed_; }
+  bool is_current() const;  // False: follow() has something to do.
+  void follow();            // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
+  // Takes the feed's events out of the notices of a command whose effects are in the next log entry.
+  void capture(Notices& notices);
+  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most so many bytes.
+  // Appends the rows of what was captured to the operations of the entry that is proposed next.
+  void seal(std::string& payload);
+  // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
+  // Requires: the leader may propose. It must have returned true before the range's descriptor changes.
+  bool prepare();
+
+  // The publisher reports its progress with these. A report about another queue than the first one does nothing.
+  Turn next_turn() const;  // Requires: prepare() has returned true, and the feed is on.
+  // False: nothing is left to publish.
+  bool took(const Turn& turn, const feeds::Page& page);
+  void published(const Turn& turn, const feeds::Page& page);
+  // `error` is empty after a success. Publishing and tending fail independently.
+  void note_outcome(bool of_tending, std::string_view error);
+  bool tends_stream() const;  // The first range of the keyspace does.
+  Facts facts() const;
+
+  bool is_everywhere = false;  // The publisher has seen that all ranges of the keyspace have the feed.
+  std::string uncommitted;     // Only a planted bug puts a page here.
+
+ private:
+  struct Trouble {
+    std::string error;
+    Instant since = kNever;
+  };
+
+  uint64_t time_ms() const;
+  bool is_first(const Turn& turn) const;
+  void load();
+  void take_state(std::string_view row);
+  std::string encode_state() const;
+  void save();
+
+  ReplicaState& replica_;
+  PendingEffects& pending_;
+  const Lifetime& life_;
+  std::string encoded_;  // feed_ points into it.
+  Feed feed_;
+  feeds::QueueName own_;
+  std::vector<std::string> open_rows_;  // The events of the next entry.
+  size_t open_bytes_ = 0;
+  LogIndex sealed_;  // The newest entry with rows.
+
+  enum class Stored : uint8_t { kUnknown, kLoading, kOutdated, kCurrent };
+  Stored stored_ = Stored::kUnknown;
+  std::vector<feeds::QueueName> queues_;
+  std::vector<std::string> void_prefixes_;  // The next save() deletes these rows of earlier feeds and ranges.
+  uint64_t bytes_ = 0, saved_bytes_ = 0;    // The size of the own queue. A change of leaders may lose a little of it.
+  uint64_t dropped_ms_ = 0;
+
+  uint64_t after_ = 0;               // All rows of the first queue up to this number are in the stream.
+  std::vector<uint64_t> undeleted_;  // These rows are in the stream, and still in the queue.
+  uint64_t oldest_ms_ = 0;           // The time of the oldest row that may wait. 0: none does.
+  std::array<Trouble, 2> troubles_;
+};
+
+// Keeps compactions from dropping a key of a keyspace with a feed before its event `expired` is committed. Every
+// replica calls it before it applies an entry of this time.
+void guard_due_keys(ReplicaState& replica, uint64_t time_ms);
+// The tablet reports an expired key only once, and the command that deletes it may be lost. This looks at the rows
+// again later, until they are gone or their keys are among the due ones again.
+void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys);
+
+}  // namespace cairn::server

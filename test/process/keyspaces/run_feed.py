@@ -1,0 +1,383 @@
+#!/usr/bin/env python3
+"""Feeds of changes: the option and its refusals, every path that commits, kills, faults that last, and the program of the manual.
+
+With --full, `kills` has 20 kills and 100,000 events."""
+import collections
+import os
+import random
+import re
+import sqlite3
+import subprocess
+
+import folders  # noqa: F401
+from busy_client import BusyClient, advance_all, stop_all
+from cluster import BINARY, ROOT, Cluster, Runner, expect, metrics, wait_for
+from command_line import cairnd_at
+from operations import answering, call, create_keyspace, get, merge, order, reshape_at_random
+from resp import Error
+from run_backups import Place
+from run_disk_full import start as start_on_small_disks
+from run_recovery import lose, recover
+
+STREAM = "feed:main"
+SETTINGS = {"cluster.ranges": 4, "cluster.redirect": "never", "cluster.balance": False}
+
+
+def ask(node, *argv):
+    with node.client_connection() as client:
+        return client(*argv)
+
+
+def patch(node, name, **body):
+    return call(node, "PATCH", "/v1/keyspaces/" + name, body)[:2]
+
+
+def refused(answer, status, words):
+    expect(answer[0] == status and words in answer[1]["detail"], "not %d with %r: %s" % (status, words, answer[:2]))
+
+
+def with_feed(cluster, feed=None, **stream_keyspace):
+    create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1, **stream_keyspace)
+    status, answer = patch(cluster.nodes[0], "default", feed={"stream": STREAM, **(feed or {})})
+    expect(status == 200, "the feed: %s" % answer)
+    wait_for(lambda: entries(cluster.nodes[0]) == [("gap", "start")], "the first entry")
+    return cluster
+
+
+def entries(node):
+    """Each is the tuple of an entry's values. An error is a ValueError, which means "not yet" to wait_for()."""
+    found, last = [], b"-"
+    with node.client_connection() as client:
+        while page := client("XRANGE", STREAM, last, "+", "COUNT", 10000):
+            if isinstance(page, Error):
+                raise ValueError(page)
+            found += [tuple(value.decode() for value in fields[1::2]) for _, fields in page]
+            last = b"(" + page[-1][0]
+    return found
+
+
+def by_key(node):
+    events = collections.defaultdict(list)
+    for event, key, *_ in entries(node):
+        events["(gap)" if event == "gap" else key].append(key if event == "gap" else event)
+    return dict(events)
+
+
+def await_events(node, expected):
+    def is_equal():
+        got = by_key(node)
+        wrong = {key: (got.get(key), expected.get(key)) for key in {*got, *expected} if got.get(key) != expected.get(key)}
+        if wrong:
+            raise ValueError(str(wrong)[:600])
+        return True
+    wait_for(is_equal, "the events", 30, 0.1)
+
+
+def feed_messages(node):
+    return {m["name"]: m["text"] for m in call(node, "GET", "/v1/cluster")[1]["messages"] if m["name"].startswith("feed_")}
+
+
+def await_message(cluster, name, words=""):
+    for node in answering(cluster):
+        wait_for(lambda: any(words in text for one, text in feed_messages(node).items() if one == name), "%s with %r" % (name, words), 30, 0.1)
+
+
+def await_well(cluster):
+    wait_for(lambda: not any("feed_lags" in feed_messages(node) for node in answering(cluster)), "the end of feed_lags", 30, 0.1)
+
+
+def option(workspace):
+    cluster = Cluster(workspace.path, 1, SETTINGS).start()
+    node = cluster.nodes[0]
+    refused(patch(node, "default", feed={"stream": STREAM}), 409, "default itself")
+    for name, choices in (("feeds", {"prefixes": ["feed:"]}), ("other", {}), ("q", {"consensus": "quorum", "prefixes": ["q:"]}),
+                          ("series", {"retention": "1d"}), ("cache", {"prefixes": ["c:"], "max_bytes": 1 << 20, "eviction": "allkeys-lru"})):
+        create_keyspace(cluster, name=name, ranges=1, **choices)
+    for name, feed, status, words in (
+            ("default", {}, 400, "no stream"), ("default", {"events": "A"}, 400, "no stream"), ("default", {"stream": STREAM, "events": "?"}, 400, "no class"),
+            ("default", {"stream": STREAM, "keep": "soon"}, 400, "no length"), ("default", {"stream": STREAM, "keep": "5ms"}, 409, "1s to 100y"),
+            ("default", {"stream": STREAM, "events": "Am"}, 409, "m and n"), ("default", {"stream": STREAM, "events": ""}, 409, "classes"),
+            ("default", {"stream": "feed:" + "x" * 300}, 409, "256 bytes"), ("default", {"stream": "q:s"}, 409, "convergent"),
+            ("default", {"stream": "c:s"}, 409, "evicts"), ("q", {"stream": STREAM}, 409, "one leader"), ("series", {"stream": STREAM}, 409, "retention")):
+        refused(patch(node, name, feed=feed, compression="zstd"), status, words)
+    expect(get(cluster, "/v1/keyspaces/default")["compression"]["origin"] == "configuration", "a refused change has changed something")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM, "--dry-run")
+    expect(get(cluster, "/v1/keyspaces/default")["feed"] is None, "a dry run has made a feed")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM, "--feed-events", "g$hx", "--feed-prefix", "session:", "--feed-keep", "2d")
+    feed = get(cluster, "/v1/keyspaces/default")["feed"]
+    expect([feed[name] for name in ("stream", "keyspace", "events", "prefix", "keep")] == [STREAM, "feeds", "g$hx", "session:", "2d"], feed)
+    expect("the feed of default goes to feed:main" in cairnd_at(node, "keyspace", "list"), "the list lacks the feed")
+    refused(patch(node, "other", feed={"stream": STREAM}), 409, "the feed of default has the stream")
+    refused(patch(node, "other", feed={"stream": "s"}), 409, "which has a feed")
+    refused(patch(node, "feeds", feed={"stream": "s"}), 409, "cannot have a feed")
+    refused(patch(node, "feeds", max_bytes=1 << 20, eviction="volatile-ttl"), 409, "cannot evict")
+    refused(patch(node, "other", prefixes=["feed:m"]), 409, "feed")
+    refused(call(node, "DELETE", "/v1/keyspaces/feeds"), 409, "--feed off")
+    with node.client_connection() as client:
+        client.pipeline([("SET", "session:1", 1), ("SET", "else", 1), ("RPUSH", "session:2", 1), ("DEL", "session:2")])
+        for command in (("FLUSHDB",), ("FLUSHALL",), ("CAIRN.IMPORT", "FOLLOW", "id", 0)):
+            expect(isinstance(client(*command), Error), "%s is allowed" % command[0])
+        await_events(node, {"(gap)": ["start"], "session:1": ["set"], "session:2": ["del"]})
+        expect(metrics(node.admin)["cairn_feed_events_total"] == 2, "the count of events")
+        client("SELECT", get(cluster, "/v1/keyspaces/feeds")["number"])
+        expect("cannot evict" in client("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru"), "the stream may be evicted")
+        expect(client("FLUSHDB") == b"OK", "the stream's keyspace is not flushed")
+    await_events(node, {"(gap)": ["start"]})
+    cairnd_at(node, "keyspace", "set", "default", "--feed-keep", "1s", "--feed-prefix", "")
+    for key in ("a", "b"):
+        ask(node, "SET", key, 1)
+        wait_for(lambda: entries(node) == [("set", key)], "a stream that is trimmed to its newest entry")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", "off")
+    expect(ask(node, "SET", "late", 1) == b"OK" and ask(node, "FLUSHDB") == b"OK", "writes after the feed's end")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM)
+    wait_for(lambda: entries(node) == [("set", "b"), ("gap", "start")], "a gap where the feed was off")
+
+
+def paths(workspace):
+    cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start())
+    node = cluster.nodes[1]
+    many = ["{many}%d" % i for i in range(9000)]
+    with node.client_connection() as client, cluster.nodes[2].client_connection() as blocked:
+        blocked.send("BLPOP", "jobs", 0)
+        replies = client.pipeline([
+            ("SET", "a", 1), ("RENAME", "a", "b"), ("MSET", "c", 1, "d", 2), ("MULTI",), ("INCR", "c"), ("SADD", "e", 1), ("EXEC",),
+            ("EVAL", "redis.call('ZADD', 'f', 1, 1) redis.call('DEL', 'd')", 0), ("MSET", *(word for key in many for word in (key, 1))),
+            ("SET", "large", "x" * (3 << 20)), ("RPUSH", "jobs", 1), ("SET", "short", 1, "PX", 30), ("HSETEX", "h", "PX", 30, "FIELDS", 1, "f", 1),
+            ("JSON.SET", "j", "$", "{}"), ("BF.ADD", "bloom", 1), ("TS.ADD", "ts", 1, 1), ("CAIRN.ONCE", "t", "INCR", "once"),
+            ("CAIRN.ONCE", "t", "INCR", "once"), ("DEL", "absent"), ("WATCH", "c"), ("INCR", "c"), ("MULTI",), ("SET", "aborted", 1), ("EXEC",)])
+        expect(not any(isinstance(reply, Error) for reply in replies) and blocked.read() == [b"jobs", b"1"], "replies: %s" % replies)
+        client("RESTORE", "restored", 0, client("DUMP", "e"))
+    status, answer, _ = call(node, "POST", "/v1/commands", {"commands": ["SET http 1"]})
+    expect(status == 200, "a command over HTTP: %s" % answer)
+    await_events(node, {
+        "(gap)": ["start"], "a": ["set", "rename_from"], "b": ["rename_to"], "c": ["set", "incrby", "incrby"], "d": ["set", "del"], "e": ["sadd"],
+        "f": ["zadd"], "large": ["set"], "jobs": ["rpush", "lpop", "del"], "short": ["set", "expire", "expired"], "j": ["json.set"],
+        "h": ["hset", "hexpire", "hexpired", "del"], "bloom": ["bloom.add"], "ts": ["ts.add"], "once": ["incrby"], "restored": ["restore"],
+        "http": ["set"], **{key: ["set"] for key in many}})
+
+
+def databases(workspace):
+    cluster = with_feed(Cluster(workspace.path, 1, {"cluster.sharding": "whole", "cluster.ranges": None}).start())
+    with cluster.nodes[0].client_connection() as client:
+        client.pipeline([("SET", "a", 1), ("MOVE", "a", 3), ("SELECT", 3), ("PEXPIRE", "a", 20), ("SET", "b", 1)])
+        for commands in ([("SWAPDB", 3, 4)], [("FLUSHDB",)], [("MULTI",), ("FLUSHDB",), ("EXEC",)], [("MULTI",), ("SWAPDB", 3, 4), ("EXEC",)]):
+            expect("with a feed" in str(client.pipeline(commands)[-1]) and client("GET", "b") == b"1", "%s is allowed" % commands)
+    expected = [("set", "a"), ("move_from", "a"), ("move_to", "a", "3"), ("expire", "a", "3"), ("set", "b", "3"), ("expired", "a", "3")]
+    wait_for(lambda: sorted(entries(cluster.nodes[0])[1:]) == sorted(expected), "the events of both databases")
+
+
+def kills(workspace, count, least):
+    """Each client writes its keys in a fixed cycle of three events, so the length of a value tells the history of its key."""
+    cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start())
+    chance, keys = random.Random(1), ["k%d" % i for i in range(64)]
+    script = "local n = redis.call('STRLEN', KEYS[1]) if n % 3 == 0 then return redis.call('SETRANGE', KEYS[1], n, 'x') end " \
+             "return redis.call('APPEND', KEYS[1], 'x')"
+
+    def step(client, _number):
+        client.pipeline([("EVAL", script, 1, key) for key in keys])
+
+    def total():
+        return sum(int(ask(cluster.nodes[0], "STRLEN", key)) for key in keys)
+    for kill in range(1, count + 1):
+        cluster.wait_caught_up()
+        victim = cluster.leader_of(chance.choice([STREAM, *keys[:3]]))
+        writers = [BusyClient(node.client, step) for node in cluster.nodes if node is not victim]
+        reshape_at_random(cluster, chance)
+        wait_for(lambda: total() >= least * (kill - 0.5) / count, "writes", 60)
+        victim.kill()
+        advance_all(writers, least // count // 4 // len(keys) + 1, "writes without the killed node", 60)
+        stop_all(writers)
+        victim.start()
+        cluster.wait_ready()
+    lengths = {key: ask(cluster.nodes[0], "STRLEN", key) for key in keys}
+    await_events(cluster.nodes[0], {"(gap)": ["start"], **{key: ["append" if i % 3 else "setrange" for i in range(n)] for key, n in lengths.items()}})
+    expect(sum(lengths.values()) >= least, "too few events")
+    print("  %d kills, %d events: none lost, none doubled, each key's in order" % (count, sum(lengths.values())))
+
+
+def copy(workspace, rounds):
+    with open(os.path.join(ROOT, "docs", "using", "feeds.md")) as page:
+        program = re.search(r"```python\n(.*?)```", page.read(), re.S).group(1)
+    cluster = Cluster(workspace.path, 3, SETTINGS).start()
+    door, file, chance = cluster.nodes[0], os.path.join(workspace.path, "copy.db"), random.Random(2)
+    ask(door, "MSET", *(word for i in range(300) for word in ("old%d" % i, i)))
+    with_feed(cluster)
+    expect(patch(door, "default", max_bytes=200_000, eviction="allkeys-random")[0] == 200, "the size limit")
+
+    def start_copier():
+        return subprocess.Popen(["/usr/bin/python3", "-c", program, str(door.client), file], stdin=subprocess.DEVNULL)
+
+    def write():
+        with door.client_connection() as client:
+            for _ in range(5):
+                names = ["k%d" % chance.randrange(3000) for _ in range(100)]
+                client.pipeline([chance.choice([("SET", key, "v" * 300), ("SET", key, 1, "PX", 200), ("DEL", key), ("RPUSH", "l" + key, 1),
+                                                ("RENAME", key, names[0]), ("HSET", "h" + key, "f", 1)]) for key in names])
+
+    def is_equal():
+        with door.client_connection() as client, sqlite3.connect(file) as db:
+            keys = client("KEYS", "*")
+            if not db.execute("SELECT 1 FROM sqlite_master WHERE name = 'keys'").fetchone():
+                return False
+            return dict(zip(keys, client.pipeline([("DUMP", key) for key in keys]))) == dict(db.execute("SELECT * FROM keys"))
+    copier = start_copier()
+    try:
+        for turn in range(rounds):
+            write()
+            first = get(cluster, "/v1/ranges?keyspace=default")[0]["id"]
+            merge(cluster, first) if turn % 2 else order(cluster, "/v1/ranges/%d/split" % first)
+            write()
+            copier.kill()
+            copier.wait()
+            write()
+            if turn == 1:
+                ask(door, "DEL", STREAM)
+            copier = start_copier()
+            victim = cluster.nodes[turn % 3]
+            victim.kill()
+            victim.start()
+            cluster.wait_ready()
+            write()
+            wait_for(is_equal, "a copy that equals the keyspace", 30, 0.2)
+        events = {entry[0] for entry in entries(door)}
+        expect({"evicted", "expired", "gap"} <= events and copier.poll() is None, "the events %s, and the exit code %s" % (events, copier.poll()))
+    finally:
+        copier.kill()
+        copier.wait()
+
+
+def write_each(node, keys):
+    with node.client_connection() as client:
+        expect(set(client.pipeline([("SET", key, 1) for key in keys])) == {b"OK"}, "a write has failed")
+
+
+def wrong_type(workspace):
+    """The stream is deleted, and then its key holds a string until a queue overflows."""
+    cluster = with_feed(Cluster(workspace.path, 1, SETTINGS).start())
+    node = cluster.nodes[0]
+    ask(node, "DEL", STREAM)
+    await_events(node, {"(gap)": ["deleted"]})
+    ask(node, "SET", STREAM, "mine")
+    write_each(node, ["{a}waits"])
+    long_keys = ["{b}" + "x" * 16000] * 1200
+    expect(cluster.range_of("{a}")["id"] != cluster.range_of("{b}")["id"], "the two tags share a range")
+    write_each(node, long_keys)
+    await_message(cluster, "feed_lags", "WRONGTYPE")
+    expect("feed_gap" not in feed_messages(node) and metrics(node.admin)['cairn_feed_queue_bytes{keyspace="default"}'] > 16 << 20, "no warning before the gap")
+    for _ in range(3):
+        write_each(node, long_keys)
+    await_message(cluster, "feed_gap")
+    expect(ask(node, "GET", STREAM) == b"mine" and metrics(node.admin)["cairn_feed_gaps_total"] == 1, "the user's value, and one gap")
+    ask(node, "DEL", STREAM)
+    write_each(node, ["{a}last", "{b}last"])
+    wait_for(lambda: {"{a}last", "{b}last"} <= set(by_key(node)), "the last changes", 30, 0.2)
+    await_well(cluster)
+    events = by_key(node)
+    expect(events["(gap)"] == ["deleted", "overflow"] and events["{a}waits"] == ["set"] and len(events[long_keys[0]]) < 1200, "the entries after the gap")
+
+
+def stream_away(workspace):
+    """The only copy of the stream is down. Writes, splits and merges go on, and nothing is lost."""
+    cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start(), replication_factor=1)
+    holder = cluster.leader_of(STREAM)
+    door, keys = next(node for node in cluster.nodes if node is not holder), ["k%d" % i for i in range(200)]
+    ask(door, "SET", STREAM, "away")  # A range changes only while all its copies are there.
+    with door.client_connection() as client:
+        for command, change in (("INCR", "split"), ("DEL", "split"), ("INCR", "merge"), ("INCR", "merge"), ("DEL", "split")):
+            client.pipeline([(command, key) for key in keys])
+            first = get(cluster, "/v1/ranges?keyspace=default")[0]["id"]
+            merge(cluster, first) if change == "merge" else order(cluster, "/v1/ranges/%d/split" % first)
+    holder.kill()
+    write_each(door, keys)
+    await_message(cluster, "feed_lags", "CLUSTERDOWN")
+    expect(get(cluster, "/v1/keyspaces/default")["feed"]["lag_ms"] > 0, "the lag")
+    holder.start()
+    cluster.wait_ready()
+    ask(door, "DEL", STREAM)
+    await_events(door, {"(gap)": ["deleted"], **{key: ["incrby", "del", "incrby", "incrby", "del", "set"] for key in keys}})
+    await_well(cluster)
+
+
+def full_disk(workspace):
+    """The disk with the only copy of the stream is full."""
+    cluster, disks = start_on_small_disks(workspace, settings={"cluster.redirect": "never", "storage.memtable_bytes": 1 << 20})
+    try:
+        with_feed(cluster, replication_factor=1)
+        holder = cluster.leader_of(STREAM)
+        door, disk = next(node for node in cluster.nodes if node is not holder), disks[cluster.nodes.index(holder)]
+
+        def is_full():
+            disk.fill()
+            ask(door, "SET", "feed:ballast", "x" * 500_000)
+            return metrics(holder.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(holder)
+        wait_for(is_full, "a full disk", 60, 0.05)
+        keys = ["k%d" % i for i in range(100)]
+        write_each(door, keys)
+        wait_for(lambda: disk.fill() or "feed_lags" in feed_messages(door), "feed_lags", 30, 0.1)
+        disk.free()
+        await_events(door, {"(gap)": ["start"], **{key: ["set"] for key in keys}})
+        await_well(cluster)
+    finally:
+        cluster.kill()
+        for disk in disks:
+            disk.close()
+
+
+def recovery(workspace):
+    cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start())
+    survivor = cluster.nodes[0]
+    write_each(survivor, ["old"])
+    await_events(survivor, {"(gap)": ["start"], "old": ["set"]})
+    cluster.wait_caught_up(lag=0)
+    recover(cluster, lose(cluster, cluster.nodes[1:]))
+    await_events(survivor, {"(gap)": ["start", "start"], "old": ["set"]})
+    write_each(survivor, ["new"])
+    await_events(survivor, {"(gap)": ["start", "start"], "old": ["set"], "new": ["set"]})
+
+
+def backups(workspace):
+    """The backup is taken while changes wait in the queues."""
+    site = with_feed(Place(workspace, "site", "main=" + workspace.sub("store")))
+    node, keys = site.asked, ["k%d" % i for i in range(100)]
+    ask(node, "SET", STREAM, "away")
+    write_each(node, keys)
+    site.run("backup create")
+    site.run("backup restore --keyspace default --replace --yes", 1, "--feed off")
+    site.run("backup restore --keyspace default --as copy --yes")
+    restored = get(site, "/v1/keyspaces/copy")
+    with node.client_connection() as client:
+        expect(client.pipeline([("SELECT", restored["number"]), ("DBSIZE",)])[1] == len(keys) and restored["feed"] is None, "the restored keyspace")
+    ask(node, "DEL", STREAM)
+    await_events(node, {"(gap)": ["deleted"], **{key: ["set"] for key in keys}})
+
+
+def upgrade(workspace, released):
+    cluster = Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start()
+    create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
+    keys, first = ["k%d" % i for i in range(500)], cluster.nodes[0]
+    write_each(first, keys)
+    for node in cluster.nodes:
+        if node is not first:
+            refused(patch(first, "default", feed={"stream": STREAM}), 409, "a feed needs level 23")
+            expect(patch(first, "default", feed=None)[0] == 200, "no feed is ended")
+        node.terminate()
+        node.binary = BINARY
+        node.start()
+        cluster.wait_ready()
+    wait_for(lambda: patch(first, "default", feed={"stream": STREAM})[0] == 200, "the feed at its level", 30, 0.2)
+    expect(ask(first, "DEL", *keys) == len(keys), "keys were lost")
+    await_events(first, {"(gap)": ["start"], **{key: ["del"] for key in keys}})
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (option, paths, databases, wrong_type, stream_away, recovery, backups, full_disk):
+        runner.check(check.__name__, check)
+    runner.check("kills", lambda workspace: kills(workspace, *((20, 100_000) if runner.arguments.full else (2, 4000))))
+    runner.check("copy", lambda workspace: copy(workspace, runner.rounds(3, 9)))
+    runner.check_with("CAIRND_RELEASED", "upgrade", upgrade)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
