@@ -29,6 +29,7 @@ struct Shape {
   // clients are at the one node.
   std::vector<size_t> wanted_leaders = {};
   bool names_zones = false;
+  bool has_feed = false;  // Its stream lies in `default`.
 
   bool has_most_clients(size_t node) const { return follows_clients() && wanted_leaders.front() == node; }
   bool follows_clients() const { return !wanted_leaders.empty() && !names_zones; }
