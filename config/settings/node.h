@@ -11,6 +11,11 @@
 
 namespace cairn::config {
 
+struct MoveLimits {
+  uint32_t snapshots_at_once = 2;  // This node sends at most so many at a time.
+  uint32_t per_node = 2;           // The leader of group 0 plans by its own value, for each keyspace.
+};
+
 struct NodeSettings {
   // The node that creates the cluster uses these four once.
   bool whole = false;               // `default` is one range: any command on any keys
@@ -53,8 +58,7 @@ struct NodeSettings {
   uint64_t disk_budget_bytes = 0;  // 0: only the file system bounds the node's files.
   uint64_t volume_bytes = 0;       // The size of that file system. 0: it is not known.
   uint64_t log_segment_bytes_max = UINT64_MAX;
-  uint32_t snapshots_at_once = 2;  // This node sends at most so many at a time.
-  uint32_t moves_per_node = 2;     // The leader of group 0 plans by its own value, for each keyspace.
+  MoveLimits moves;
 };
 
 }  // namespace cairn::config

@@ -91,7 +91,7 @@ size_t Snapshots::running() const {
 // An offer never waits in the queue, because its receiver may have room for the log by the time of its turn.
 bool Snapshots::offer(Replica& replica, const consensus::NeedSnapshot& need) {
   if (sends(replica.range(), need.peer)) return true;
-  if (running() >= node_.options.snapshots_at_once || !may_begin(replica.range(), need.peer)) return false;
+  if (running() >= node_.options.moves.snapshots_at_once || !may_begin(replica.range(), need.peer)) return false;
   want(replica, need);
   return true;
 }
@@ -113,7 +113,7 @@ void Snapshots::want(Replica& replica, const consensus::NeedSnapshot& need) {
 void Snapshots::start_queued() {
   size_t started = running();
   for (auto& [id, out] : outgoing_) {
-    if (started >= node_.options.snapshots_at_once) return;
+    if (started >= node_.options.moves.snapshots_at_once) return;
     if (out.started || !may_begin(out.range, out.peer)) continue;
     Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up

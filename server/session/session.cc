@@ -208,8 +208,17 @@ void Session::process() {
     if (lookahead_.has_news()) lookahead_.prepare(run);
     if (lookahead_.awaits_blocks()) return false;
     const PreparedRun::Command* prepared = run.take(input_.view());
-    if (prepared != nullptr && prepared->bytes <= options_.limits.parser.command_bytes_max)
-      return run_prepared(*prepared);
+    if (prepared != nullptr && prepared->bytes <= options_.limits.parser.command_bytes_max) {
+      parser_.adopt(prepared->argv());
+      command_bytes_ = prepared->bytes;
+      const bool has_key = prepared->slot != PreparedRun::kNoSlot;
+      if (has_key) sender_.places().know_slot(prepared->words[1], prepared->slot);
+      const bool admitted =
+          admit(has_key ? Invocation{prepared->spec, nullptr, parser_.argv()} : look_up(parser_.argv()));
+      sender_.places().know_slot({}, 0);
+      if (admitted && !scatter_.under_way()) consume_command();
+      return admitted;
+    }
   }
   const RequestParser::Step step = parser_.next(input_.view());
   command_bytes_ = step.consumed;
@@ -230,17 +239,6 @@ void Session::process() {
   if (!upload_.seek_room() || !client_ended_) return false;
   refuse_room();  // what comes behind the command is read
   return true;
-}
-
-[[gnu::always_inline]] inline bool Session::run_prepared(const PreparedRun::Command& command) {
-  parser_.adopt(command.argv());
-  command_bytes_ = command.bytes;
-  const bool has_key = command.slot != PreparedRun::kNoSlot;
-  if (has_key) sender_.places().know_slot(command.words[1], command.slot);
-  const bool admitted = admit(has_key ? Invocation{command.spec, nullptr, parser_.argv()} : look_up(parser_.argv()));
-  sender_.places().know_slot({}, 0);
-  if (admitted && !scatter_.under_way()) consume_command();
-  return admitted;
 }
 
 [[gnu::always_inline]] inline void Session::consume_command() {

@@ -163,7 +163,6 @@ class Session {
   }
   void process();
   bool step(PreparedRun& run);  // false: nothing more can be done now
-  bool run_prepared(const PreparedRun::Command& command);
   void consume_command();
   void leave_room() {
     if (upload_.has_begun()) upload_.leave_room(replies_.empty() && !postponed_ && !scatter_.under_way());

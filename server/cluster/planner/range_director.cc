@@ -132,7 +132,7 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
           .split_load = facts.settings->split_load,
           .ranges_min = facts.directory->ranges_min(keyspace),
           .ranges_per_node = (ranges + founders - 1) / founders,
-          .moves_per_node = facts.settings->moves_per_node,
+          .moves_per_node = facts.settings->moves.per_node,
           .reshapes_max = kSplitsAtOnce,
           .ranges_idle = std::min(ranges, kUsualRanges),
           .splits_up_to_min = facts.directory->keyspace(keyspace).ranges_min != 0};

@@ -56,15 +56,12 @@ constexpr Duration kFirstElectionWithin = kSecond;
 
 constexpr size_t kSpareStreamsMax = 1024;
 constexpr size_t kSpareItemsMax = 1024, kSpareItemBytesMax = 1024;
-constexpr size_t kArgumentsKept = 1024;
 
 auto each_of(auto& items) {
   return items | std::views::transform([](const auto& item) -> auto& { return *item; });
 }
 
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
-
-bool may_have_scripts(const CommandSpec& spec) { return (spec.flags & (kRunsScripts | kCarriesTransaction)) != 0; }
 
 // A PUBLISH whose answer is lost is sent again like a read. But its subscribers may have the message already, so it
 // must not end with a refusal, which says that nothing has happened.
@@ -386,52 +383,10 @@ bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   return true;
 }
 
-// Only a command that may have scripts, or that shares its words, is taken apart.
-[[gnu::always_inline]] inline void Forwarding::fill_frame(uint64_t session, const Stream& stream, const Item& item) {
-  const OwnedCommand& command = item.command;
-  const bool packed = !command.packed_words().empty() && !may_have_scripts(*command.spec());
-  frame_.argv.clear();
-  frame_.packed_words = packed ? command.packed_words() : std::string_view();
-  frame_.packed_count = packed ? command.words() : 0;
-  if (!packed) {
-    const Argv words = command.call(frame_.argv).argv;
-    if (words.data() != frame_.argv.data()) frame_.argv.assign(words.begin(), words.end());
-  }
-  frame_.request = next_request_;
-  frame_.range = item.range;
-  frame_.session = session;
-  frame_.epoch = stream.epoch;
-  frame_.proto = command.proto();
-  frame_.slot = command.place().slot;
-  frame_.needs_all_keys = command.place().needs_all_keys;
-  frame_.database = command.place().database;
-  frame_.consistency = command.target().consistency;
-  frame_.no_touch = command.target().no_touch;
-  frame_.trace = command.target().trace;
-  frame_.terms.reset();
-  if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
-}
-
-[[gnu::always_inline]] inline void Forwarding::send_frame(const Item& item) {
-  const ForwardWay way = item.way();
-  const CommandSpec& spec = *item.command.spec();
-  if (may_have_scripts(spec) && relay_.takes_script_names(way)) {
-    std::vector<std::string> frames = sent_texts_.frames_of(way.to, spec, frame_);
-    for (std::string& frame : frames) relay_.send_command(way, std::move(frame));
-    if (!frames.empty()) return;
-  }
-  relay_.send_command(way, frame_);
-}
-
 bool Forwarding::send_next(Streams::iterator at, Item& item) {
   const uint64_t session = at->first.first;
   Stream& stream = at->second;
-  if (item.command.words() > kForwardArgumentsMax) return false;
-  fill_frame(session, stream, item);
-  if (item.large() && frame_.bytes_max() > kFrameBytesMax - kRelayHeaderMax) {
-    frame_.argv = std::vector<std::string_view>();
-    return false;
-  }
+  if (!CommandWriter::fits(item.command)) return false;
   ++stream.sent;
   item.request = next_request_++;
   item.sent = loop_.now();
@@ -444,8 +399,9 @@ bool Forwarding::send_next(Streams::iterator at, Item& item) {
                        {.kind = TraceStepKind::kForwarded, .node = item.peer, .why = call_noun(*item.command.spec())},
                        message_id(TracedMessage::kCommand, item.request));
   }
-  send_frame(item);
-  if (frame_.argv.capacity() > kArgumentsKept) frame_.argv = std::vector<std::string_view>();
+  CommandWriter::Sending sending{item.request, item.range, session, stream.epoch};
+  if (item.log) sending.terms = {item.log->term, item.log->commit, floor_};
+  writer_.send(item.way(), item.command, sending);
   if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());
   return true;
 }
@@ -469,7 +425,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
     return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
   }
   metrics_.refused.add_owned();
-  sent_texts_.forget(from);  // The peer may have refused the command because it lacks a text.
+  writer_.forget_texts(from);  // The peer may have refused the command because it lacks a text.
   credit_time_at_leader(stream, *item);
   const bool lacked_leader = stream.lacks_leader;
   take_back(stream, *item);
@@ -643,7 +599,7 @@ void Forwarding::answered(Request request, std::string_view reply) {
 
 // A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
 void Forwarding::peer_lost(NodeId peer) {
-  sent_texts_.forget(peer);
+  writer_.forget_texts(peer);
   give_back(true, [&](const Item& item) { return item.hop == peer || relay_.hop_to(item.peer) == peer; });
 }
 
@@ -653,7 +609,7 @@ void Forwarding::relay_lost(NodeId peer, NodeId hop) {
 }
 
 void Forwarding::peer_unsent(NodeId peer, bool large) {
-  if (!large) sent_texts_.forget(peer);
+  if (!large) writer_.forget_texts(peer);
   give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
   if (waiting_ + unrouted_.size() > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
 }

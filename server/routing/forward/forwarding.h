@@ -38,11 +38,11 @@
 #include "base/metrics.h"
 #include "base/types.h"
 #include "server/call/command_call.h"
+#include "server/routing/forward/command_writer.h"
 #include "server/routing/forward/in_doubt_resolver.h"
 #include "server/routing/forward/key_hashes.h"
 #include "server/routing/forward/refused_forward_streams.h"
 #include "server/routing/forward/relay.h"
-#include "server/routing/forward/script_texts.h"
 #include "server/routing/forward/unrouted_commands.h"
 
 namespace cairn::server {
@@ -251,9 +251,7 @@ class Forwarding {
   static bool follows_read(Stream& stream, Item& next);
   static bool precedes_write(Stream& stream, Item& read);
   bool may_send(RangeId range, Stream& stream, Item& item);
-  void fill_frame(uint64_t session, const Stream& stream, const Item& item);
   bool send_next(Streams::iterator at, Item& item);  // False: the command is too long for a frame.
-  void send_frame(const Item& item);
   void keep_spare(std::unique_ptr<Item> item);
 
   const Loop& loop_;
@@ -265,9 +263,8 @@ class Forwarding {
   Streams streams_;
   std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
   std::vector<std::unique_ptr<Item>> spare_items_;
-  SentScriptTexts sent_texts_;
   uint64_t streams_ended_ = 0;  // While it stays the same, so do the iterators.
-  ForwardFrame frame_;          // scratch
+  CommandWriter writer_{relay_};
   UnroutedCommands unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   boost::unordered_flat_map<uint64_t, Request> requests_;

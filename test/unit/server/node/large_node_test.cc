@@ -69,8 +69,8 @@ TEST_CASE("the settings bound the moves to a node, and the snapshots that a node
   const auto settings = [&](NodeOptions& o) {
     o.ranges = 12;
     o.rebalancing = sharding::Rebalancing::kFixed;
-    o.moves_per_node = moves;
-    o.snapshots_at_once = snapshots;
+    o.moves.per_node = moves;
+    o.moves.snapshots_at_once = snapshots;
     o.snapshot_chunk_bytes = 1 << 10;
     o.snapshot_bytes_per_second = 10 << 10;
     o.store.compression = storage::Compression::kNone;

@@ -1,0 +1,37 @@
+// Turns a forwarded command into its frames, and hands them to the Relay.
+#pragma once
+
+#include "server/call/command_call.h"
+#include "server/routing/forward/relay.h"
+#include "server/routing/forward/script_texts.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class CommandWriter {
+ public:
+  // What one sending of a command has beside the command.
+  struct Sending {
+    uint64_t request = 0;
+    RangeId range;
+    uint64_t session = 0, epoch = 0;
+    std::optional<ForwardFrame::Terms> terms = {};
+  };
+
+  explicit CommandWriter(Relay& relay) : relay_(relay) {}
+
+  static bool fits(const OwnedCommand& command) {  // False: no frame can carry it.
+    return command.words() <= kForwardArgumentsMax && (command.size() <= kLargeFrameBytes || large_fits(command));
+  }
+  void send(const ForwardWay& way, const OwnedCommand& command, const Sending& sending);  // Requires: fits().
+  void forget_texts(NodeId peer) { texts_.forget(peer); }  // The peer may lack the texts of scripts that it was sent.
+
+ private:
+  static bool large_fits(const OwnedCommand& command);
+
+  Relay& relay_;
+  ForwardFrame frame_;  // It is kept for its memory.
+  SentScriptTexts texts_;
+};
+
+}  // namespace cairn::server
