@@ -13,7 +13,7 @@ from operations import call, get, join, merge, order, post, wait_whole
 from resp import Error
 from run_failover import check_history
 
-LEVEL = 22
+LEVEL = 23
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
