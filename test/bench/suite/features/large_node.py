@@ -1,6 +1,7 @@
 """What a node with a terabyte needs, at a smaller scale: much data for its memory, many tables, and moves beside clients."""
 import pathlib
 import re
+import subprocess
 import time
 from functools import partial
 from statistics import median
@@ -89,7 +90,7 @@ def back_up(run: Run, node: Node, store: pathlib.Path) -> Figures:
     def is_done() -> bool:
         expect(backup.poll() in (None, 0), "the backup has failed")
         return backup.poll() == 0
-    backup = run.servers.process([node.binary, "backup", "create", address(node)])
+    backup = run.servers.process([node.binary, "backup", "create", address(node)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     figures = peak_during(run, node, lambda: wait_for(is_done, "the end of the backup", 86_400, 0.2))
     return figures | {"backup / SSTables": folder_bytes(store) / total(node, "cairn_lsm_sstable_bytes")}
 
@@ -195,9 +196,12 @@ def moves(run: Run) -> None:
                 expect(len(windows) < PATIENCE, "the move does not end")
                 windows.append(p99_ms())
             moved = received() - moved
-            cell["during a move"].append({"p99_ms": median(windows), "p99_ms of the worst second": max(windows),
-                                          "MiB a second": moved / MIB / (time.monotonic() - began),
-                                          "bytes read / moved": (file_bytes_read(cluster) - read) / moved})
+            cell["during a move"].append({"p99_ms": median(windows)})
+            costs.append({"p99_ms of the worst second": max(windows), "MiB a second": moved / MIB / (time.monotonic() - began),
+                          "bytes read / moved": (file_bytes_read(cluster) - read) / moved})
         return cell
+    costs: list[Figures] = []
     rest(cluster)
     run.cell("GET", rounds)
+    if costs:
+        run.record("the move", *costs)
