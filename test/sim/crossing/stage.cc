@@ -73,7 +73,7 @@ server::NodeOptions Stage::subject_options() {
     replica.json_piece_bytes = 24;
     replica.origin_rows_max = static_cast<uint32_t>(random_.between(1, 8));
     options.store.scan_steps_max = random_.between(2, 30);
-    options.store.due_rows_bytes = random_.between(500, 4000);
+    options.store.due_rows_bytes = uint64_t{1} << random_.between(6, 11);
     options.store.due_pass = {.leg_bytes_min = 1, .free_bytes = 0, .bytes_per_second = 32 << 10};
     options.store.start_filter_bytes = 0;
     options.store.table_rows_max = 40;
