@@ -44,7 +44,8 @@ def rate_of_set(run: Run, cluster: Cluster, has_feed: bool) -> Figures:
 
 
 def delay(run: Run, cluster: Cluster, rate: float) -> Figures:
-    tools, waits = start_writes(run, cluster.nodes, 3 + PROBES * 0.03, rate), []
+    tools = start_writes(run, cluster.nodes, 3 + PROBES * 0.03, rate)
+    waits: list[float] = []
     with cluster.nodes[0].client_connection() as writer, cluster.nodes[1].client_connection() as reader:
         while len(waits) < PROBES and tools[0].process.poll() is None:
             last, key, found = checked(reader, "XREVRANGE", STREAM, "+", "-", "COUNT", 1)[0][0], f"probe{len(waits)}".encode(), False
