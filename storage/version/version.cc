@@ -12,7 +12,8 @@ namespace cairn::storage {
 
 namespace {
 
-constexpr size_t kReadersMax = 64;  // that read ahead, of one source
+constexpr size_t kReadersMax = 64;             // that read ahead, of one source
+constexpr uint32_t kAheadBytesMax = 2U << 20;  // All readers of one source together read so far ahead.
 
 // What the manifest does not say about a table.
 void complete(SstableInfo& info, const Sstable& table) {
@@ -316,6 +317,8 @@ Result<std::shared_ptr<const Block>> DiskSource::read(const Sstable& table, uint
     reader->ahead = {};
     return table.read_block(ordinal);
   }
+  // The next read doubles the window.
+  reader->ahead.window = std::min(reader->ahead.window, kAheadBytesMax / static_cast<uint32_t>(readers_.size()) / 2);
   auto block = table.read_block(ordinal, back, reader->ahead);
   if (ordinal == (back ? 0 : table.blocks() - 1)) readers_.erase(reader);  // the run goes on in another table
   return block;

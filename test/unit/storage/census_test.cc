@@ -12,6 +12,7 @@
 #include "storage/census/row_census.h"
 #include "storage/census/row_sums.h"
 #include "storage/census/scan_turns.h"
+#include "storage/version/version.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {
@@ -610,6 +611,29 @@ TEST_CASE("a tablet that goes during its scan, or before it, leaves the turn to 
   f.machine.settle();
   f.tablet(3)->take_due(6000, 10, keys);
   CHECK(keys == std::vector<std::string>{"k"});
+}
+
+TEST_CASE("a scan of many runs reads less far ahead in each") {
+  Counted f(1);
+  f.options.memtable_bytes = f.options.memtable_budget_bytes = 8 << 20;
+  f.options.compression = Compression::kNone;
+  REQUIRE(f.open());
+  for (uint64_t i = 1; i <= 1000; ++i) put(f.tablet(), i, "k" + std::to_string(i), std::string(1000, 'v'));
+  f.tablet()->flush();
+  f.machine.settle();
+  const std::string path = "/data/sst/" + f.fs.list("/data/sst")->at(0);
+  const auto bytes_of_a_read = [&](size_t runs) {
+    std::vector<std::shared_ptr<Sstable>> tables;
+    while (tables.size() < runs) tables.push_back(*Sstable::open(f.faulty, path, tables.size() + 1));
+    const uint64_t before = f.faulty.calls(FileOp::kRead);
+    DiskSource source(0);
+    for (uint32_t block = 0; block < tables[0]->blocks(); ++block) {
+      for (const auto& table : tables) REQUIRE(source.load(*table, block, BlockUse::kScan));
+    }
+    return source.stored_bytes_read() / (f.faulty.calls(FileOp::kRead) - before);
+  };
+  CHECK(bytes_of_a_read(8) > 64 << 10);
+  CHECK(bytes_of_a_read(64) <= 32 << 10);
 }
 
 TEST_CASE("the lookups of first writes read each block once") {
