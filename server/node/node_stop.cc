@@ -3,6 +3,7 @@
 
 #include "server/node/node.h"
 #include "server/replica/replica.h"
+#include "storage/tablet/store_census.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -23,10 +24,15 @@ void Node::leave(Duration limit, Task done) {
 void Node::flush_all(Duration limit, Task done) {
   for (const auto& [range, replica] : replicas()) replica->tablet().flush();
   const auto flushed = [this] {
-    return std::ranges::all_of(replicas(), [](const auto& entry) {
+    const auto is_flushed = [](const auto& entry) {
       const storage::TabletStats stats = entry.second->tablet().stats();
       return stats.memtable_bytes == 0 || stats.corrupt;
-    });
+    };
+    if (replicas().empty()) return true;
+    if (!std::ranges::all_of(replicas(), is_flushed)) return false;
+    // Without saved counts that fit these flushes, the next start would read all rows.
+    storage::StoreCensus* census = storage::StoreCensus::of(data_plane_.store());
+    return census == nullptr || census->save_sums_now();
   };
   loop_.poll_until(loop_.now() + limit, flushed, std::move(done));
 }

@@ -211,10 +211,15 @@ void TabletCensus::look_up(JobPriority priority) {
   lookup->expects_device = reads_.store().table_bytes() > reads_.store().options().block_cache_bytes;
   counts_.lookup_begun(lookup->memtable);
   ++under_way_;
-  const auto& env = reads_.store().env();
-  env.background->submit(priority, [lookup, loop = env.loop, weak = std::weak_ptr(self_)] {
+  StoreImpl& store = reads_.store();
+  store.census().lookup_begun();
+  const auto& env = store.env();
+  env.background->submit(priority, [lookup, loop = env.loop, alive = store.alive(), weak = std::weak_ptr(self_)] {
     if (lookup->step()) return true;
-    loop->post([lookup, weak] {
+    loop->post([lookup, alive, weak] {
+      const auto owner = alive.lock();
+      if (!owner) return;
+      (*owner)->census().lookup_ended();
       if (const auto self = weak.lock()) (*self)->looked_up(*lookup);
     });
     return false;
@@ -224,8 +229,10 @@ void TabletCensus::look_up(JobPriority priority) {
 void TabletCensus::looked_up(const RowLookup& lookup) {
   CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
+  const bool knew_tables = counts_.tables().has_value();
   const RowSum change = counts_.looked_up(lookup.memtable, lookup.before);
   if (lookup.failed) counts_.lost();
+  if (!knew_tables && counts_.tables()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
   // The sum of a waiter lacks what this lookup should have found, so it counts anew.
   const bool spoiled = lookup.failed || change != RowSum{} - lookup.before;

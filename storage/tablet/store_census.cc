@@ -1,5 +1,6 @@
 #include "storage/tablet/store_census.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "storage/tablet/tablet_impl.h"
@@ -14,6 +15,11 @@ StoreCensus::StoreCensus(StoreImpl& store)
       due_shares_(std::make_shared<DueShares>(store.options().due_rows_bytes)),
       scan_turns_(*store.env().loop, *store.env().clock) {}
 
+StoreCensus* StoreCensus::of(TabletStore& store) {
+  auto* own = dynamic_cast<StoreImpl*>(&store);
+  return own != nullptr ? &own->census() : nullptr;
+}
+
 Result<StoredSums> StoreCensus::load_sums(const std::string& manifest_dir) {
   FileSystem& fs = *store_.env().fs;
   sums_path_ = join_path(manifest_dir, kRowSumsName);
@@ -26,14 +32,29 @@ Result<StoredSums> StoreCensus::load_sums(const std::string& manifest_dir) {
 }
 
 void StoreCensus::save_sums() {
-  if (std::exchange(saves_sums_, true)) return;
+  is_stale_ = true;
+  if (is_writing_ || std::exchange(is_armed_, true)) return;
   store_.env().loop->run_after(kSaveRowSumsAfter, [this, alive = store_.alive()] {
-    if (!alive.expired()) write_sums();
+    if (alive.expired()) return;
+    is_armed_ = false;
+    if (is_stale_ && !is_writing_) write_sums();
   });
+}
+
+bool StoreCensus::save_sums_now() {
+  const auto is_flushing = [this](RangeId range) {
+    const TabletImpl& tablet = *store_.find_impl(range);
+    return !tablet.damaged() && tablet.view().memtables.size() > 1;
+  };
+  if (is_writing_ || lookups_ > 0 || std::ranges::any_of(store_.tablets(), is_flushing)) return false;
+  if (is_stale_) write_sums();
+  return !is_writing_;
 }
 
 // A failure costs the next start a count, no more: a sum that is older than its tablet fits none.
 void StoreCensus::write_sums() {
+  is_stale_ = false;
+  is_writing_ = true;
   StoredSums sums;
   for (const RangeId range : store_.tablets()) {
     const TabletImpl& tablet = *store_.find_impl(range);
@@ -43,7 +64,9 @@ void StoreCensus::write_sums() {
                 loop = store_.env().loop, alive = store_.alive()] {
     (void)write_file_atomic(*shared->fs, path, bytes);
     loop->post([this, alive] {
-      if (!alive.expired()) saves_sums_ = false;
+      if (alive.expired()) return;
+      is_writing_ = false;
+      if (is_stale_) save_sums();
     });
     return false;
   };

@@ -12,6 +12,7 @@
 #include "storage/census/row_census.h"
 #include "storage/census/row_sums.h"
 #include "storage/census/scan_turns.h"
+#include "storage/tablet/store_census.h"
 #include "storage/version/version.h"
 #include "tablet_fixture.h"
 
@@ -325,6 +326,23 @@ TEST_CASE("the next start knows the number of rows without reading them") {
   while (f.machine.loop.fire_timer()) f.machine.settle();
   REQUIRE(f.open());
   CHECK(f.tablet()->row_sum() == RowSum{500, 500});
+}
+
+TEST_CASE("the saved number of rows follows lookups that end after their flush, and a stop need not wait for it") {
+  const bool stops = GENERATE(false, true);
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    Counted f(seed);
+    for (uint64_t index = 0; index < 300;) {
+      for (int i = 0; i < 100; ++i) put(f.tablet(), ++index, "k" + std::to_string(i), "v");
+      f.tablet()->flush();
+      // The timer that saves the sums fires at any point of the flush and of the lookup.
+      while (!stops && f.machine.step()) (void)f.machine.loop.fire_timer();
+    }
+    while (stops && !StoreCensus::of(*f.store)->save_sums_now()) REQUIRE(f.machine.step());
+    while (!stops && f.machine.loop.fire_timer()) f.machine.settle();
+    REQUIRE(f.open());
+    CHECK(f.tablet()->row_sum() == RowSum{100, 0});
+  }
 }
 
 TEST_CASE("a count that begins between the parts of an entry loses no row of the first part") {

@@ -4,6 +4,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/wire/requests.h"
 #include "server/ranges/snapshots.h"
+#include "storage/census/row_sums.h"
 #include "storage/tablet.h"
 #include "test/support/unwell_nodes.h"
 
@@ -62,6 +63,20 @@ TEST_CASE("a node whose table indexes outgrow their memory serves, and every sta
   CHECK(c.ask(c.nodes[1], {"DBSIZE"}) == ":" + std::to_string(kKeys + 1) + "\r\n");
   REQUIRE(c.ask(c.nodes[1], {"FLUSHALL"}) == "+OK\r\n");
   flush_and_expect({});
+}
+
+TEST_CASE("a node that stops has saved the number of its keys, so its next start need not read them") {
+  test::UnwellNodes c(1, 1, [](NodeOptions& o) { o.ranges = 1; });
+  write_many_keys(c, 50, 100);
+  bool has_flushed = false;
+  c.nodes[0]->flush_all(10 * kSecond, [&] { has_flushed = true; });
+  c.wait([&] { return has_flushed; }, "the flushes");
+  const auto bytes = storage::read_file(c.h.fs, "n1/shard-0/ROWS");
+  REQUIRE(bytes);
+  const LogIndex flushed = c.nodes[0]->replicas().at({1})->tablet().flushed().index;
+  CHECK(std::ranges::any_of(storage::decode_row_sums(*bytes), [&](const auto& stored) {
+    return stored.second.flushed == flushed && stored.second.sum.rows == 50;
+  }));
 }
 
 TEST_CASE("the settings bound the moves to a node, and the snapshots that a node sends at once") {
