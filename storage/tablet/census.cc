@@ -338,18 +338,14 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
       if (const auto self = weak.lock()) (*self)->scanned(*scan);
     });
   };
-  if (uncounted_.empty()) {
-    return store.jobs().submit(JobKind::kScan, [scan, ended] {
-      const PacedSlice slice = scan->step();
-      if (!slice.more) ended();
-      return slice;
-    });
-  }
-  env.background->submit(JobPriority::kHigh, [scan, ended] {
-    const bool more = scan->step().more;
-    if (!more) ended();
-    return more;
-  });
+  // The scan of a tablet that was dropped, split or replaced ends at once, since it holds up others and keeps files.
+  const auto step = [scan, ended, weak = std::weak_ptr(self_)] {
+    const PacedSlice slice = weak.expired() ? PacedSlice() : scan->step();
+    if (!slice.more) ended();
+    return slice;
+  };
+  if (uncounted_.empty()) return store.jobs().submit(JobKind::kScan, step);
+  env.background->submit(JobPriority::kHigh, [step] { return step().more; });
 }
 
 void TabletCensus::scanned(RowScan& scan) {

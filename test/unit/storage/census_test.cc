@@ -654,6 +654,20 @@ TEST_CASE("a scan of many runs reads less far ahead in each") {
   CHECK(bytes_of_a_read(64) <= 32 << 10);
 }
 
+TEST_CASE("the scan of a tablet that was dropped reads no further") {
+  ManyExpiring f(1);
+  for (uint64_t i = 0; i < 3000; ++i) f.write("k" + std::to_string(i), 2 * f.kBeginMs);
+  f.tablet()->flush();
+  f.machine.settle();
+  REQUIRE(f.open());
+  ManyExpiring::classified = 0;
+  REQUIRE(f.tablet()->has_due(f.now_ms));
+  while (ManyExpiring::classified == 0) REQUIRE(f.machine.step());
+  REQUIRE(f.store->drop({1}));
+  f.machine.settle();
+  CHECK(ManyExpiring::classified < 3000);
+}
+
 TEST_CASE("the lookups of first writes read each block once") {
   constexpr uint64_t kRows = 2000;
   Counted f(1);
