@@ -38,8 +38,9 @@ uint64_t DueRows::look_at(uint64_t expiry_ms, uint64_t now_ms) {
 
 void DueRows::add(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
   if (expiry_ms >= complete_until_ms_) {
-    if (expiry_ms >= fill_at_ms_) return;
-    if (--rows_until_fill_ == 0) fill_at_ms_ = 0;
+    // An index that was never filled keeps new rows too, because its first fill may wait long for its turn.
+    if (expiry_ms >= fill_at_ms_ && complete_until_ms_ != 0) return;
+    if (expiry_ms < fill_at_ms_ && --rows_until_fill_ == 0) fill_at_ms_ = 0;
   }
   put(key, expiry_ms, now_ms);
   keep_within(bytes_max_);

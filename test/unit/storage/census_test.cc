@@ -668,6 +668,23 @@ TEST_CASE("the scan of a tablet that was dropped reads no further") {
   CHECK(ManyExpiring::classified < 3000);
 }
 
+TEST_CASE("after a start, new rows expire in time while the first pass waits for its turn") {
+  ManyExpiring f(1);
+  f.write("kold", f.now_ms + 100);
+  f.tablet()->flush();
+  f.machine.settle();
+  REQUIRE(f.open());
+  ScanTurns& turns = StoreCensus::of(*f.store)->scan_turns();
+  REQUIRE(turns.take_at_once());
+  f.write("knew", f.now_ms + 100);
+  f.tick(100 + DueRows::kPreciseMs);
+  CHECK((f.expiries.contains("kold") && !f.expiries.contains("knew")));
+  turns.end();
+  f.machine.settle();
+  f.tick(100);
+  CHECK(f.expiries.empty());
+}
+
 TEST_CASE("the lookups of first writes read each block once") {
   constexpr uint64_t kRows = 2000;
   Counted f(1);
