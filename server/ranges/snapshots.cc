@@ -7,6 +7,7 @@
 
 #include "base/checksum.h"
 #include "server/cluster/state/node_state.h"
+#include "server/ranges/awaited_snapshot.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/stale_copy.h"
 #include "server/replica/replica.h"
@@ -404,6 +405,24 @@ void Snapshots::tick(Instant now) {
   std::erase_if(failures_, [&](const auto& entry) { return now > entry.second.again_at + 10 * kRetryPauseMax; });
   let_logs_go(now);
   tell_progress(now);
+  // While writes wait for one snapshot, none yields to reads, for it may stand in the queue behind the others.
+  const auto is_awaited = [this](RangeId range, const consensus::Configuration& members, NodeId receiver) {
+    return majority_awaits_snapshot(members, receiver, [&](NodeId node) {
+      return node == node_.identity.node ||
+             (node_.peer(node).reachable && !node_.is_damaged(node, range) && !sends(range, node));
+    });
+  };
+  const auto sends_awaited = [&](const auto& entry) {
+    const Replica* replica = ranges_.find(entry.second.range);
+    return replica != nullptr && may_begin(entry.second.range, entry.second.peer) &&
+           is_awaited(entry.second.range, replica->core().configuration(), entry.second.peer);
+  };
+  const auto gets_awaited = [&](const auto& entry) {
+    const auto members = consensus::Configuration::decode(entry.second.begin.configuration);
+    return members && is_awaited(entry.second.begin.range, *members, node_.identity.node);
+  };
+  const bool hurries = std::ranges::any_of(outgoing_, sends_awaited) || std::ranges::any_of(incoming_, gets_awaited);
+  storage_.store().background_jobs()->hurry_copies(hurries);
   full_followers_.tick(now);
 }
 

@@ -1,6 +1,7 @@
 // Background jobs that wait for their turn at the device.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 
@@ -28,7 +29,9 @@ class PacedJob : public std::enable_shared_from_this<PacedJob> {
     std::weak_ptr<const void> alive;
     std::function<void(Duration)> waits;
   };
-  PacedJob(Environment env, Slice slice) : env_(std::move(env)), slice_(std::move(slice)) {}
+  // While `hurries` is set, the job neither waits nor owes anything. It may be null.
+  PacedJob(Environment env, Slice slice, std::shared_ptr<const std::atomic<bool>> hurries = nullptr)
+      : env_(std::move(env)), slice_(std::move(slice)), hurries_(std::move(hurries)) {}
   // Thread safety: any thread; once.
   void submit() {
     env_.background->submit(JobPriority::kLow, [self = shared_from_this()] { return self->work(); });
@@ -37,6 +40,7 @@ class PacedJob : public std::enable_shared_from_this<PacedJob> {
  private:
   // In the background.
   bool work() {
+    if (hurries_ && *hurries_) return slice_().more;
     const Duration wait = env_.tokens->wait(env_.clock->now());
     if (wait > 0) {
       env_.loop->post([self = shared_from_this(), wait] { self->rest(wait); });
@@ -57,6 +61,7 @@ class PacedJob : public std::enable_shared_from_this<PacedJob> {
 
   Environment env_;
   Slice slice_;
+  std::shared_ptr<const std::atomic<bool>> hurries_;
 };
 
 }  // namespace cairn::storage

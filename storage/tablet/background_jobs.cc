@@ -28,7 +28,7 @@ void BackgroundJobs::start_waiting(JobKind kind) {
     if (kind == JobKind::kFlush) {
       env_.background->submit(JobPriority::kHigh, [job = std::move(job)]() mutable { return job().more; });
     } else {
-      std::make_shared<PacedJob>(env_, std::move(job))->submit();
+      std::make_shared<PacedJob>(env_, std::move(job), kind == JobKind::kCopy ? hurries_copies_ : nullptr)->submit();
     }
   }
 }

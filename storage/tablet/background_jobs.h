@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <utility>
@@ -24,6 +25,8 @@ class BackgroundJobs {
 
   // A flush has high priority. All other jobs have low priority, and keep the pace of compactions.
   void submit(JobKind kind, PacedJob::Slice slice);
+  // While this is set, the jobs of kCopy keep no pace, those that have begun too.
+  void hurry_copies(bool hurries) { *hurries_copies_ = hurries; }
   uint64_t buffer_bytes() const;  // Estimates the memory of the jobs that run.
 
  private:
@@ -36,6 +39,7 @@ class BackgroundJobs {
   void start_waiting(JobKind kind);
 
   const PacedJob::Environment env_;
+  std::shared_ptr<std::atomic<bool>> hurries_copies_ = std::make_shared<std::atomic<bool>>(false);
   // Indexed by JobKind.
   std::array<Queue, 5> queues_{{{4, 1U << 20}, {3, 4U << 20}, {1, 8U << 20}, {4, 1U << 20}, {SIZE_MAX, 512U << 10}}};
 };

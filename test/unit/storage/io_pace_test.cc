@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "storage/tablet/background_jobs.h"
 #include "test/unit/storage/tablet_fixture.h"
 
 namespace cairn::storage {
@@ -152,6 +153,11 @@ TEST_CASE("a compaction waits for its turn while a read from the device is under
   for (f.machine.settle(); !has_checkpoint && f.machine.loop.fire_timer();) f.machine.settle();
   CHECK(has_checkpoint);
   CHECK(f.machine.clock.now() - asked > 300 * kMillisecond);  // The checkpoint of a move yields too, for 400 KB.
+  has_checkpoint = false;
+  f.store->background_jobs()->hurry_copies(true);
+  tablet->checkpoint([&](const Result<Checkpoint>& result) { has_checkpoint = result.has_value(); });
+  f.machine.settle();
+  CHECK(has_checkpoint);  // No time has passed.
   for (auto& done : std::exchange(reader.waiting, {})) done(Error{ErrorCode::kIoError, "the device is gone"});
   f.machine.settle();
   CHECK(answered);
