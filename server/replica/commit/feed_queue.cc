@@ -23,7 +23,11 @@ constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of t
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
 constexpr Duration kRecheckAfter = kSecond;
-constexpr uint64_t kOverdueMs = 30'000;  // Compactions drop what has expired twice as long ago.
+constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
+constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
+constexpr size_t kSweptAtOnce = 200;
+constexpr Duration kSweepPause = 5 * kMillisecond;
+constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
 }  // namespace
@@ -242,36 +246,31 @@ FeedQueue::Facts FeedQueue::facts() const {
 
 // ---- expired keys ----
 
-// The rows of tokens expire too, and only compactions drop those. So a tablet keeps what has expired only while a key
-// is overdue.
-void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
-  if (!Feed::decode(replica.shape.feed).is_on()) {
-    if (std::exchange(replica.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
-    return;
-  }
-  const Instant now = replica.loop.now();
-  const bool is_overdue =
-      !CAIRN_PLANTED("feed-follower-drops-due-key") &&
-      (now < replica.keeps_due_until || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
-  replica.keeps_due_until = std::max(replica.keeps_due_until, now);
-  replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
+namespace {
+bool has_feed(const ReplicaState& replica) { return Feed::decode(replica.shape.feed).is_on(); }
+bool is_leader(const ReplicaState& replica) { return replica.core().role() == consensus::Role::kLeader; }
+
+void keep_due_keys(ReplicaState& replica, Duration time) {
+  replica.keeps_due_until = std::max(replica.keeps_due_until, replica.loop.now() + time);
+  replica.tablet.keep_expired(true);
 }
 
-void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) {
-  if (row_keys.empty() || !Feed::decode(replica.shape.feed).is_on()) return;
-  const auto look = [&replica](const std::vector<std::string>& keys, const Result<storage::FetchResult>& result) {
-    const uint64_t now_ms = replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now());
+// The tablet has reported these rows as due by `due_by_ms`. It reports a row with a later expiry again by itself.
+void recheck(ReplicaState& replica, std::vector<std::string> row_keys, uint64_t due_by_ms) {
+  if (row_keys.empty() || !has_feed(replica)) return;
+  const auto look = [&replica, due_by_ms](const std::vector<std::string>& keys,
+                                          const Result<storage::FetchResult>& result) {
+    const uint64_t by_ms = std::min(due_by_ms, replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
     std::vector<std::string> due;
     for (size_t i = 0; i < keys.size(); ++i) {
-      const uint64_t expiry_ms = !result           ? now_ms
+      const uint64_t expiry_ms = !result           ? by_ms
                                  : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
                                                    : 0;
-      if (expiry_ms != 0 && expiry_ms <= now_ms) due.push_back(keys[i]);
+      if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
     }
     if (due.empty()) return;
-    replica.keeps_due_until = replica.loop.now() + kOverdueMs * kMillisecond;
-    replica.tablet.keep_expired(true);
-    if (!result || replica.core().role() != consensus::Role::kLeader) return recheck_due_keys(replica, std::move(due));
+    keep_due_keys(replica, kOverdueMs * kMillisecond);
+    if (!result || !is_leader(replica)) return recheck(replica, std::move(due), due_by_ms);
     replica.due_keys.insert(replica.due_keys.end(), due.begin(), due.end());
     replica.touch();
   };
@@ -279,6 +278,42 @@ void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) 
     replica.tablet.fetch({keys, {}, nullptr},
                          replica.life.guard([look, keys](Result<storage::FetchResult> result) { look(keys, result); }));
   }));
+}
+
+// A tablet goes on to call a row due after its leader has deleted it. So a follower takes such rows and checks them.
+// The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
+void sweep_due_keys(ReplicaState& replica) {
+  keep_due_keys(replica, kKeptForSweep);
+  replica.loop.run_after(kSweepPause, replica.life.guard([&replica] {
+    const bool has_found_key = replica.keeps_due_until > replica.loop.now() + kKeptForSweep;
+    if (has_found_key || is_leader(replica) || !has_feed(replica)) return;
+    const uint64_t time_ms = replica.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
+    std::vector<std::string> row_keys;
+    const bool has_more = replica.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
+    has_more ? sweep_due_keys(replica) : keep_due_keys(replica, kKeptForSweep);
+    recheck(replica, std::move(row_keys), due_by_ms);
+  }));
+}
+}  // namespace
+
+// The rows of tokens expire too, and only compactions drop those. So a tablet keeps what has expired only while a key
+// may be overdue.
+void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
+  if (!has_feed(replica)) {
+    if (std::exchange(replica.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
+    return;
+  }
+  const Instant now = replica.loop.now();
+  const bool is_checking = now < replica.keeps_due_until;
+  const bool is_overdue = !CAIRN_PLANTED("feed-follower-drops-due-key") &&
+                          (is_checking || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
+  replica.keeps_due_until = std::max(replica.keeps_due_until, now);
+  replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
+  if (is_overdue && !is_checking && !is_leader(replica)) sweep_due_keys(replica);
+}
+
+void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) {
+  recheck(replica, std::move(row_keys), replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
 }
 
 }  // namespace cairn::server

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Feeds of changes: the option and its refusals, every path that commits, kills, faults that last, and the program of the manual.
 
-With --full, `kills` has 20 kills and 100,000 events."""
+With --full, `kills` has 20 kills and 100,000 events, and `old_expiries` runs, which takes a minute."""
 import collections
 import os
 import random
 import re
 import sqlite3
 import subprocess
+import time
 
 import folders  # noqa: F401
 from busy_client import BusyClient, advance_all, stop_all
@@ -351,6 +352,24 @@ def backups(workspace):
     await_events(node, {"(gap)": ["deleted"], **{key: ["set"] for key in keys}})
 
 
+def old_expiries(workspace):
+    """A follower must not gather the keys that its leader has deleted. As the next leader it would go through them all."""
+    cluster = with_feed(Cluster(workspace.path, 3, {**SETTINGS, "cluster.ranges": 1}).start(), {"events": "x", "prefix": "probe"})
+    leader = cluster.leader_of("probe")
+    others = [node for node in cluster.nodes if node is not leader]
+    with leader.client_connection(60) as client:
+        for _ in range(50):
+            client("EVAL", "for i = 1, 2000 do redis.call('SET', 'k' .. i, 1, 'PX', 1000) end", 0)
+        end = time.monotonic() + 50  # A follower checks its due keys at the first entry after 30 s.
+        wait_for(lambda: client("INCR", "beat") and time.monotonic() > end, "the time of the check", 90, 0.5)
+    before = sum(metrics(node.admin)["cairn_evaluations_total"] for node in others)
+    leader.kill()
+    wait_for(lambda: ask(others[0], "SET", "probe", 1, "PX", 100) == b"OK", "a write")
+    wait_for(lambda: ("expired", "probe") in entries(others[0]), "the event", 30, 0.2)
+    commands = sum(metrics(node.admin)["cairn_evaluations_total"] for node in others) - before
+    expect(commands < 250, "the next leader has run %d commands; 100,000 old keys take 500" % commands)
+
+
 def upgrade(workspace, released):
     cluster = Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start()
     create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
@@ -375,6 +394,8 @@ def main():
         runner.check(check.__name__, check)
     runner.check("kills", lambda workspace: kills(workspace, *((20, 100_000) if runner.arguments.full else (2, 4000))))
     runner.check("copy", lambda workspace: copy(workspace, runner.rounds(3, 9)))
+    if runner.arguments.full:
+        runner.check("old_expiries", old_expiries)
     runner.check_with("CAIRND_RELEASED", "upgrade", upgrade)
     runner.finish()
 
