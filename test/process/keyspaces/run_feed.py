@@ -13,12 +13,14 @@ import time
 import folders  # noqa: F401
 from busy_client import BusyClient, advance_all, stop_all
 from cluster import BINARY, ROOT, Cluster, Runner, expect, metrics, wait_for
-from command_line import cairnd_at
+from command_line import cairnd, cairnd_at
 from operations import answering, call, create_keyspace, get, merge, order, reshape_at_random
 from resp import Error
 from run_backups import Place
 from run_disk_full import start as start_on_small_disks
+from run_import import every_type, saved, to
 from run_recovery import lose, recover
+from run_restore import restore
 
 STREAM = "feed:main"
 SETTINGS = {"cluster.ranges": 4, "cluster.redirect": "never", "cluster.balance": False}
@@ -350,6 +352,30 @@ def backups(workspace):
         expect(client.pipeline([("SELECT", restored["number"]), ("DBSIZE",)])[1] == len(keys) and restored["feed"] is None, "the restored keyspace")
     ask(node, "DEL", STREAM)
     await_events(node, {"(gap)": ["deleted"], **{key: ["set"] for key in keys}})
+    ask(node, "DEL", *keys)
+    site.run("backup restore --keyspace default --yes")
+    await_events(node, {"(gap)": ["deleted"], **{key: ["set", "del", "restore"] for key in keys}})
+
+
+def imported_file(workspace):
+    node = with_feed(Cluster(workspace.path, 1, SETTINGS).start()).nodes[0]
+    with saved(workspace, every_type("", 5)) as (old, file):
+        cairnd("import", to(node), file)
+        await_events(node, {"(gap)": ["start"], **{key.decode(): ["restore"] for key in old("KEYS", "*")}})
+
+
+def copied_directory(workspace):
+    cluster = with_feed(Cluster(workspace.path, 1, SETTINGS).start())
+    node = cluster.nodes[0]
+    write_each(node, ["old"])
+    await_events(node, {"(gap)": ["start"], "old": ["set"]})
+    node.terminate()
+    expect(restore(node.directory, "drill").returncode == 0, "cairnd restore")
+    node.start()
+    cluster.wait_ready()
+    await_events(node, {"(gap)": ["start", "start"], "old": ["set"]})
+    write_each(node, ["new"])
+    await_events(node, {"(gap)": ["start", "start"], "old": ["set"], "new": ["set"]})
 
 
 def old_expiries(workspace):
@@ -390,7 +416,7 @@ def upgrade(workspace, released):
 
 def main():
     runner = Runner(__doc__)
-    for check in (option, paths, databases, wrong_type, stream_away, recovery, backups, full_disk):
+    for check in (option, paths, databases, wrong_type, stream_away, recovery, backups, imported_file, copied_directory, full_disk):
         runner.check(check.__name__, check)
     runner.check("kills", lambda workspace: kills(workspace, *((20, 100_000) if runner.arguments.full else (2, 4000))))
     runner.check("copy", lambda workspace: copy(workspace, runner.rounds(3, 9)))
