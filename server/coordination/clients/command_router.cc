@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/call/standstill.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/wire/address.h"
@@ -116,12 +117,18 @@ void CommandRouter::client_closed(uint64_t session) {
   range_router_.forwarding().client_closed(session);
 }
 
+// After a standstill the commands go on behind the timers that are due. One of these finds the clients that have given
+// up meanwhile.
 bool CommandRouter::await_blocks(uint64_t session) {
-  return hints_.await_blocks([this, session] {
-    Session* found = hub_.find(session);
-    if (found == nullptr) return;
-    found->blocks_came();
-    hub_.notify_owner(session);
+  return hints_.await_blocks([this, session, began = loop_.now()] {
+    const auto go_on = [this, session] {
+      Session* found = hub_.find(session);
+      if (found == nullptr) return;
+      found->blocks_came();
+      hub_.notify_owner(session);
+    };
+    if (loop_.now() < began + Standstill::kGap) return go_on();
+    loop_.run_after(0, go_on);
   });
 }
 

@@ -1,6 +1,7 @@
 // Commands whose blocks were read ahead run once, and a device that hangs holds up no connection.
 #include <catch2/catch.hpp>
 
+#include "server/call/standstill.h"
 #include "storage/tablet/block_read_ahead.h"
 #include "test/support/quiet_range.h"
 
@@ -91,6 +92,17 @@ TEST_CASE_METHOD(ColdRange, "a connection may end while its blocks are read") {
     h.run_for(kSecond);
     CHECK(ask(session, {"GET", name(2)}) == test::bulk(value(2)));
   }
+}
+
+TEST_CASE_METHOD(ColdRange, "commands that wait for blocks do not begin if their client gives up in a standstill") {
+  Session& leaving = client(node);
+  send(leaving, {{"SET", "given-up", "v"}, {"GET", name(1)}});
+  REQUIRE(leaving.paused());
+  // This timer stands for the one with which the owner of the connection notices a standstill.
+  h.machine.loop.run_after(Standstill::kGap / 2, [&leaving] { leaving.on_client_end(/*gave_up=*/true); });
+  h.machine.clock.advance(Standstill::kGap + kMillisecond);
+  for (const std::string& reply : replies(leaving, 2)) CHECK_THAT(reply, Catch::Contains("closed the connection"));
+  CHECK(ask(session, {"GET", "given-up"}) == "$-1\r\n");
 }
 
 TEST_CASE_METHOD(ColdRange, "a node whose rows are in memory stops looking for blocks") {
