@@ -65,10 +65,10 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
   return options;
 }
 
-// An empty name stays in the list, and the node refuses it.
+// Listings write a blank behind each comma, so blanks may be there. An empty name stays, and the node refuses it.
 json zones_value(std::string_view text) {
   json zones = json::array();
-  for (const auto zone : std::views::split(text, ',')) zones.push_back(std::string_view(zone));
+  for (const auto zone : std::views::split(text, ',')) zones.push_back(trimmed(std::string_view(zone)));
   return zones.empty() ? json::array({""}) : zones;
 }
 

@@ -58,7 +58,7 @@ def leaders_take_their_zones(workspace):
     north.start().wait_ready()
     await_leader(cluster, north)
 
-    cairnd(east, "keyspace", "set", "default", "--leader-zones", "nord,east")
+    cairnd(east, "keyspace", "set", "default", "--leader-zones", "nord, east")
     await_leader(cluster, east)
     expect("which no node has" in unmet(cluster), unmet(cluster))
     cleared = json.loads(cairnd(east, "keyspace", "set", "default", "--leader-zones", "default", "--json"))
