@@ -274,7 +274,7 @@ def expiry(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, leaders_follow=False)
     runner.check("events_random", lambda w: random_commands(w, runner.rounds(1, 30)))
     runner.check("events_scenes", scenes)
     runner.check("events_fields", fields)
