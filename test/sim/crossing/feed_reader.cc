@@ -35,6 +35,7 @@ void FeedReader::set_feed(const std::string& stream) {
 void FeedReader::note(Events& events, const std::string& database, const std::string& key,
                       const std::string& event) const {
   if (!stage_.is_own(key) || key.contains(kEventKey)) return;
+  if (event == "ts.del") return;  // TS.DEL notifies also if it deletes nothing, and then the feed has nothing to tell.
   const std::string name = (stage_.has_databases() ? database : "") + " " + key;
   Words& words = events[name];
   words.push_back(event);
