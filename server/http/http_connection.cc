@@ -183,7 +183,6 @@ bool HttpConnection::failed(beast::error_code error) {
 }
 
 void HttpConnection::run() {
-  server_->loop.note_awake();
   leave_waiting();
   const auto& request = parser_->get();
   keep_alive_ = request.keep_alive();

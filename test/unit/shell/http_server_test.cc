@@ -54,15 +54,9 @@ struct Server {
   std::promise<std::function<void(AdminReply)>> waiting;
   HttpServer http{loop, [this](const AdminRequest& request, std::function<void(AdminReply)> done) {
                     if (request.target == "/wait") return waiting.set_value(std::move(done));
-                    if (request.target == "/work") work();
                     done({200, "text/plain", request.target});
                   }};
   std::thread thread;
-
-  static constexpr Duration kWork = 20 * kMillisecond;
-  void work() const {
-    for (const Instant until = clock.now() + kWork; clock.now() < until;) std::this_thread::yield();
-  }
   Server() {
     REQUIRE(http.listen("127.0.0.1:0"));
     thread = std::thread([this] { loop.run([] {}); });
@@ -105,16 +99,4 @@ TEST_CASE("a connection may ask several times") {
   const std::string all = client.receive();
   CHECK(all.find("\r\n\r\n/a") != std::string::npos);
   CHECK(all.ends_with("\r\n\r\n/b"));
-}
-
-TEST_CASE("the work for a request is no idle time of the loop") {
-  constexpr int kRequests = 5;
-  Server server;
-  for (int i = 0; i < kRequests; ++i) {
-    const Socket client(server.http.port());
-    client.send("GET /work HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
-    REQUIRE(client.receive().ends_with("\r\n\r\n/work"));
-  }
-  // The loop may not have booked the last request yet.
-  CHECK(server.loop.profile().ns(static_cast<size_t>(LoopProfile::Phase::kEvents)) >= (kRequests - 1) * Server::kWork);
 }
