@@ -620,11 +620,13 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
   for (const auto& [key, stream] : streams_) {
     if (stream.sent > 0) keys.push_back(key);
   }
+  // Errors are delivered last. One may bring a new command, which takes the next connection and is not lost.
+  std::vector<ReplyTarget> unknown, expired;
+  std::vector<Key> to_pump;
   for (const Key& key : keys) {
     const auto found = streams_.find(key);
     if (found == streams_.end()) continue;
     Stream& stream = found->second;
-    std::vector<ReplyTarget> unknown, expired;
     for (auto at = stream.items.begin(); at != stream.items.end();) {
       Item* const item = at->get();
       if (item->request == 0 || item->asking || !lost(*item)) {
@@ -651,17 +653,17 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
       --waiting_;
       at = stream.items.erase(at);
     }
-    const bool empty = stream.items.empty();  // what is delivered may end the stream
-    for (const ReplyTarget& target : unknown) {
-      metrics_.lost.add_owned();
-      host_.deliver(target, kLost);
-    }
-    for (const ReplyTarget& target : expired) {
-      metrics_.expired.add_owned();
-      host_.deliver(target, kNoLeader);
-    }
-    if (sent || empty) pump(key);
+    if (sent || stream.items.empty()) to_pump.push_back(key);
   }
+  for (const ReplyTarget& target : unknown) {
+    metrics_.lost.add_owned();
+    host_.deliver(target, kLost);
+  }
+  for (const ReplyTarget& target : expired) {
+    metrics_.expired.add_owned();
+    host_.deliver(target, kNoLeader);
+  }
+  for (const Key& key : to_pump) pump(key);
 }
 
 void Forwarding::client_closed(uint64_t session) {

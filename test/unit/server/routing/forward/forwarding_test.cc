@@ -729,3 +729,22 @@ TEST_CASE("a stream that begins while the last reply of another is delivered inh
   CHECK(host.delivered == std::vector<std::string>{ran_here ? "1 +OK" : "1 +ok", "2 +ok"});
   CHECK((forwarding.waiting() == 0 && !forwarding.busy(session, kRange)));
 }
+
+TEST_CASE("a command that is sent while others are taken back as unsent is not sent twice") {
+  Host host;
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  host.leader = {2};
+  const std::string_view argv[] = {"DEL", "b"};
+  const CommandCall call{find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 8, 1}};
+  add_write(forwarding, "a", 1);
+  host.clock += kWaitForLeader - kSecond;
+  forwarding.add(8, kRange, call);
+  host.clock += 2 * kSecond;
+  host.on_deliver = [&](const ReplyTarget& /*expired*/) { forwarding.add(8, kRange, call); };
+  forwarding.peer_unsent({2}, false);
+  host.on_deliver = nullptr;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
+  CHECK(host.frames.size() ==
+        2 + 2);  // The two frames that have not left, and one for each command of the second client.
+}
