@@ -26,7 +26,7 @@ constexpr Duration kRecheckAfter = kSecond;
 constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
 constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
 constexpr size_t kSweptAtOnce = 200;
-constexpr Duration kSweepPause = 5 * kMillisecond;
+constexpr Duration kDueSweepPause = 5 * kMillisecond;
 constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
@@ -284,7 +284,7 @@ void recheck(ReplicaState& replica, std::vector<std::string> row_keys, uint64_t 
 // The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
 void sweep_due_keys(ReplicaState& replica) {
   keep_due_keys(replica, kKeptForSweep);
-  replica.loop.run_after(kSweepPause, replica.life.guard([&replica] {
+  replica.loop.run_after(kDueSweepPause, replica.life.guard([&replica] {
     const bool has_found_key = replica.keeps_due_until > replica.loop.now() + kKeptForSweep;
     if (has_found_key || is_leader(replica) || !has_feed(replica)) return;
     const uint64_t time_ms = replica.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
