@@ -4,7 +4,7 @@ import time
 
 from .. import loads
 from ..clients import CLIENTS, R
-from ..results import BEFORE, CAIRN, ETCD, REDIS_BENCHMARK, Cell, cell_name, knowing_leaders
+from ..results import BEFORE, CAIRN, ETCD, PACKAGE, REDIS_BENCHMARK, Cell, cell_name, knowing_leaders
 from ..run import Run
 from ..servers import DEFAULT_RANGES, FOLLOWING, EtcdTarget, RedisTarget, Servers, follower_of, target_of
 from ..turns import PATIENCE, Side, loaded
@@ -49,7 +49,7 @@ def etcd(run: Run) -> None:
     """three nodes beside three of etcd, after a minute of the same load"""
     if ETCD not in run.programs.paths:
         return
-    programs = run.programs.of(CAIRN, BEFORE)
+    programs = run.programs.of(PACKAGE, CAIRN, BEFORE)
     ours = {side: (adapted(run, program), run.servers.cairn(3, FOLLOWING, program)[1]) for side, program in programs.items()}
     plain: dict[str, RedisTarget | EtcdTarget] = {ETCD: EtcdTarget(run.programs.paths[ETCD], run.servers.etcd())}
     plain.update({side: targets[0] for side, targets in ours.items()})
