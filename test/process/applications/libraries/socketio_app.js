@@ -17,6 +17,8 @@ async function server(i) {
                                      : createAdapter(publisher, subscriber, { key: `${tag}${library}` });
   const http = createServer();
   const io = new Server(http, { adapter }).on("connection", (socket) => socket.join("room"));
+  // The adapter does not wait for its subscriptions, and a request that comes before them is never answered.
+  if (kind !== "sharded") await subscriber.subscribe(`${tag}behind`, () => {});
   const browser = connect(await listen(http), { transports: ["websocket"], forceNew: true });
   browser.on("news", (from, to) => from !== i && say("ok", `${to}${i}`));
   await new Promise((resolve) => browser.once("connect", resolve));
