@@ -54,7 +54,7 @@ bool PipelinePrefetcher::read_blocks_ahead() {
       if (index < words.size()) words[index] = word;
     });
     const CommandSpec* spec = bytes != 0 ? find_command(words[0]) : nullptr;
-    if (!begins_with_key(spec)) break;
+    if (spec == nullptr || !begins_with_key(spec)) break;
     rest.remove_prefix(bytes);
     if (!overwrites_unread(*spec)) sink_.read_ahead(places_.of(words[1]), words[1], client_.read_only);
   }

@@ -72,7 +72,8 @@ def engines(result: Result) -> str:
     sides = tuple(engine.ENGINES.values())
     others = tuple(side for side in sides if side != CAIRN)
     return table(["load", "name", "ratio", *sides],
-                 [[text, f"`{name}`", with_spread(result.cell(name), CAIRN, fastest(result.cell(name), others)), *(thousands(result.cell(name), side) for side in sides)]
+                 [[text, f"`{name}`", with_spread(result.cell(name), CAIRN, fastest(result.cell(name), others)),
+                   *(thousands(result.cell(name), side) for side in sides)]
                   for name, text in engine.WORKLOADS.items() if name in result.cells])
 
 

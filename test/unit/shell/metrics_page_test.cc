@@ -34,6 +34,8 @@ std::set<std::string> documented_metrics() {
   }
   names.erase("cairn_library");                         // of CMake
   names.erase("cairn_consensus_follower_lag_entries");  // of leaders with followers; this node is alone
+  std::erase_if(names,
+                [](const std::string& one) { return one.starts_with("cairn_feed_"); });  // This node has no feed.
   REQUIRE(names.size() > 50);
   return names;
 }

@@ -5,7 +5,6 @@ import os
 import signal
 import subprocess
 import time
-from functools import partial
 from typing import Callable
 
 from cluster import Cluster, expect, metrics, wait_for
@@ -95,7 +94,7 @@ def costs(run: Run) -> None:
     sides = {side: forwarded(side, program) for side, program in run.programs.of(CAIRN, BEFORE).items()}
     run.compare("processor time of a job", {**sides, "Redis": lambda: cost_of_job(redis.port, redis.pids)[1]})
     for side, rounds in counted.items():
-        run.cell(f"{side}, for a job", partial(dict, {side: rounds}))
+        run.cell(f"{side}, for a job", {side: rounds}.copy)
 
 
 def faults(run: Run) -> None:

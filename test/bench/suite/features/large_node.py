@@ -46,7 +46,7 @@ def cold_start(node: Node, binary: str | None = None) -> Figures:
 
 def compare_starts(run: Run, node: Node) -> None:
     run.compare("cold start", {side: partial(cold_start, node, program) for side, program in run.programs.of(CAIRN, BEFORE).items()})
-    if node.process.args[0] != node.binary:
+    if BEFORE in run.programs.paths:
         cold_start(node)
 
 
@@ -54,7 +54,7 @@ def kept_node(run: Run, name: str, keys: int, more: Mapping[str, object]) -> Nod
     """Starts a node in --folder, and loads it unless an earlier run has."""
     folder = pathlib.Path(run.options.folder or run.servers.folder(), name).absolute()
     (folder / "cairn.yaml").unlink(missing_ok=True)
-    settings = {"memory.budget": f"{run.options.mib}MiB", **more}
+    settings: dict[str, object] = {"memory.budget": f"{run.options.mib}MiB", **more}
     node = Node(str(folder), free_base(), settings=settings, flags=["--bootstrap", "--initial-nodes", "1"])
     run.servers.ending.callback(node.kill)
     node.start().wait_ready(PATIENCE)
