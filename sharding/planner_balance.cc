@@ -1,5 +1,6 @@
 // How replicas and leaders spread over the nodes.
 #include <algorithm>
+#include <cmath>
 #include <set>
 
 #include "sharding/hash_ring.h"
@@ -82,7 +83,9 @@ class SmoothWeights {
   }
   bool gains(const Range& range, NodeId to) {
     const Led from = led_[range.preferred.value];
-    const uint64_t margin = idle_ / 4 + from.load / 8;
+    // A count of commands that arrive by chance wavers by its square root, which is a large share of a small load.
+    const double wavering = std::sqrt(static_cast<double>(from.load + led_[to.value].load + range.is->load));
+    const uint64_t margin = idle_ / 4 + from.load / 8 + static_cast<uint64_t>(4 * wavering);
     return from.weight > led_[to.value].weight + idle_ + range.is->load + margin;
   }
   void hand_over(const Range& range, NodeId to) {
