@@ -236,10 +236,11 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
                               : key.name.ends_with(".budget")  ? "1GiB"
                               : key.kind == KeyKind::kBool     ? "true"
                               : key.kind == KeyKind::kBytes    ? "32MiB"
-                              : key.kind == KeyKind::kDuration ? (key.low > kMillisecond ? "1s" : "1ms")
-                              : key.kind == KeyKind::kCount    ? std::to_string(std::max<uint64_t>(key.low, 2))
-                              : key.kind == KeyKind::kChoice   ? std::string(key.range.substr(0, key.range.find(' ')))
-                                                               : std::string(16, 'x');
+                              : key.kind == KeyKind::kDuration
+                                  ? std::to_string(std::max(key.low / kMillisecond, 1UL)) + "ms"
+                              : key.kind == KeyKind::kCount  ? std::to_string(std::max<uint64_t>(key.low, 2))
+                              : key.kind == KeyKind::kChoice ? std::string(key.range.substr(0, key.range.find(' ')))
+                                                             : std::string(16, 'x');
     std::vector<std::pair<std::string, std::string>> flags{{"data_dir", "d"}};
     const bool second = key.kind == KeyKind::kSecret && key.name.ends_with("_second");
     if (second) flags.emplace_back(key.name.substr(0, key.name.size() - 7), "first");
