@@ -83,11 +83,14 @@ def costs(run: Run) -> None:
         counters = {"bytes that the client's node sends": (door, "cairn_peer_sent_bytes_total"), "evaluations": (leader, "cairn_evaluations_total"),
                     "flushes": (leader, "cairn_lsm_flushes_total")}
 
+        def totals() -> Figures:
+            return {name: sum(value for series, value in metrics(node.admin).items() if series.partition("{")[0] == metric)
+                    for name, (node, metric) in counters.items()}
+
         def turn() -> Figures:
-            before = {name: metrics(node.admin)[metric] for name, (node, metric) in counters.items()}
+            before = totals()
             jobs, figures = cost_of_job(door.client, pids_of(cluster))
-            counted.setdefault(side, []).append(
-                {name: (metrics(node.admin)[metric] - before[name]) / jobs for name, (node, metric) in counters.items()})
+            counted.setdefault(side, []).append({name: (total - before[name]) / jobs for name, total in totals().items()})
             return figures
         return turn
     redis = run.servers.redis(*DURABLE)
