@@ -13,8 +13,9 @@ bool FeedReader::fits(const Stage& stage) {
 }
 
 // The stream lies where the stranger's key does, and its name keeps the listeners from comparing its events.
-FeedReader::FeedReader(Stage& stage)
-    : stage_(stage), stream_(fmt::format("{}{}feed", kStranger.substr(0, 2), kEventKey)) {
+std::string FeedReader::stream_name() { return fmt::format("{}{}feed", kStranger.substr(0, 2), kEventKey); }
+
+FeedReader::FeedReader(Stage& stage) : stage_(stage), stream_(stream_name()) {
   set_feed(stream_);
   for (int looks = 0; last_id_.empty(); ++looks) {
     if (looks == 6) throw Violation("a new feed does not make its stream");

@@ -12,6 +12,7 @@ namespace cairn::sim::crossing {
 
 class FeedReader {
  public:
+  static std::string stream_name();
   static bool fits(const Stage& stage);  // The keyspace may have a feed, and another one can take its stream.
   explicit FeedReader(Stage& stage);     // Begins the feed.
 

@@ -9,6 +9,8 @@
 namespace cairn::sim::crossing {
 namespace {
 constexpr std::string_view kLeaveTheLoop = "for i = 1, 340000 do end ";
+// The tiniest entries take fewer rows than some of these scripts write.
+constexpr std::string_view kExceedsEntry = "the script would write more than";
 constexpr Duration kRivalScriptTime = 40 * kMillisecond;
 
 std::string long_script_text(std::string_view body) { return std::string(kLeaveTheLoop).append(body); }
@@ -78,14 +80,15 @@ void sort_beside_writers(Stage& stage) {
     stage.subject().run_for(stage.random().below(300) * kMicrosecond + kMicrosecond);
   }
   // In tiny chunks and with an index, the script's rows can be more than the tiniest entry takes.
-  for (const Words& write : writes) receive_without_error(*writer, write, "the script would write more than");
+  for (const Words& write : writes) receive_without_error(*writer, write, kExceedsEntry);
   prices.push_back(list);
   for (const std::string& key : prices) writer->require({"DEL", key});
 }
 
 // Each command has a connection of its own. Meanwhile a rival counts up `shared` if that is not empty, and otherwise
 // writes keys of its own in the same slot.
-std::vector<Reply> run_beside_writer(Stage& stage, const std::vector<Words>& commands, const std::string& shared = {}) {
+std::vector<Reply> run_beside_writer(Stage& stage, const std::vector<Words>& commands, const std::string& shared = {},
+                                     std::string_view allowed = {}) {
   std::vector<std::unique_ptr<Connection>> clients;
   const auto rival = stage.connect(stage.number());
   while (clients.size() < commands.size()) clients.push_back(stage.connect(stage.number()));
@@ -100,7 +103,8 @@ std::vector<Reply> run_beside_writer(Stage& stage, const std::vector<Words>& com
     stage.subject().run_for(kMillisecond);
   }
   std::vector<Reply> replies;
-  for (size_t i = 0; i < commands.size(); ++i) replies.push_back(receive_without_error(*clients[i], commands[i]));
+  for (size_t i = 0; i < commands.size(); ++i)
+    replies.push_back(receive_without_error(*clients[i], commands[i], allowed));
   return replies;
 }
 
@@ -117,13 +121,14 @@ void name_keys_by_the_time(Stage& stage) {
   const std::string own = stage.key_with_tag(0, "job"), shared = stage.key_with_tag(0, "shared");
   const auto runs = [&] { return sum_over_leaders(stage, &server::ReplicaMetrics::script_runs); };
   const uint64_t before = runs(), holds = sum_over_leaders(stage, &server::ReplicaMetrics::write_holds);
-  run_beside_writer(stage, {{"EVAL", text, "1", own}});
+  if (run_beside_writer(stage, {{"EVAL", text, "1", own}}, {}, kExceedsEntry).front().error()) return;
   if (runs() > before + 2 || sum_over_leaders(stage, &server::ReplicaMetrics::write_holds) != holds)
     throw Violation(fmt::format("beside writes of other keys a script runs {} times", runs() - before));
   const uint64_t unrelated = runs();
-  const int64_t seen = run_beside_writer(stage, {{"EVAL", text, "1", own, shared}}, shared).front().number;
+  const Reply reply = run_beside_writer(stage, {{"EVAL", text, "1", own, shared}}, shared, kExceedsEntry).front();
+  const int64_t seen = reply.error() ? 0 : reply.number, millions = reply.error() ? 0 : 1;
   const auto client = stage.connect(stage.number());
-  if (const int64_t count = client->require({"INCR", shared}).number; count <= seen || count / 1'000'000 != 1)
+  if (const int64_t count = client->require({"INCR", shared}).number; count <= seen || count / 1'000'000 != millions)
     throw Violation(fmt::format("a script has counted up to {}, and the next count is {}", seen, count));
   if (runs() > unrelated + 5) throw Violation(fmt::format("a script runs {} times", runs() - unrelated));
   client->require({"DEL", shared});

@@ -315,7 +315,9 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
     for (const Reply& push : last&& round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
-      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks && !flushes() &&
+      // The cluster appends to the stream of a feed, so NOLOOP does not hold for it.
+      const auto is_own = [](const Reply& key) { return key.text != FeedReader::stream_name(); };
+      if (std::ranges::any_of(push.items.back().items, is_own) && last_ == nullptr && !form_.blocks && !flushes() &&
           choices_.is(kMeanwhile, "nothing"))
         throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
     }
