@@ -9,7 +9,7 @@
 
 namespace cairn::consensus {
 
-// A slot is written before any record that calls it chosen, and never again.
+// A slot is written before any record that calls it chosen, and never again with another value.
 std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState recovered) {
   const LogIndex chosen = std::max(recovered.applied, recovered.hard_state.commit);
   Entry last{recovered.start_index, recovered.start_term, EntryType::kNoOp, 0, {}};
@@ -30,6 +30,15 @@ MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
       chosen_(log_.last_index()),
       chosen_time_ms_(last_time_ms_),
       accepted_(std::move(open)) {}
+
+// The ballots in which chosen values were accepted are forgotten. As in a promise, the promised one stands for them.
+std::vector<Entry> MultiPaxos::unapplied_tail() const {
+  std::vector<Entry> tail;
+  if (suspect_) return tail;
+  for (LogIndex i = applied_.next(); i <= chosen_; i = i.next()) tail.push_back(as_slot(log_.at(i), hard_.term));
+  for (const auto& [index, slot] : accepted_) tail.push_back(slot);
+  return tail;
+}
 
 void MultiPaxos::on_own_message(NodeId from, const Message& message) {
   if (const auto* m = std::get_if<Prepare>(&message)) return on_prepare(from, *m);

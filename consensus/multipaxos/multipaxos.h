@@ -24,6 +24,8 @@ class MultiPaxos final : public LeaderLog {
   static std::unique_ptr<MultiPaxos> recover(const Seat& seat, RecoveredState recovered);
   MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open);
 
+  std::vector<Entry> unapplied_tail() const override;
+
  private:
   void on_own_message(NodeId from, const Message& message) override;
 

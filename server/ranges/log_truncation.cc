@@ -5,6 +5,9 @@
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
+namespace {
+constexpr Duration kPauseAfterFutileRewrite = kSecond;  // Each try goes through all unapplied entries.
+}
 
 void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   size_t asked = 0;
@@ -33,6 +36,18 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
     Replica* replica = ranges_.find(range);
     if (replica != nullptr && replica->core().role() != consensus::Role::kLeader) replica->compact_log(true);
   }
+}
+
+bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, Instant now) {
+  if (pinning.empty() || now < rewrite_at_) return false;
+  size_t rewritten = 0;
+  for (const RangeId range : pinning) {
+    Replica* replica = ranges_.find(range);
+    if (replica == nullptr || replica->core().first_index() <= replica->applied()) continue;
+    if (replica->rewrite_unapplied() && ++rewritten == kFlushesAtOnce) break;
+  }
+  if (rewritten == 0) rewrite_at_ = now + kPauseAfterFutileRewrite;
+  return rewritten != 0;
 }
 
 }  // namespace cairn::server

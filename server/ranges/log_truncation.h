@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "base/clock.h"
 #include "base/types.h"
 
 namespace cairn::server {
@@ -26,12 +27,16 @@ class LogTruncation {
   // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
   // drop the flushed entries that they have kept for the case that they lead next.
   void shorten_followed(const std::vector<RangeId>& pinning);
+  // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
+  // snapshot, so their entries are written again at its end. True: the log has new records.
+  bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);
 
  private:
   Ranges& ranges_;
   std::set<RangeId> waiting_;
   // The flushes under way, each with the index that it has to reach.
   std::vector<std::pair<RangeId, LogIndex>> flushing_;
+  Instant rewrite_at_ = 0;
 };
 
 }  // namespace cairn::server

@@ -102,9 +102,11 @@ void RangeStore::tick(Instant now) {
   convergent_.tick(now);
   storage::SharedLog& log = storage_.log();
   // Once the room for deletions is used up, the log keeps nothing for followers that lag.
-  log_truncation_.tick(
-      log.pinning_groups(node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0));
-  log_truncation_.shorten_followed(log.pinning_groups(node_host_.room_without(0)));
+  const uint64_t budget = node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0;
+  const uint64_t room = node_host_.room_without(0);
+  log_truncation_.tick(log.pinning_groups(budget));
+  log_truncation_.shorten_followed(log.pinning_groups(room));
+  if (log_truncation_.rewrite_stuck(log.pinning_groups(std::min(budget, room)), now)) log.flush();
   if (!log.has_room()) log.flush();  // The log looks for room again.
 }
 

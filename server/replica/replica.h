@@ -116,6 +116,8 @@ class Replica final : private LogDriverOwner {
   // The tablet's flushed position moved, or the log wants room (`force`). The node's memory budget may lower what the
   // replica keeps for followers to `bytes_max`.
   void compact_log(bool force, uint64_t bytes_max = UINT64_MAX);
+  // Moves the entries that cannot be applied yet to the end of the shared log. False: nothing was written.
+  bool rewrite_unapplied();
   // A follower receives a snapshot, and will need what is written meanwhile.
   void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
 

@@ -1,6 +1,7 @@
 #include "storage/log/group_table.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace cairn::storage {
 
@@ -27,6 +28,7 @@ void GroupTable::note(const Record& record, uint64_t segment) {
     case RecordKind::kCompactTo:
     case RecordKind::kStartRewritten:
       if (record.index < group.start.index) break;
+      if (record.index > group.start.index) set_stuck(group, 0);
       group.start = {record.index, record.ballot, std::string(record.bytes)};
       if (record.kind != RecordKind::kCompactTo) group.snapshot_id = record.snapshot_id;
       place_small(group, kStart, segment);
@@ -45,6 +47,7 @@ void GroupTable::note(const Record& record, uint64_t segment) {
       place_small(group, kTombstone, segment);
       for (const Small which : {kHard, kStart, kCreate}) place_small(group, which, 0);
       drop_chunks(group);
+      set_stuck(group, 0);
       group.hard_state = {};
       set_suspect(group, false);
       group.start = {};
@@ -54,6 +57,17 @@ void GroupTable::note(const Record& record, uint64_t segment) {
       break;
     default: break;
   }
+}
+
+// Slots come in any order, so each chunk may have some from `index` on.
+void GroupTable::unpin_from(RangeId id, LogIndex index) {
+  Group& group = groups_[id];
+  for (Chunk& chunk : group.chunks) chunk.high = std::min(chunk.high, index.prev());
+  std::erase_if(group.chunks, [&](const Chunk& chunk) {
+    const bool is_dead = chunk.high < chunk.low || chunk.high <= group.start.index;
+    if (is_dead) --pins_[chunk.segment].chunks;
+    return is_dead;
+  });
 }
 
 bool GroupTable::holds_entries(uint64_t segment) const {
@@ -144,6 +158,10 @@ void GroupTable::set_suspect(Group& group, bool suspect) {
   group.suspect = suspect;
   if (suspect) ++suspects_;
   if (!suspect) --suspects_;
+}
+
+void GroupTable::set_stuck(Group& group, uint64_t bytes) {
+  stuck_bytes_ += bytes - std::exchange(group.stuck_bytes, bytes);
 }
 
 void GroupTable::place_small(Group& group, Small which, uint64_t segment) {

@@ -22,6 +22,12 @@ class GroupTable {
   // Takes note of one record. Amortised O(1).
   void note(const Record& record, uint64_t segment);
 
+  // The group's entries from `index` on are about to be written again, and their old records keep no segment alive.
+  void unpin_from(RangeId id, LogIndex index);
+  // The group cannot let go of entries with so many bytes. That holds until its log gets a new start.
+  void note_stuck(RangeId id, uint64_t bytes) { set_stuck(groups_[id], bytes); }
+  uint64_t stuck_bytes() const { return stuck_bytes_; }  // of all groups
+
   size_t suspects() const { return suspects_; }
   bool holds_entries(uint64_t segment) const;  // in exactly this segment
   bool holds_small_records(uint64_t segment) const;
@@ -47,6 +53,7 @@ class GroupTable {
     ReplicaId replica;
     std::string descriptor;
     ReplicaId tombstone;
+    uint64_t stuck_bytes = 0;
   };
   struct Pins {
     uint64_t chunks = 0;
@@ -58,11 +65,13 @@ class GroupTable {
   void drop_up_to(Group& group, LogIndex index);
   void drop_chunks(Group& group);
   void set_suspect(Group& group, bool suspect);
+  void set_stuck(Group& group, uint64_t bytes);
   void place_small(Group& group, Small which, uint64_t segment);
 
   std::unordered_map<RangeId, Group> groups_;
   std::map<uint64_t, Pins> pins_;
   size_t suspects_ = 0;
+  uint64_t stuck_bytes_ = 0;
 };
 
 }  // namespace cairn::storage

@@ -9,7 +9,17 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kSpareBuffersMax = 2;
+
+Record record_of(RangeId group, const LogEntry& entry, EntryOrder order) {
+  return {.kind = order == EntryOrder::kSlots ? RecordKind::kPutSlot : RecordKind::kAppend,
+          .group = group,
+          .index = entry.index,
+          .ballot = entry.ballot,
+          .type = entry.type,
+          .time_ms = entry.time_ms,
+          .bytes = entry.payload.view()};
 }
+}  // namespace
 
 Result<std::unique_ptr<SharedLog>> SharedLog::open(Environment env, std::string dir, SharedLogOptions options,
                                                    LogRecovery* recovery) {
@@ -38,23 +48,9 @@ SharedLogImpl::~SharedLogImpl() {
 }
 
 void SharedLogImpl::append(RangeId group, const LogEntry& entry) {
-  add({.kind = RecordKind::kAppend,
-       .group = group,
-       .index = entry.index,
-       .ballot = entry.ballot,
-       .type = entry.type,
-       .time_ms = entry.time_ms,
-       .bytes = entry.payload.view()});
+  add(record_of(group, entry, EntryOrder::kAppended));
 }
-void SharedLogImpl::put_slot(RangeId group, const LogEntry& entry) {
-  add({.kind = RecordKind::kPutSlot,
-       .group = group,
-       .index = entry.index,
-       .ballot = entry.ballot,
-       .type = entry.type,
-       .time_ms = entry.time_ms,
-       .bytes = entry.payload.view()});
-}
+void SharedLogImpl::put_slot(RangeId group, const LogEntry& entry) { add(record_of(group, entry, EntryOrder::kSlots)); }
 void SharedLogImpl::truncate_from(RangeId group, LogIndex index) {
   add({.kind = RecordKind::kTruncateFrom, .group = group, .index = index});
 }
@@ -91,8 +87,29 @@ void SharedLogImpl::tombstone_group(RangeId group, ReplicaId replica) {
   collect();
 }
 
+// The first record drops the later entries at recovery, so all of them share one batch. Tails are written again only
+// while they are less than half of the log together. Otherwise they would chase each other for ever.
+bool SharedLogImpl::rewrite_tail(RangeId group, std::span<const LogEntry> tail, EntryOrder order) {
+  CAIRN_ASSERT(!tail.empty() && std::ranges::is_sorted(tail, {}, &LogEntry::index));
+  uint64_t bytes = 0;
+  for (const LogEntry& entry : tail) bytes += record_bytes_max(entry.payload.size());
+  groups_.note_stuck(group, bytes);
+  if (failed_ || live_bytes() < 2 * (groups_.stuck_bytes() + options_.segment_bytes)) return false;
+  // A batch that finds no segment would hold up all records behind it.
+  if (bytes > room_bytes() && !try_claim(env_.claim, waiting_bytes() + bytes, DiskUse::kFreeing)) return false;
+  groups_.unpin_from(group, tail.front().index);
+  begin_records(bytes);
+  for (const LogEntry& entry : tail) add_to_batch(record_of(group, entry, order));
+  collect();
+  return true;
+}
+
 void SharedLogImpl::add(const Record& record) {
-  const size_t bytes = record_bytes_max(record.bytes.size());
+  begin_records(record_bytes_max(record.bytes.size()));
+  add_to_batch(record);
+}
+
+void SharedLogImpl::begin_records(uint64_t bytes) {
   if (filling_ && !filling_->empty() && filling_->size() + bytes > options_.batch_bytes_max) seal();
   if (!filling_) {
     if (spare_buffers_.empty()) {
@@ -102,7 +119,10 @@ void SharedLogImpl::add(const Record& record) {
       spare_buffers_.pop_back();
     }
   }
-  filling_->commit(encode_record(filling_->reserve(bytes), record));
+}
+
+void SharedLogImpl::add_to_batch(const Record& record) {
+  filling_->commit(encode_record(filling_->reserve(record_bytes_max(record.bytes.size())), record));
   ++filling_->records;
   end_ = end_.next();
   filling_->end = end_;

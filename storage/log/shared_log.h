@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,9 @@ struct LogEntry {
   uint64_t time_ms = 0;
   SharedBytes payload;
 };
+
+// How a group writes its entries: by SharedLog::append(), or by SharedLog::put_slot().
+enum class EntryOrder : uint8_t { kAppended, kSlots };
 
 struct HardStateRecord {
   Term term;
@@ -151,6 +155,12 @@ class SharedLog {
   virtual std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const = 0;
   virtual uint64_t live_bytes() const = 0;
   virtual const SharedLogMetrics& metrics() const = 0;
+  // Writes entries again at the end of the log, so that they keep no old segment alive. A crash leaves all or none of
+  // the new records. False: nothing was written, because it would free too little or the disk has no room for it.
+  // Requires: `tail` has all that the log holds of the group from tail.front().index on, ordered by index.
+  virtual bool rewrite_tail(RangeId /*group*/, std::span<const LogEntry> /*tail*/, EntryOrder /*order*/) {
+    return false;
+  }
 };
 
 // Where the segments of a damaged log are kept, in the log's directory, until somebody removes them.

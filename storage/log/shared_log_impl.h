@@ -47,6 +47,7 @@ class SharedLogImpl final : public SharedLog {
   std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const override;
   uint64_t live_bytes() const override;
   const SharedLogMetrics& metrics() const override;
+  bool rewrite_tail(RangeId group, std::span<const LogEntry> tail, EntryOrder order) override;
 
  private:
   struct Segment {
@@ -63,6 +64,8 @@ class SharedLogImpl final : public SharedLog {
 
   // Batches.
   void add(const Record& record);
+  void begin_records(uint64_t bytes);  // So many bytes of records then go into one batch.
+  void add_to_batch(const Record& record);
   void seal();
   void pump();
   void write_front();

@@ -46,6 +46,9 @@ class LogDriver {
   // nothing, because the outer call goes on.
   void carry_out();
 
+  // Has the shared log write the unapplied entries again at its end. False: nothing was written.
+  bool rewrite_unapplied();
+
   void rest();  // Frees the buffers of an idle replica.
 
   // Reports that the shared log is durable below `position`. If later writes are open, it asks the host for another

@@ -574,6 +574,70 @@ TEST_CASE("no durable entry is lost when any one call of the log finds no space,
   }
 }
 
+TEST_CASE("a rewritten tail frees its segments, and a power cut at any write loses none of its entries") {
+  const EntryOrder order = GENERATE(EntryOrder::kAppended, EntryOrder::kSlots);
+  std::vector<LogEntry> tail;  // It is larger than a usual batch.
+  for (uint64_t index = 3; index <= 8; ++index)
+    tail.push_back({{index}, {1}, 1, 0, SharedBytes(std::string(9000, 't'))});
+  for (uint64_t calls_max = 0;; ++calls_max) {
+    CAPTURE(order, calls_max);
+    LogFixture f(calls_max);
+    FaultyFileSystem faulty(f.fs);
+    REQUIRE(f.open(&faulty));
+    const auto write = [&](const LogEntry& entry) {
+      order == EntryOrder::kSlots ? f.log->put_slot({1}, entry) : f.log->append({1}, entry);
+    };
+    auto write_others = [&, index = uint64_t{0}](int count) mutable {
+      for (; count > 0; --count) {
+        f.entry(2, ++index, std::string(10'000, 'x'));
+        f.log->compact_to({2}, {{index}, {1}, "members"});
+        f.log->flush();
+        f.machine.settle();
+      }
+    };
+    for (uint64_t index = 1; index <= 2; ++index) write({{index}, {1}, 1, 0, SharedBytes("applied")});
+    std::ranges::for_each(tail, write);
+    f.log->compact_to({1}, {{2}, {1}, "members"});
+    write_others(5);
+    CHECK_FALSE(f.log->rewrite_tail({1}, tail, order));
+    write_others(40);
+    REQUIRE(f.log->pinning_groups(200'000) == std::vector<RangeId>{{1}});
+
+    uint64_t calls = 0;
+    faulty.set_policy({.fail = [&](FileOp, const std::string& path) -> std::optional<Error> {
+      return ++calls > calls_max ? std::optional(Error{ErrorCode::kIoError, path}) : std::nullopt;
+    }});
+    REQUIRE(f.log->rewrite_tail({1}, tail, order));
+    write_others(2);
+    const bool is_whole = calls <= calls_max;
+    if (is_whole) CHECK(f.log->live_bytes() < 200'000);
+    f.log.reset();
+    f.machine.settle();
+    f.fs.crash(f.machine.random);
+    REQUIRE(f.open());
+    CHECK_FALSE(f.recovery.suspect);
+    CHECK(f.group(1).start.index == LogIndex{2});
+    CHECK((order == EntryOrder::kSlots ? f.group(1).slots.size() : f.group(1).entries.size()) == tail.size());
+    if (is_whole) break;
+  }
+}
+
+TEST_CASE("tails that are most of the log together are not written again for ever") {
+  LogFixture f;
+  REQUIRE(f.open());
+  const std::vector<LogEntry> tail{{{1}, {1}, 1, 0, SharedBytes(std::string(30'000, 't'))}};
+  constexpr uint64_t kGroups = 20;
+  for (uint64_t group = 1; group <= kGroups; ++group) f.log->append({group}, tail.front());
+  uint64_t rewritten = 0;
+  for (int round = 0; round < 100; ++round) {
+    f.log->flush();
+    f.machine.settle();
+    for (const RangeId group : f.log->pinning_groups(0))
+      rewritten += f.log->rewrite_tail(group, tail, EntryOrder::kAppended);
+  }
+  CHECK(rewritten <= kGroups);
+}
+
 TEST_CASE("a record larger than a segment gets a segment of its own") {
   LogFixture f;
   REQUIRE(f.open());

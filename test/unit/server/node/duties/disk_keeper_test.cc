@@ -5,6 +5,9 @@
 
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
+#include "storage/log/shared_log.h"
+#include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/node_harness.h"
 
 namespace cairn::test {
@@ -16,8 +19,6 @@ class SmallDisks {
 
   explicit SmallDisks(uint32_t count, const std::function<void(server::NodeOptions&)>& change = nullptr)
       : disks_(count), options_(count) {
-    // Seed 1 meets the limit about the log of a stale copy in docs/operating/disk.md.
-    h_.machine.random = SeededRandom(3);
     for (size_t node = 0; node < count; ++node) {
       server::NodeOptions& o = options_[node] = NodeHarness::options("n" + std::to_string(node + 1));
       o.bootstrap = node == 0;
@@ -317,6 +318,36 @@ TEST_CASE("a second full follower keeps its copy, and takes deletions, while the
   CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(1); }, 30 * kSecond));
   REQUIRE(c.has_given_up(2));
   CHECK(c.ask({"STRLEN", SmallDisks::key(2)}) == ":2000\r\n");
+}
+
+TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the log of the other ranges") {
+  const auto protocol =
+      GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
+  CAPTURE(protocol);
+  SmallDisks c(3, [](server::NodeOptions& o) {
+    o.snapshot_chunk_bytes = 100;
+    o.snapshot_bytes_per_second = 100;  // No snapshot arrives during the test.
+  });
+  c.select_keyspace(protocol, 1);
+  c.write_keys(100);
+  const RangeId range = c.node(2).replicas().rbegin()->first;
+  const auto waiting = [&]() -> server::Replica& { return *c.node(2).replicas().at(range); };
+  REQUIRE(c.node(2).data_plane().store().space()->give_up(range, "for the test"));
+  waiting().step(consensus::Damaged{});
+  c.harness().run_for(5 * kSecond);
+  c.write_keys(10);
+
+  REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
+  for (int round = 0; round < 30; ++round) c.write_keys(100);  // That is more than the disk holds.
+  c.harness().run_for(2 * kSecond);
+  REQUIRE(c.has_given_up(2));
+  CHECK(c.node(2).has_room());
+  CHECK(c.node(2).data_plane().log().live_bytes() <= SmallDisks::kVolume / 8);
+
+  const size_t unapplied = waiting().core().unapplied_tail().size();
+  REQUIRE(unapplied >= 10);
+  c.restart_without_space(2);
+  CHECK(waiting().core().unapplied_tail().size() == unapplied);
 }
 
 TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
