@@ -153,6 +153,7 @@ void Snapshots::start_queued() {
           begin.configuration = replica->core().configuration_at(index).encode();
           begin.manifest = out.checkpoint.manifest;
           begin.files = out.checkpoint.files;
+          if (node_.level() >= kSnapshotCountsLevel) begin.rows = out.checkpoint.rows;
           sender_.send_bulk(out.peer, begin.encode());
           send_more(id);
         }));

@@ -326,7 +326,7 @@ void Snapshots::received_all(uint64_t key) {
   storage_.when_log_durable(loop_.unless_stopped([this, key] {
     const Incoming& in = incoming_.at(key);
     storage_.store().install_checked(
-        in.begin.range, in.dir, in.begin.manifest, in.begin.position,
+        in.begin.range, in.dir, in.begin.manifest, in.begin.position, in.begin.rows,
         loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
   }));
 }

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "storage/census/row_class.h"
 #include "storage/version/position.h"
 
 namespace cairn::storage {
@@ -22,6 +24,7 @@ struct Checkpoint {
   std::string dir;
   std::vector<SnapshotFile> files;
   std::string manifest;
+  std::optional<RowSum> rows = {};  // The count of the rows in the files. None: the tablet did not know it.
 };
 // Tablet::state() of the tablet that a Checkpoint::manifest describes. Empty also if the manifest is malformed.
 std::string state_of_snapshot(std::string_view manifest);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "storage/census/row_class.h"
 #include "storage/tablet/edit_job.h"
 
 namespace cairn::storage {
@@ -17,13 +18,14 @@ enum class SnapshotFiles : uint8_t { kUnchecked, kChecked };
 class InstallJob final : public EditJob {
  public:
   InstallJob(std::shared_ptr<StoreShared> shared, RangeId range, std::string dir, std::string manifest,
-             const AppliedPosition& position, SnapshotFiles files);
+             const AppliedPosition& position, SnapshotFiles files, std::optional<RowSum> rows = {});
   ~InstallJob() override;
 
   RangeId range() const { return range_; }
   const AppliedPosition& position() const { return position_; }
   const std::string& state() const { return state_; }
-  uint64_t life() const { return life_; }  // of the new tablet, once it is committed
+  const std::optional<RowSum>& rows() const { return rows_; }  // as the sender has counted them
+  uint64_t life() const { return life_; }                      // of the new tablet, once it is committed
   Tables& installed() { return installed_; }
   // Any thread. From its return on nothing is committed any more; what was committed by then stays so.
   void cancel();
@@ -36,6 +38,7 @@ class InstallJob final : public EditJob {
   Result<void> commit();
 
   SnapshotFiles files_;
+  std::optional<RowSum> rows_;
   RangeId range_;
   std::string dir_, manifest_, state_;
   AppliedPosition position_;

@@ -44,6 +44,7 @@ Result<void> Installations::finish(InstallJob& job) {
     tablet = std::make_shared<TabletImpl>(store_, job.range(), job.life(), std::move(version), job.position());
   }
   tablet->set_stored_state(job.state());
+  if (job.rows()) tablet->adopt_count(*job.rows());
   return {};
 }
 

@@ -20,9 +20,10 @@ constexpr uint32_t kSnapshotVersion = 1;
 // Links a table, and checks and hashes its blocks with one read, in slices: damage must not travel.
 class CheckpointJob {
  public:
-  CheckpointJob(std::shared_ptr<StoreShared> shared, const TabletImage& image)
+  CheckpointJob(std::shared_ptr<StoreShared> shared, const TabletImage& image, std::optional<RowSum> rows)
       : shared_(std::move(shared)), version_(image.version()), all_(tables_of(*version_)), state_(image.state()) {
     checkpoint_.position = image.position();
+    checkpoint_.rows = rows;
   }
   PacedSlice step() {
     auto more = work();
@@ -184,7 +185,7 @@ void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> an
   auto done = std::make_shared<decltype(answer)>(std::move(answer));
   image([this, done](Result<std::shared_ptr<const TabletImage>> made) {
     if (!made) return (*done)(std::move(made).error());
-    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made);
+    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made, table_rows());
     store_.jobs().submit(JobKind::kCopy, [job, done, loop = store_.env().loop, store = store_.alive(),
                                           weak = weak_from_this(), life = life_] {
       const PacedSlice slice = job->step();
@@ -192,8 +193,13 @@ void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> an
       loop->post([job, done, store, weak, life] {
         if (store.expired()) return;
         const auto self = weak.lock();
-        if (!*job->result_ && self && self->life_ == life) self->report_corruption(job->result_->error());
-        (*done)(std::move(*job->result_));
+        Result<Checkpoint>& result = *job->result_;
+        const bool lives = self && self->life_ == life;
+        if (!result && lives) self->report_corruption(result.error());
+        // The lookups of the last flush may have ended since.
+        if (result && lives && !result->rows && self->flushed_.index == result->position.index)
+          result->rows = self->table_rows();
+        (*done)(std::move(result));
       });
       return slice;
     });
@@ -219,9 +225,10 @@ void TabletImpl::examine(const std::string& file) {
 }
 
 InstallJob::InstallJob(std::shared_ptr<StoreShared> shared, RangeId range, std::string dir, std::string manifest,
-                       const AppliedPosition& position, SnapshotFiles files)
+                       const AppliedPosition& position, SnapshotFiles files, std::optional<RowSum> rows)
     : EditJob(std::move(shared)),
       files_(files),
+      rows_(rows),
       range_(range),
       dir_(std::move(dir)),
       manifest_(std::move(manifest)),

@@ -88,7 +88,8 @@ class StoreImpl final : public TabletStore {
   void install(RangeId range, const std::string& dir, const std::string& manifest, const AppliedPosition& position,
                std::move_only_function<void(Result<void>)> done) override;
   void install_checked(RangeId range, const std::string& dir, const std::string& manifest,
-                       const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) override;
+                       const AppliedPosition& position, std::optional<RowSum> rows,
+                       std::move_only_function<void(Result<void>)> done) override;
   Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                            const AppliedPosition& position) override;
   Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) override;

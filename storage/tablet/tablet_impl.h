@@ -102,6 +102,7 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   // `dead`: retired tables, and whatever else ends with the version before.
   void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
+  void adopt_count(const RowSum& rows);      // of the tables that have just been installed
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
   // For its sweeper.

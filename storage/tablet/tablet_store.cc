@@ -216,9 +216,11 @@ void StoreImpl::install(RangeId range, const std::string& dir, const std::string
 }
 
 void StoreImpl::install_checked(RangeId range, const std::string& dir, const std::string& manifest,
-                                const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) {
-  installations_.begin(std::make_shared<InstallJob>(shared_, range, dir, manifest, position, SnapshotFiles::kChecked),
-                       std::move(done));
+                                const AppliedPosition& position, std::optional<RowSum> rows,
+                                std::move_only_function<void(Result<void>)> done) {
+  installations_.begin(
+      std::make_shared<InstallJob>(shared_, range, dir, manifest, position, SnapshotFiles::kChecked, rows),
+      std::move(done));
 }
 
 Result<void> StoreImpl::install_now(RangeId range, const std::string& dir, const std::string& manifest,

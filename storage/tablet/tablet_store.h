@@ -15,6 +15,7 @@
 #include "base/executor.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "storage/census/row_class.h"
 #include "storage/io/disk_claim.h"
 #include "storage/io/file_system.h"
 #include "storage/tablet/options.h"
@@ -105,9 +106,11 @@ class TabletStore {
   // changed, unless the manifest could not be written: that is final.
   virtual void install(RangeId range, const std::string& dir, const std::string& manifest,
                        const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) = 0;
-  // The same for files that a SnapshotCheck has passed just now. The store need not read their rows again.
+  // The same for files that a SnapshotCheck has passed just now. The store need not read their rows again, not even
+  // to count them if `rows` has Checkpoint::rows.
   virtual void install_checked(RangeId range, const std::string& dir, const std::string& manifest,
-                               const AppliedPosition& position, std::move_only_function<void(Result<void>)> done) {
+                               const AppliedPosition& position, std::optional<RowSum> /*rows*/,
+                               std::move_only_function<void(Result<void>)> done) {
     install(range, dir, manifest, position, std::move(done));
   }
   // Like install(), while the node starts, before any loop runs.

@@ -37,6 +37,10 @@ std::string SnapshotBeginFrame::encode() const {
     put_varint(out, file.bytes);
     put_u64(out, file.hash);
   }
+  if (rows) {
+    for (const int64_t number : {rows->rows, rows->expiring, rows->bytes})
+      put_varint(out, static_cast<uint64_t>(number));
+  }
   return out;
 }
 std::optional<SnapshotBeginFrame> SnapshotBeginFrame::decode(std::string_view frame) {
@@ -59,6 +63,10 @@ std::optional<SnapshotBeginFrame> SnapshotBeginFrame::decode(std::string_view fr
     // Names become paths here: nothing but a plain file name is taken.
     if (file.name.empty() || file.name.find('/') != std::string::npos || file.name.front() == '.') return std::nullopt;
     f.files.push_back(std::move(file));
+  }
+  if (!in.at_end()) {
+    const auto number = [&] { return static_cast<int64_t>(in.varint()); };
+    f.rows = storage::RowSum{number(), number(), number()};
   }
   return finish(in, std::move(f));
 }

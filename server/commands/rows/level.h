@@ -81,6 +81,7 @@ inline constexpr uint32_t kScriptNamesLevel = 23;
 inline constexpr uint32_t kLeaderZonesLevel = 23;
 inline constexpr uint32_t kLoadOriginsLevel = 23;
 inline constexpr uint32_t kFeedsLevel = 23;
+inline constexpr uint32_t kSnapshotCountsLevel = 23;
 
 inline constexpr uint32_t kBuildLevel = 23;  // This build knows all levels up to this one.
 

@@ -762,4 +762,32 @@ TEST_CASE("deleted rows leave the disk of a tablet that nobody writes to") {
   CHECK(f.count() == RowSum{1, 0});
 }
 
+TEST_CASE("the receiver of a snapshot takes over its count, unless that lacks the weights") {
+  const bool receiver_weighs = GENERATE(false, true);
+  Counted f(1);
+  for (uint64_t i = 1; i <= 300; ++i)
+    put(f.tablet(), i, "k" + std::to_string(i % 200), i % 2 == 0 ? "e9999999999999" : "v");
+  REQUIRE(f.count() == RowSum{200, 100});
+  Checkpoint made;
+  f.tablet()->checkpoint([&](Result<Checkpoint> result) { made = result.value_or(Checkpoint()); });
+  f.machine.settle();
+  REQUIRE(made.rows == RowSum{200, 100});
+
+  REQUIRE(f.store->create({2}));
+  f.tablet(2)->weigh(receiver_weighs);
+  f.store->install_checked({2}, made.dir, made.manifest, made.position, made.rows,
+                           [](const Result<void>& result) { REQUIRE(result); });
+  f.machine.settle();
+  uint64_t reads = 0;
+  f.faulty.set_policy({.after_read = [&](const std::string&, uint64_t, std::span<char>, size_t&) { ++reads; }});
+  RowSum counted;
+  f.tablet(2)->count([&](Result<RowSum> result) { counted = result.value_or(RowSum()); });
+  f.machine.settle();
+  CHECK(counted.rows == 200);
+  CHECK(counted.expiring == 100);
+  CHECK((counted.bytes > 0) == receiver_weighs);
+  CHECK((reads > 0) == receiver_weighs);
+  f.faulty.set_policy({});
+}
+
 }  // namespace cairn::storage::test

@@ -38,7 +38,7 @@ TEST_CASE("a checkpoint reads its files once, and so does their receiver") {
   REQUIRE(more);
   int installed = 0;
   const auto count = [&](const Result<void>& result) { installed += result.has_value(); };
-  f.store->install_checked({2}, made.dir, made.manifest, made.position, count);
+  f.store->install_checked({2}, made.dir, made.manifest, made.position, made.rows, count);
   f.machine.settle();
   CHECK(times_read() < 1.05);
 
