@@ -1,5 +1,6 @@
 #include "server/ranges/log_truncation.h"
 
+#include "server/ranges/dispensable_copy.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
@@ -38,12 +39,16 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
   }
 }
 
-bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, Instant now) {
+bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, const NodeState& node, Instant now) {
   if (pinning.empty() || now < rewrite_at_) return false;
   size_t rewritten = 0;
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
-    if (replica == nullptr || replica->core().first_index() <= replica->applied()) continue;
+    if (replica == nullptr) continue;
+    // The next start finds rows that end before the log begins, and so it still knows that the copy is damaged.
+    if (replica->core().damaged() && !replica->applier().changes_tablet() && is_dispensable(*replica, node))
+      replica->step(consensus::Compact{replica->applied()});
+    if (replica->core().first_index() <= replica->applied()) continue;
     if (replica->rewrite_unapplied() && ++rewritten == kFlushesAtOnce) break;
   }
   if (rewritten == 0) rewrite_at_ = now + kPauseAfterFutileRewrite;

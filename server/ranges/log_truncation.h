@@ -11,6 +11,7 @@
 namespace cairn::server {
 
 class Ranges;
+struct NodeState;
 
 // Thread safety: on the range loop.
 class LogTruncation {
@@ -28,8 +29,9 @@ class LogTruncation {
   // drop the flushed entries that they have kept for the case that they lead next.
   void shorten_followed(const std::vector<RangeId>& pinning);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
-  // snapshot, so their entries are written again at its end. True: the log has new records.
-  bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);
+  // snapshot, so their unapplied entries are written again at its end. A damaged copy, which cannot flush, drops the
+  // applied ones if the range can do without it. True: the log has new records.
+  bool rewrite_stuck(const std::vector<RangeId>& pinning, const NodeState& node, Instant now);
 
  private:
   Ranges& ranges_;

@@ -81,7 +81,9 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
     storage::AppliedPosition position;
     position.index = group.start.index;
     position.term = group.start.ballot;
-    const Error lost{ErrorCode::kCorruption, "the manifest that named the files of its rows is lost"};
+    const Error lost{
+        ErrorCode::kCorruption,
+        "its rows end before its log begins: they were damaged, or the manifest that named their files is lost"};
     CAIRN_TRY_VOID(storage_.store().condemn(id, position, lost));
   }
   consensus::RecoveredState state;

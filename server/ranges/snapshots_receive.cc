@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "server/cluster/state/data_plane_host.h"
 #include "server/cluster/state/node_state.h"
+#include "server/ranges/dispensable_copy.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/snapshots.h"
 #include "server/ranges/stale_copy.h"
@@ -214,11 +215,6 @@ std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
 void Snapshots::refuse_for_room(Incoming& incoming) {
   const RangeId range = incoming.begin.range;
   Replica& replica = *ranges_.find(range);
-  const auto& voters = replica.core().configuration().voters;
-  const auto is_sound = [&](const consensus::Member& voter) {
-    return node_.peer(voter.node).reachable && node_.damaged_copies.contains(voter.node) &&
-           !node_.is_damaged(voter.node, range);
-  };
   const uint64_t own_bytes = replica.tablet().stats().sstable_bytes, room = host_.room_without(own_bytes);
   // A full node may owe more than any one range can free. Then several copies go before their snapshots fit.
   const bool gains = !node_.full.account         ? incoming.expected <= room
@@ -226,8 +222,7 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
                                                  : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
-  if (range != kSystemRange && own_bytes > 0 && 2 * std::ranges::count_if(voters, is_sound) > std::ssize(voters) &&
-      gains &&
+  if (own_bytes > 0 && is_dispensable(replica, node_) && gains &&
       storage_.store().space()->give_up(range,
                                         "this stale copy was given up, so that a snapshot has room on the full disk")) {
     replica.step(consensus::Damaged{});

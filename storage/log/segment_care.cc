@@ -176,10 +176,23 @@ bool SharedLogImpl::has_room() const {
   return false;
 }
 
+// A batch that finds no segment holds up all records behind it, and old segments go only after one more batch. So a
+// rewrite either leaves half of a segment that exists, or it claims room for its own segment and for the next one.
+bool SharedLogImpl::make_room_for_rewrite(uint64_t bytes) {
+  const uint64_t needed = waiting_bytes() + align_up(bytes) + kLogAlign;
+  if (write_at_ + needed <= segments_.back().file_bytes / 2 || (prepared_ && needed <= prepared_->bytes / 2))
+    return true;
+  auto claim =
+      try_claim(env_.claim, std::max(needed, options_.segment_bytes) + options_.segment_bytes, DiskUse::kFreeing);
+  if (claim) rewrite_claim_ = std::move(*claim);
+  return claim.has_value();
+}
+
 void SharedLogImpl::work_ahead() {
   if (background_busy_ || failed_) return;
   const Segment& last = segments_.back();
   const bool half_full = (write_at_ + waiting_bytes()) * 2 > last.file_bytes;
+  if (durable_ >= rewritten_until_ && (prepared_ || !half_full)) rewrite_claim_.set(0);
   if (wanted_bytes_ != 0 || (!prepared_ && half_full)) {
     const auto free = env_.fs->free_bytes(dir_);
     usual_bytes_ = next_segment_bytes(options_, live_bytes(), free ? *free : 0);

@@ -95,11 +95,11 @@ bool SharedLogImpl::rewrite_tail(RangeId group, std::span<const LogEntry> tail, 
   for (const LogEntry& entry : tail) bytes += record_bytes_max(entry.payload.size());
   groups_.note_stuck(group, bytes);
   if (failed_ || live_bytes() < 2 * (groups_.stuck_bytes() + options_.segment_bytes)) return false;
-  // A batch that finds no segment would hold up all records behind it.
-  if (bytes > room_bytes() && !try_claim(env_.claim, waiting_bytes() + bytes, DiskUse::kFreeing)) return false;
+  if (!make_room_for_rewrite(bytes)) return false;
   groups_.unpin_from(group, tail.front().index);
   begin_records(bytes);
   for (const LogEntry& entry : tail) add_to_batch(record_of(group, entry, order));
+  rewritten_until_ = end_;
   collect();
   return true;
 }

@@ -80,6 +80,7 @@ class SharedLogImpl final : public SharedLog {
   void declare_suspects();        // in the header of the current segment
   bool room_for(uint64_t bytes);  // switches to the prepared segment if it must; false: wait
   void use(PreparedSegment segment);
+  bool make_room_for_rewrite(uint64_t bytes);
   void collect();
   void work_ahead();  // starts the next background job if one is due
   void prepare(uint64_t bytes);
@@ -131,6 +132,9 @@ class SharedLogImpl final : public SharedLog {
   bool background_busy_ = false;
   bool no_space_ = false;
   uint64_t wanted_bytes_ = 0;  // a batch waits for a segment of at least this size; 0 = none waits
+
+  LogPosition rewritten_until_;  // the end of the newest rewritten tail
+  TempBytes rewrite_claim_;      // It lasts until that is durable, and the log has room to go on.
 };
 
 }  // namespace cairn::storage

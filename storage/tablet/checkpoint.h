@@ -24,7 +24,7 @@ struct Checkpoint {
   std::string dir;
   std::vector<SnapshotFile> files;
   std::string manifest;
-  std::optional<RowSum> rows = {};  // The count of the rows in the files. None: the tablet did not know it.
+  std::optional<RowSum> rows = {};  // The count of the rows in the files. None: the receiver has to count them.
 };
 // Tablet::state() of the tablet that a Checkpoint::manifest describes. Empty also if the manifest is malformed.
 std::string state_of_snapshot(std::string_view manifest);

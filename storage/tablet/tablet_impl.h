@@ -181,6 +181,7 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
   uint64_t estimate_live() const;
   void serve_images();
+  std::optional<RowSum> rows_to_send() const;
   void end_pending(const Error& error);
   void end_life(std::vector<std::shared_ptr<const void>> dead);
   void check_quiet();

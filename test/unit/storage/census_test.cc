@@ -765,13 +765,12 @@ TEST_CASE("deleted rows leave the disk of a tablet that nobody writes to") {
 TEST_CASE("the receiver of a snapshot takes over its count, unless that lacks the weights") {
   const bool receiver_weighs = GENERATE(false, true);
   Counted f(1);
-  for (uint64_t i = 1; i <= 300; ++i)
-    put(f.tablet(), i, "k" + std::to_string(i % 200), i % 2 == 0 ? "e9999999999999" : "v");
-  REQUIRE(f.count() == RowSum{200, 100});
+  for (uint64_t i = 1; i <= 300; ++i) put(f.tablet(), i, "k" + std::to_string(i % 200), "v");
+  REQUIRE(f.count() == RowSum{200, 0});
   Checkpoint made;
   f.tablet()->checkpoint([&](Result<Checkpoint> result) { made = result.value_or(Checkpoint()); });
   f.machine.settle();
-  REQUIRE(made.rows == RowSum{200, 100});
+  REQUIRE(made.rows == RowSum{200, 0});
 
   REQUIRE(f.store->create({2}));
   f.tablet(2)->weigh(receiver_weighs);
@@ -784,10 +783,25 @@ TEST_CASE("the receiver of a snapshot takes over its count, unless that lacks th
   f.tablet(2)->count([&](Result<RowSum> result) { counted = result.value_or(RowSum()); });
   f.machine.settle();
   CHECK(counted.rows == 200);
-  CHECK(counted.expiring == 100);
   CHECK((counted.bytes > 0) == receiver_weighs);
   CHECK((reads > 0) == receiver_weighs);
   f.faulty.set_policy({});
+}
+
+TEST_CASE("a snapshot has no count if its rows expire, or were cleared during its flush") {
+  const bool clears = GENERATE(false, true);
+  Counted f(1);
+  for (uint64_t i = 1; i <= 100; ++i) put(f.tablet(), i, "k" + std::to_string(i), clears ? "v" : "e9999999999999");
+  Checkpoint made;
+  f.tablet()->checkpoint([&](Result<Checkpoint> result) { made = result.value_or(Checkpoint()); });
+  if (clears) {
+    WriteBatch batch;
+    batch.clear_all();
+    REQUIRE(f.tablet()->apply({.index = {101}, .term = {1}}, batch.bytes()));
+  }
+  f.machine.settle();
+  REQUIRE(made.position.index == LogIndex{100});
+  CHECK_FALSE(made.rows);
 }
 
 }  // namespace cairn::storage::test

@@ -27,6 +27,7 @@ struct LogFixture {
   std::unique_ptr<SharedLog> log;
   std::function<bool()> make_room;
   std::function<void(const std::vector<RangeId>&)> on_quiet;
+  ClaimDisk claim;
 
   Result<void> open(FileSystem* other = nullptr) {
     log.reset();
@@ -39,7 +40,8 @@ struct LogFixture {
                                    .on_durable = [this](LogPosition p) { durable = p; },
                                    .on_fatal = [this](const Error& e) { fatal = e; },
                                    .make_room = make_room,
-                                   .on_quiet = on_quiet},
+                                   .on_quiet = on_quiet,
+                                   .claim = claim},
                                   "/log/0", options, &recovery);
     if (!opened) return opened.error();
     log = std::move(*opened);
@@ -622,6 +624,40 @@ TEST_CASE("a rewritten tail frees its segments, and a power cut at any write los
   }
 }
 
+TEST_CASE("a rewrite never leaves a nearly full disk without room for a vote") {
+  const size_t tail_bytes = GENERATE(40'000U, 200'000U);
+  const std::vector<LogEntry> tail{{{1}, {1}, 1, 0, SharedBytes(std::string(tail_bytes, 't'))}};
+  bool was_rewritten = false;
+  for (uint64_t free = 0; !was_rewritten; free += 16 << 10) {
+    CAPTURE(tail_bytes, free);
+    REQUIRE(free < 1 << 20);
+    LogFixture f;
+    const auto claimed = std::make_shared<std::atomic<uint64_t>>(0);
+    f.claim = [&](uint64_t bytes, DiskUse use) {
+      std::optional<TempBytes> claim;
+      if (use == DiskUse::kOwed || bytes + *claimed <= *f.fs.free_bytes("/log/0")) claim.emplace(claimed).set(bytes);
+      return claim;
+    };
+    REQUIRE(f.open());
+    f.log->append({1}, tail.front());
+    for (uint64_t index = 1; index <= 61; ++index) {
+      f.entry(2, index, std::string(10'000, 'x'));
+      f.log->compact_to({2}, {{index}, {1}, "members"});
+      f.log->flush();
+      f.machine.settle();
+    }
+    f.fs.set_capacity(f.fs.used_bytes() + free);
+    was_rewritten = f.log->rewrite_tail({1}, tail, EntryOrder::kAppended);
+    for (uint64_t term = 2; term <= 3; ++term) {
+      f.log->hard_state({2}, {{term}, {}, {}, {}});
+      f.log->flush();
+      f.machine.settle();
+    }
+    CHECK(f.log->durable() == f.log->end());
+    CHECK(*claimed == 0);
+  }
+}
+
 TEST_CASE("tails that are most of the log together are not written again for ever") {
   LogFixture f;
   REQUIRE(f.open());
@@ -752,8 +788,6 @@ TEST_CASE("log speed", "[.bench]") {
   }
 }
 
-}  // namespace cairn::storage
-
 TEST_CASE("the tombstone of an earlier replica never buries the entries of its successor") {
   LogFixture f;
   REQUIRE(f.open());
@@ -773,3 +807,5 @@ TEST_CASE("the tombstone of an earlier replica never buries the entries of its s
     CHECK(f.group(1).entries.size() == std::min<uint64_t>(index, 20));
   }
 }
+
+}  // namespace cairn::storage

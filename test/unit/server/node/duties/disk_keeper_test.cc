@@ -7,6 +7,7 @@
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet_impl.h"
 #include "storage/tablet/tablet_store.h"
 #include "test/support/node_harness.h"
 
@@ -323,7 +324,8 @@ TEST_CASE("a second full follower keeps its copy, and takes deletions, while the
 TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the log of the other ranges") {
   const auto protocol =
       GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
-  CAPTURE(protocol);
+  const bool is_corrupt = GENERATE(false, true);
+  CAPTURE(protocol, is_corrupt);
   SmallDisks c(3, [](server::NodeOptions& o) {
     o.snapshot_chunk_bytes = 100;
     o.snapshot_bytes_per_second = 100;  // No snapshot arrives during the test.
@@ -332,8 +334,14 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   c.write_keys(100);
   const RangeId range = c.node(2).replicas().rbegin()->first;
   const auto waiting = [&]() -> server::Replica& { return *c.node(2).replicas().at(range); };
-  REQUIRE(c.node(2).data_plane().store().space()->give_up(range, "for the test"));
-  waiting().step(consensus::Damaged{});
+  if (is_corrupt) {
+    c.write_keys(1);
+    REQUIRE(waiting().tablet().flushed().index < waiting().applied());
+    dynamic_cast<storage::TabletImpl&>(waiting().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
+  } else {
+    REQUIRE(c.node(2).data_plane().store().space()->give_up(range, "for the test"));
+    waiting().step(consensus::Damaged{});
+  }
   c.harness().run_for(5 * kSecond);
   c.write_keys(10);
 
@@ -348,6 +356,7 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   REQUIRE(unapplied >= 10);
   c.restart_without_space(2);
   CHECK(waiting().core().unapplied_tail().size() == unapplied);
+  CHECK(waiting().core().damaged());
 }
 
 TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
