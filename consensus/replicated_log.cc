@@ -25,4 +25,14 @@ void Output::clear() {
   status_changed = false;
 }
 
+std::vector<Entry> ReplicatedLog::stored_entries() const {
+  std::vector<Entry> entries;
+  for (LogIndex index = first_index(); index <= last_index(); index = index.next()) {
+    const Entry* entry = held_entry(index);
+    if (entry == nullptr) return {};
+    entries.push_back(*entry);
+  }
+  return entries;
+}
+
 }  // namespace cairn::consensus

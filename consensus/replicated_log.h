@@ -309,10 +309,13 @@ class ReplicatedLog {
   // Of a leader: how far the disk of a member, or its own, has the log.
   virtual LogIndex durable_on(NodeId /*node*/) const { return {}; }
   virtual uint64_t log_bytes() const = 0;  // payload bytes of the entries kept in memory
-  // All that the disk has to keep behind the applied index, as AppendOps or PutSlotOps would write it. The driver may
-  // write it again. Empty: there is none, or the core cannot say.
-  virtual std::vector<Entry> unapplied_tail() const { return {}; }
+  // All that the disk has to keep from first_index() on, as AppendOps or PutSlotOps would write it. The driver may
+  // write it again. Empty: there is none, or the core does not hold all of it.
+  virtual std::vector<Entry> stored_entries() const;
 };
+}
+}
+;
 
 // `liveness` and `random` outlive the core. `self` is the node the replica lives on.
 std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,

@@ -384,12 +384,6 @@ void LeaderLog::release_log(uint64_t bytes_max) {
   log_.release(up_to, bytes_max);
 }
 
-std::vector<Entry> LeaderLog::unapplied_tail() const {
-  std::vector<Entry> tail;
-  for (LogIndex i = applied_.next(); i <= log_.last_index(); i = i.next()) tail.push_back(log_.at(i));
-  return tail;
-}
-
 void LeaderLog::send(NodeId to, Message message) { out_->send_now.push_back({to, std::move(message)}); }
 
 void LeaderLog::send_gated(NodeId to, Message message) {

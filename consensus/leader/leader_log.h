@@ -57,7 +57,6 @@ class LeaderLog : public ReplicatedLog {
   }
   LogIndex durable_on(NodeId node) const override;
   uint64_t log_bytes() const override { return log_.bytes(); }
-  std::vector<Entry> unapplied_tail() const override;
   const Configuration& configuration() const override { return configurations_.back().second; }
   Configuration configuration_at(LogIndex index) const override;
 

@@ -32,10 +32,10 @@ MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
       accepted_(std::move(open)) {}
 
 // The ballots in which chosen values were accepted are forgotten. As in a promise, the promised one stands for them.
-std::vector<Entry> MultiPaxos::unapplied_tail() const {
+std::vector<Entry> MultiPaxos::stored_entries() const {
   std::vector<Entry> tail;
-  if (suspect_) return tail;
-  for (LogIndex i = applied_.next(); i <= chosen_; i = i.next()) tail.push_back(as_slot(log_.at(i), hard_.term));
+  if (suspect_ || held_from() > first_index()) return tail;
+  for (LogIndex i = first_index(); i <= chosen_; i = i.next()) tail.push_back(as_slot(log_.at(i), hard_.term));
   for (const auto& [index, slot] : accepted_) tail.push_back(slot);
   return tail;
 }

@@ -24,7 +24,7 @@ class MultiPaxos final : public LeaderLog {
   static std::unique_ptr<MultiPaxos> recover(const Seat& seat, RecoveredState recovered);
   MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open);
 
-  std::vector<Entry> unapplied_tail() const override;
+  std::vector<Entry> stored_entries() const override;
 
  private:
   void on_own_message(NodeId from, const Message& message) override;

@@ -115,6 +115,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLeaderZonesLevel, "a keyspace may name the zones of its leaders"},
     {kLoadOriginsLevel, "leaders follow their clients"},
     {kFeedsLevel, "a keyspace may have a feed of changes"},
+    {kSnapshotCountsLevel, "a snapshot carries its count of keys"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

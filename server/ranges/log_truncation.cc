@@ -44,12 +44,12 @@ bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, const Nod
   size_t rewritten = 0;
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
-    if (replica == nullptr) continue;
+    if (replica == nullptr || replica->applier().changes_tablet()) continue;
     // The next start finds rows that end before the log begins, and so it still knows that the copy is damaged.
-    if (replica->core().damaged() && !replica->applier().changes_tablet() && is_dispensable(*replica, node))
+    if (replica->core().damaged() && is_dispensable(*replica, node))
       replica->step(consensus::Compact{replica->applied()});
     if (replica->core().first_index() <= replica->applied()) continue;
-    if (replica->rewrite_unapplied() && ++rewritten == kFlushesAtOnce) break;
+    if (replica->log_driver().rewrite_entries() && ++rewritten == kFlushesAtOnce) break;
   }
   if (rewritten == 0) rewrite_at_ = now + kPauseAfterFutileRewrite;
   return rewritten != 0;

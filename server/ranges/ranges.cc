@@ -99,7 +99,7 @@ void Ranges::tick() {
   for (auto at = attended_.begin(); at != attended_.end();) {
     Replica& replica = *find(at->first);
     const bool rests = !std::exchange(at->second, false) && !needs_turns(replica);
-    if (rests) replica.rest();
+    if (rests) replica.log_driver().rest();
     at = rests ? attended_.erase(at) : std::next(at);
   }
   auto next = replicas_.upper_bound(visited_);

@@ -170,9 +170,6 @@ void Replica::compact_log(bool force, uint64_t bytes_max) {
   if (up_to >= core().first_index()) step(consensus::Compact{up_to});
 }
 
-// While a snapshot is installed, the shared log has its mark already, and the core still has the entries before it.
-bool Replica::rewrite_unapplied() { return !applier_.changes_tablet() && log_.rewrite_unapplied(); }
-
 void Replica::pursue(const sharding::RangeDescriptor& row) {
   if (shape().order.kind == sharding::RangeOrder::Kind::kSplit) applier_.flush_for_split();
   if (shape().order.kind == sharding::RangeOrder::Kind::kPrepareMerge) applier_.prepare_merge();

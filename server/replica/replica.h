@@ -45,6 +45,7 @@ class Replica final : private LogDriverOwner {
   void record(const consensus::ProtocolEvent& event, uint64_t count) { log_.record(event, count); }
   Instant next_deadline() const { return log_.next_deadline(); }
   storage::Tablet& tablet() { return state_.tablet; }
+  LogDriver& log_driver() { return log_; }
   LogApplier& applier() { return applier_; }
   const LogApplier& applier() const { return applier_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
@@ -116,8 +117,6 @@ class Replica final : private LogDriverOwner {
   // The tablet's flushed position moved, or the log wants room (`force`). The node's memory budget may lower what the
   // replica keeps for followers to `bytes_max`.
   void compact_log(bool force, uint64_t bytes_max = UINT64_MAX);
-  // Moves the entries that cannot be applied yet to the end of the shared log. False: nothing was written.
-  bool rewrite_unapplied();
   // A follower receives a snapshot, and will need what is written meanwhile.
   void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
 
@@ -126,7 +125,6 @@ class Replica final : private LogDriverOwner {
   bool has_carried_out(const sharding::RangeDescriptor& row) const;
   LoadSample& load() { return state_.load; }
   bool idle() const;  // tick(), stalled(), resume_held() and expire_due() would find nothing to do
-  void rest() { log_.rest(); }
 
   // Answers every waiting command and leads never again: shutdown, or the replica is going away.
   void abandon();

@@ -184,7 +184,7 @@ bool SharedLogImpl::make_room_for_rewrite(uint64_t bytes) {
     return true;
   auto claim =
       try_claim(env_.claim, std::max(needed, options_.segment_bytes) + options_.segment_bytes, DiskUse::kFreeing);
-  if (claim) rewrite_claim_ = std::move(*claim);
+  if (claim) newest_rewrite_.claim = std::move(*claim);
   return claim.has_value();
 }
 
@@ -192,7 +192,7 @@ void SharedLogImpl::work_ahead() {
   if (background_busy_ || failed_) return;
   const Segment& last = segments_.back();
   const bool half_full = (write_at_ + waiting_bytes()) * 2 > last.file_bytes;
-  if (durable_ >= rewritten_until_ && (prepared_ || !half_full)) rewrite_claim_.set(0);
+  if (durable_ >= newest_rewrite_.end && (prepared_ || !half_full)) newest_rewrite_.claim.set(0);
   if (wanted_bytes_ != 0 || (!prepared_ && half_full)) {
     const auto free = env_.fs->free_bytes(dir_);
     usual_bytes_ = next_segment_bytes(options_, live_bytes(), free ? *free : 0);

@@ -99,7 +99,7 @@ bool SharedLogImpl::rewrite_tail(RangeId group, std::span<const LogEntry> tail, 
   groups_.unpin_from(group, tail.front().index);
   begin_records(bytes);
   for (const LogEntry& entry : tail) add_to_batch(record_of(group, entry, order));
-  rewritten_until_ = end_;
+  newest_rewrite_.end = end_;
   collect();
   return true;
 }

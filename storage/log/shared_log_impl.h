@@ -133,8 +133,11 @@ class SharedLogImpl final : public SharedLog {
   bool no_space_ = false;
   uint64_t wanted_bytes_ = 0;  // a batch waits for a segment of at least this size; 0 = none waits
 
-  LogPosition rewritten_until_;  // the end of the newest rewritten tail
-  TempBytes rewrite_claim_;      // It lasts until that is durable, and the log has room to go on.
+  struct Rewrite {
+    LogPosition end;
+    TempBytes claim;  // It lasts until `end` is durable, and the log has room to go on.
+  };
+  Rewrite newest_rewrite_;
 };
 
 }  // namespace cairn::storage

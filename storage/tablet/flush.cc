@@ -242,7 +242,8 @@ void TabletImpl::check_quiet() {
   std::exchange(quiet_, {})({});
 }
 
-void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position) {
+void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position,
+                         std::optional<RowSum> rows) {
   retire();
   dropped_ = false;
   life_ = life;
@@ -254,7 +255,9 @@ void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, 
   kept_blocks_.clear();
   reshaped_.clear();
   corruption_.reset();
-  new_census(std::nullopt);
+  if (rows && rows->bytes == 0 && weighs().value_or(false)) rows.reset();  // The sender has not weighed them.
+  new_census(rows);
+  if (rows && census_) store_.census().save_sums();
   empty_stretches_.forget();
   sweeper_.begin();
   account();

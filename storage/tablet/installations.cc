@@ -39,12 +39,11 @@ Result<void> Installations::finish(InstallJob& job) {
   auto& tablet = tablets_[job.range()];
   auto version = make_version(std::move(job.installed()), store_.options().families);
   if (tablet) {
-    tablet->replace(job.life(), std::move(version), job.position());
+    tablet->replace(job.life(), std::move(version), job.position(), job.rows());
   } else {
     tablet = std::make_shared<TabletImpl>(store_, job.range(), job.life(), std::move(version), job.position());
   }
   tablet->set_stored_state(job.state());
-  if (job.rows()) tablet->adopt_count(*job.rows());
   return {};
 }
 

@@ -99,6 +99,14 @@ class CheckpointJob {
   Checkpoint checkpoint_;
 };
 
+// A clear takes the rows of the tables out of the count at once, but out of the tables only with its flush. Where rows
+// expire, the receiver has to read all of them anyway, to learn when.
+std::optional<RowSum> rows_to_send(const TabletImpl& tablet) {
+  const std::optional<RowSum> rows = tablet.table_rows();
+  const bool awaits_clear = tablet.flushed().index.value < tablet.view().clear_sequence >> kOrdinalBits;
+  return rows && rows->expiring == 0 && !awaits_clear ? rows : std::nullopt;
+}
+
 }  // namespace
 
 std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables, std::string_view state) {
@@ -180,20 +188,12 @@ void TabletImpl::serve_images() {
   }
 }
 
-// A clear takes the rows of the tables out of the count at once, but out of the tables only with its flush. Where rows
-// expire, the receiver has to read all of them anyway, to learn when.
-std::optional<RowSum> TabletImpl::rows_to_send() const {
-  const std::optional<RowSum> rows = table_rows();
-  const bool awaits_clear = flushed_.index.value < clear_sequence_ >> kOrdinalBits;
-  return rows && rows->expiring == 0 && !awaits_clear ? rows : std::nullopt;
-}
-
 // An error may come when the tablet is gone, and an image only while it lives.
 void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> answer) {
   auto done = std::make_shared<decltype(answer)>(std::move(answer));
   image([this, done](Result<std::shared_ptr<const TabletImage>> made) {
     if (!made) return (*done)(std::move(made).error());
-    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made, rows_to_send());
+    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made, rows_to_send(*this));
     store_.jobs().submit(JobKind::kCopy, [job, done, loop = store_.env().loop, store = store_.alive(),
                                           weak = weak_from_this(), life = life_] {
       const PacedSlice slice = job->step();
@@ -206,7 +206,7 @@ void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> an
         if (!result && lives) self->report_corruption(result.error());
         // The lookups of the last flush may have ended since.
         if (result && lives && !result->rows && self->flushed_.index == result->position.index)
-          result->rows = self->rows_to_send();
+          result->rows = rows_to_send(*self);
         (*done)(std::move(result));
       });
       return slice;

@@ -258,14 +258,6 @@ void TabletImpl::new_census(std::optional<RowSum> rows) {
   census_ = std::make_unique<TabletCensus>(*this, static_cast<TabletReads&>(*this), rows);
 }
 
-// A count without weights is of no use to a tablet that weighs its rows.
-void TabletImpl::adopt_count(const RowSum& rows) {
-  CAIRN_ASSERT_MSG(mutable_->empty() && sealed_.empty(), "a count is adopted before anything is applied");
-  if (!census_ || (rows.bytes == 0 && weighs().value_or(false))) return;
-  new_census(rows);
-  store_.census().save_sums();
-}
-
 void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {
   auto error = unfit();
   if (!error && !census_) error = {ErrorCode::kInvalidArgument, "no rows are counted"};

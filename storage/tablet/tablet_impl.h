@@ -92,7 +92,9 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   std::tuple<StrategyKind, TimeWindows, Compression> profile() const {
     return {choice_.kind(), choice_.windows(), compression_};
   }
-  void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position);
+  // `rows` is the count of the new version, if somebody knows it.
+  void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position,
+               std::optional<RowSum> rows = {});
   void set_stored_state(const std::string& state) { state_ = flushed_state_ = state; }  // as the manifest has it
   void report_corruption(const Error& error) override;
   // A `damage` with the code kNoSpace says that the rows were given up, and that nothing is wrong with the disk.
@@ -102,7 +104,6 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   // `dead`: retired tables, and whatever else ends with the version before.
   void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
-  void adopt_count(const RowSum& rows);      // of the tables that have just been installed
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
   // For its sweeper.
@@ -181,7 +182,6 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
   uint64_t estimate_live() const;
   void serve_images();
-  std::optional<RowSum> rows_to_send() const;
   void end_pending(const Error& error);
   void end_life(std::vector<std::shared_ptr<const void>> dead);
   void check_quiet();

@@ -92,10 +92,10 @@ void LogDriver::write(const consensus::Output& out) {
   if (handed_out_.size() == 1) replica_.host.await_log(replica_.self);
 }
 
-bool LogDriver::rewrite_unapplied() {
+bool LogDriver::rewrite_entries() {
   if (carrying_out_ || !out_->writes.empty()) return false;  // The core is ahead of the shared log.
   std::vector<storage::LogEntry> tail;
-  for (const consensus::Entry& entry : core_->unapplied_tail()) tail.push_back(stored(entry));
+  for (const consensus::Entry& entry : core_->stored_entries()) tail.push_back(stored(entry));
   const bool has_slots = consensus::protocol_of(replica_.shape.keyspace_id) == consensus::Protocol::kMultiPaxos;
   const auto order = has_slots ? storage::EntryOrder::kSlots : storage::EntryOrder::kAppended;
   return !tail.empty() && replica_.host.log().rewrite_tail(replica_.range, tail, order);

@@ -46,8 +46,9 @@ class LogDriver {
   // nothing, because the outer call goes on.
   void carry_out();
 
-  // Has the shared log write the unapplied entries again at its end. False: nothing was written.
-  bool rewrite_unapplied();
+  // Has the shared log write the entries of this replica again at its end. False: nothing was written.
+  // Requires: no snapshot is being installed, since the shared log then has its mark, and the core the older entries.
+  bool rewrite_entries();
 
   void rest();  // Frees the buffers of an idle replica.
 

@@ -335,8 +335,9 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   const RangeId range = c.node(2).replicas().rbegin()->first;
   const auto waiting = [&]() -> server::Replica& { return *c.node(2).replicas().at(range); };
   if (is_corrupt) {
+    c.harness().run_for(kSecond);
     c.write_keys(1);
-    REQUIRE(waiting().tablet().flushed().index < waiting().applied());
+    REQUIRE(c.harness().run_until([&] { return waiting().tablet().flushed().index < waiting().applied(); }));
     dynamic_cast<storage::TabletImpl&>(waiting().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
   } else {
     REQUIRE(c.node(2).data_plane().store().space()->give_up(range, "for the test"));
@@ -352,10 +353,10 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   CHECK(c.node(2).has_room());
   CHECK(c.node(2).data_plane().log().live_bytes() <= SmallDisks::kVolume / 8);
 
-  const size_t unapplied = waiting().core().unapplied_tail().size();
+  const size_t unapplied = waiting().core().stored_entries().size();
   REQUIRE(unapplied >= 10);
   c.restart_without_space(2);
-  CHECK(waiting().core().unapplied_tail().size() == unapplied);
+  CHECK(waiting().core().stored_entries().size() == unapplied);
   CHECK(waiting().core().damaged());
 }
 
@@ -365,6 +366,7 @@ TEST_CASE("a range takes writes again within a second when the follower that it 
   c.make_full(2);
   c.harness().stop("n2:7379");
   c.harness().run_for(5 * kSecond);
+  c.make_full(2);  // It may have freed some room meanwhile.
   REQUIRE(c.ask({"SET", "probe", "1"}).starts_with("-MISCONF"));
   c.disk(2).set_capacity(SmallDisks::kVolume);
   c.harness().run_for(kSecond);
