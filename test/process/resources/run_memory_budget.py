@@ -20,7 +20,8 @@ def peak_mib(node):
 
 
 def flush(node):
-    cairnd("storage", "flush", "--address=127.0.0.1:%d" % node.admin)
+    """The command answers after some seconds, also if a slow disk has not taken all tables yet."""
+    wait_for(lambda: "are being flushed" not in cairnd("storage", "flush", "--address=127.0.0.1:%d" % node.admin), "the flush", 180)
 
 
 def fill(client, count, size):
@@ -123,7 +124,7 @@ def direct_reads(workspace, prefix):
         direct_share(True)
         if metrics(node.admin)['cairn_lsm_cache_misses_total{kind="page"}'] < 100:
             raise Skipped("this file system keeps its files in memory")
-        wait_for(lambda: direct_share(True) > 0.8, "direct reads", 60)
+        wait_for(lambda: direct_share(True) > 0.8, "direct reads", 180)
         wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
 
 

@@ -3,7 +3,7 @@ const express = require("express");
 const { rateLimit } = require("express-rate-limit");
 const { RedisStore } = require("rate-limit-redis");
 const { RateLimiterRedis, RateLimiterRes } = require("rate-limiter-flexible");
-const { anyOf, cluster, error, ioredis, listen, nodeRedis, repeat, say } = require("./common");
+const { anyOf, cluster, error, ioredis, listen, nodeRedis, pause, repeat, say } = require("./common");
 
 const LIMIT = 3;
 
@@ -12,11 +12,24 @@ function flexible(i) {
   return (user) => limiter.consume(user).then(() => true, (no) => (no instanceof RateLimiterRes ? false : Promise.reject(no)));
 }
 
+// rate-limit-redis keeps the outcome of SCRIPT LOAD for good, also if a lost connection has failed it.
+async function retryingLoads(command, send) {
+  for (;;) {
+    try {
+      return await send();
+    } catch (cause) {
+      if (command[0] !== "SCRIPT") throw cause;
+      error(cause);
+      await pause(100);
+    }
+  }
+}
+
 async function middleware(i) {
   const client = await nodeRedis(i);
   const store = new RedisStore(cluster
-    ? { sendCommandCluster: ({ key, isReadOnly, command }) => client.sendCommand(key, isReadOnly, command) }
-    : { sendCommand: (...command) => client.sendCommand(command) });
+    ? { sendCommandCluster: ({ key, isReadOnly, command }) => retryingLoads(command, () => client.sendCommand(key, isReadOnly, command)) }
+    : { sendCommand: (...command) => retryingLoads(command, () => client.sendCommand(command)) });
   const url = await listen(express()
     .use(rateLimit({ store, limit: LIMIT, windowMs: 3600000, keyGenerator: (request) => request.path }))
     .use((request, response) => response.end())
