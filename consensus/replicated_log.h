@@ -313,9 +313,6 @@ class ReplicatedLog {
   // write it again. Empty: there is none, or the core does not hold all of it.
   virtual std::vector<Entry> stored_entries() const;
 };
-}
-}
-;
 
 // `liveness` and `random` outlive the core. `self` is the node the replica lives on.
 std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
