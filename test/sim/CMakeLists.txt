@@ -36,7 +36,7 @@ cairn_lives(mix 11 210 200 REST)  # 200 lives in one run must meet every kind of
 cairn_lives(crossing 166 180 10 QUICK)
 cairn_lives(crossing 1 165 150)  # These must give every pair of values a verdict.
 cairn_lives(crossing 363100200 363100200 1)  # A move sends a FLUSHDB at the level LOCAL to another site.
-cairn_lives(directed 1 96 8 QUICK)
+cairn_lives(directed 1 104 8 QUICK)
 cairn_lives(traces 1 20 2 QUICK)
 cairn_lives(backups 1 12 3 QUICK)
 cairn_lives(backups 13 100 20 REST)

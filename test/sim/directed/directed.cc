@@ -10,6 +10,7 @@
 #include "server/routing/range_router.h"
 #include "sharding/slot.h"
 #include "test/sim/directed/long_scripts.h"
+#include "test/sim/directed/lost_coordinators.h"
 #include "test/sim/directed/spread_cluster.h"
 #include "test/sim/directed/troubled_leaders.h"
 
@@ -384,6 +385,8 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a pop times out at a deposed leader", &pop_times_out_at_a_deposed_leader},
     {"a follower reads what a transaction has seen", &follower_reads_what_a_transaction_has_seen},
     {"a follower reads what a weak read has shown", &follower_reads_what_a_weak_read_has_shown},
+    {"a decision dies with its leader", &decision_dies_with_its_leader},
+    {"a reader loses its first lock", &reader_loses_its_first_lock},
 });
 }  // namespace
 
