@@ -36,13 +36,46 @@ uint32_t crc32c_portable(const char* p, size_t n, uint32_t crc) {
 }
 
 #if defined(__x86_64__)
+// The CRC instruction takes three cycles, but one can begin in each cycle. So long input is summed in three lanes.
+constexpr size_t kLaneBytes = 256, kRoundBytes = 3 * kLaneBytes;
+
+// Entry [i][b] is the sum that byte i of a sum, with the value b, leaves behind a lane of zeros. A CRC is linear, so
+// only the entries of single bits have to be computed.
+constexpr auto kBehindLane = [] {
+  std::array<std::array<uint32_t, 256>, 4> tables{};
+  for (uint32_t bit = 0; bit < 32; ++bit) {
+    uint32_t crc = 1U << bit;
+    for (size_t i = 0; i < kLaneBytes; ++i) crc = kTable[crc & 0xFF] ^ (crc >> 8);
+    auto& table = tables[bit / 8];
+    const uint32_t value = 1U << bit % 8;
+    for (uint32_t lower = 0; lower < value; ++lower) table[value | lower] = crc ^ table[lower];
+  }
+  return tables;
+}();
+
+inline uint32_t behind_lane(uint64_t crc) {
+  return kBehindLane[0][crc & 0xFF] ^ kBehindLane[1][crc >> 8 & 0xFF] ^ kBehindLane[2][crc >> 16 & 0xFF] ^
+         kBehindLane[3][crc >> 24 & 0xFF];
+}
+
+inline uint64_t word_at(const char* p) {
+  uint64_t word;
+  std::memcpy(&word, p, 8);
+  return word;
+}
+
 __attribute__((target("sse4.2"))) uint32_t crc32c_hardware(const char* p, size_t n, uint32_t crc32) {
   uint64_t crc = crc32;
-  for (; n >= 8; n -= 8, p += 8) {
-    uint64_t word;
-    std::memcpy(&word, p, 8);
-    crc = _mm_crc32_u64(crc, word);
+  for (; n >= kRoundBytes; n -= kRoundBytes, p += kRoundBytes) {
+    uint64_t second = 0, third = 0;
+    for (size_t i = 0; i < kLaneBytes; i += 8) {
+      crc = _mm_crc32_u64(crc, word_at(p + i));
+      second = _mm_crc32_u64(second, word_at(p + kLaneBytes + i));
+      third = _mm_crc32_u64(third, word_at(p + 2 * kLaneBytes + i));
+    }
+    crc = behind_lane(behind_lane(crc) ^ second) ^ third;
   }
+  for (; n >= 8; n -= 8, p += 8) crc = _mm_crc32_u64(crc, word_at(p));
   auto narrow = static_cast<uint32_t>(crc);
   if (n >= 4) {
     uint32_t word;

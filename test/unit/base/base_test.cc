@@ -17,6 +17,21 @@ TEST_CASE("crc32c matches the vectors of RFC 3720 B.4") {
   CHECK(crc32c("6789", crc32c("12345")) == 0xE3069283u);
 }
 
+TEST_CASE("crc32c of long input equals the sum of its single bytes, at any length and alignment") {
+  SeededRandom random(1);
+  std::string bytes(4000, '\0');
+  for (char& byte : bytes) byte = static_cast<char>(random.next());
+  for (uint32_t begin = 0; begin < 8; ++begin) {
+    const std::string_view rest = std::string_view(bytes).substr(begin);
+    const uint32_t seed = begin * 0x9E3779B9U;
+    uint32_t expected = seed;
+    for (size_t length = 0; length < rest.size(); ++length) {
+      REQUIRE(crc32c(rest.substr(0, length), seed) == expected);
+      expected = crc32c(rest.substr(length, 1), expected);
+    }
+  }
+}
+
 TEST_CASE("a string that is to be filled has just the size that was asked for") {
   for (size_t bytes = 0; bytes < 200; ++bytes) REQUIRE(unfilled_string(bytes).size() == bytes);
 }
