@@ -8,7 +8,9 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kPauseAfterFutileRewrite = kSecond;  // Each try goes through all unapplied entries.
-}
+// Other copies may have found damage at the same moment, and nodes report their health once a second.
+constexpr Duration kAwaitHealthReports = 2 * kSecond;
+}  // namespace
 
 void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   size_t asked = 0;
@@ -39,15 +41,29 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
   }
 }
 
-bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, const NodeState& node, Instant now) {
+// The next start finds rows that end before the log begins, and so it still knows that the copy is damaged.
+void LogTruncation::shorten_damaged(const std::vector<RangeId>& pinning, const NodeState& node, Instant now) {
+  const auto may_shorten = [&](RangeId range) {
+    Replica* replica = ranges_.find(range);
+    return replica != nullptr && replica->core().damaged() && !replica->applier().changes_tablet() &&
+           replica->core().first_index() <= replica->applied() && is_dispensable(*replica, node);
+  };
+  std::erase_if(dispensable_since_, [&](const auto& entry) { return !may_shorten(entry.first); });
+  for (const RangeId range : pinning) {
+    if (!may_shorten(range)) continue;
+    const Instant since = dispensable_since_.try_emplace(range, now).first->second;
+    if (now < since + kAwaitHealthReports) continue;
+    Replica& replica = *ranges_.find(range);
+    replica.step(consensus::Compact{replica.applied()});
+  }
+}
+
+bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, Instant now) {
   if (pinning.empty() || now < rewrite_at_) return false;
   size_t rewritten = 0;
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
     if (replica == nullptr || replica->applier().changes_tablet()) continue;
-    // The next start finds rows that end before the log begins, and so it still knows that the copy is damaged.
-    if (replica->core().damaged() && is_dispensable(*replica, node))
-      replica->step(consensus::Compact{replica->applied()});
     if (replica->core().first_index() <= replica->applied()) continue;
     if (replica->log_driver().rewrite_entries() && ++rewritten == kFlushesAtOnce) break;
   }

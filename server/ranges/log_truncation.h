@@ -2,6 +2,7 @@
 // segment: a few are flushed at a time, so that neither the loop nor the flushes of busy ranges wait for all of them.
 #pragma once
 
+#include <map>
 #include <set>
 #include <vector>
 
@@ -28,16 +29,19 @@ class LogTruncation {
   // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
   // drop the flushed entries that they have kept for the case that they lead next.
   void shorten_followed(const std::vector<RangeId>& pinning);
+  // `pinning` names the ranges that keep the shared log too large. A damaged copy among them cannot flush. It drops its
+  // applied entries once the range has been able to do without it for a while. Every tick has to call this.
+  void shorten_damaged(const std::vector<RangeId>& pinning, const NodeState& node, Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
-  // snapshot, so their unapplied entries are written again at its end. A damaged copy, which cannot flush, drops the
-  // applied ones if the range can do without it. True: the log has new records.
-  bool rewrite_stuck(const std::vector<RangeId>& pinning, const NodeState& node, Instant now);
+  // snapshot, so their unapplied entries are written again at its end. True: the log has new records.
+  bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);
 
  private:
   Ranges& ranges_;
   std::set<RangeId> waiting_;
   // The flushes under way, each with the index that it has to reach.
   std::vector<std::pair<RangeId, LogIndex>> flushing_;
+  std::map<RangeId, Instant> dispensable_since_;  // The damaged copies that wait to drop their applied entries.
   Instant rewrite_at_ = 0;
 };
 

@@ -106,7 +106,9 @@ void RangeStore::tick(Instant now) {
   const uint64_t room = node_host_.room_without(0);
   log_truncation_.tick(log.pinning_groups(budget));
   log_truncation_.shorten_followed(log.pinning_groups(room));
-  if (log_truncation_.rewrite_stuck(log.pinning_groups(std::min(budget, room)), node_, now)) log.flush();
+  const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
+  log_truncation_.shorten_damaged(pinning, node_, now);
+  if (log_truncation_.rewrite_stuck(pinning, now)) log.flush();
   if (!log.has_room()) log.flush();  // The log looks for room again.
 }
 

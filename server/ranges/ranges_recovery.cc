@@ -32,7 +32,10 @@ Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup&
   storage::AppliedPosition position;
   position.index = group.start.index;
   position.term = group.start.ballot;
-  return storage_.store().condemn(range, position, installed.error());
+  // A damaged copy that has dropped its applied entries still names a snapshot that was installed and removed long ago.
+  return storage_.store().condemn(
+      range, position,
+      with_context(installed.error(), "its rows end before its log begins, and its last snapshot cannot replace them"));
 }
 
 // A split or merge is decided by its edit of the manifest. The records that follow it may be missing from the log.

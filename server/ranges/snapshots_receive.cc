@@ -210,8 +210,8 @@ std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
 }
 
 // A copy that gets a snapshot lacks entries that were committed without it. It may make way for the snapshot if
-// the other voters with sound copies are a majority. Its log stays, with its votes. Like a damaged replica it then asks
-// for the next snapshot.
+// the range can do without it. Its log stays, with its votes. Like a damaged replica it then asks for the next
+// snapshot.
 void Snapshots::refuse_for_room(Incoming& incoming) {
   const RangeId range = incoming.begin.range;
   Replica& replica = *ranges_.find(range);

@@ -6,6 +6,7 @@
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/coordination/cache/size_limits.h"
+#include "server/replica/commit/needed_copies.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
@@ -93,14 +94,15 @@ void WriteAdmission::wrote(Replica& replica, size_t bytes) {
   if (const double delay = follower_write_delay(replica); delay > 0) replica.pacer().wrote(bytes, delay, loop_.now());
 }
 
-// More than a majority can be reached and has room, so it may do without this node.
+// Enough voters can be reached and have room, so the range may do without this node.
 bool WriteAdmission::others_suffice(const Replica& replica) const {
   const auto& voters = replica.core().configuration().voters;
   const auto serves = [&](const consensus::Member& voter) {
     return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now()) &&
            !node_.is_damaged(voter.node, replica.range());
   };
-  return static_cast<size_t>(std::ranges::count_if(voters, serves)) > voters.size() / 2;
+  return static_cast<size_t>(std::ranges::count_if(voters, serves)) >=
+         needed_copies(voters.size(), replica.shape().accept_quorum);
 }
 
 // Only the leader knows which followers keep up. Where it needs a full one, it takes those that lack least.
@@ -120,7 +122,7 @@ bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Messa
            !node_.is_damaged(node, range) && (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
   };
   const auto copies = static_cast<size_t>(std::ranges::count_if(status.peers, stands_in)) + 1;
-  return copies > replica->core().configuration().voters.size() / 2;
+  return copies >= needed_copies(replica->core().configuration().voters.size(), replica->shape().accept_quorum);
 }
 
 // A full log has a quarter of a segment left. It is kept for what no majority can do without, and the last of it for

@@ -4,6 +4,7 @@
 
 #include "server/node/data_plane/data_plane.h"
 #include "server/replica/commit/feed_queue.h"
+#include "server/replica/commit/needed_copies.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
@@ -420,8 +421,8 @@ void NodeHealthMonitor::refuse_writes() {
           --with_room;
       }
     }
-    const size_t majority = voters.size() / 2 + 1;
-    replica->set_copies_full(reachable >= majority && with_room < majority);
+    const size_t needed = needed_copies(voters.size(), replica->shape().accept_quorum);
+    replica->set_copies_full(reachable >= needed && with_room < needed);
   }
 }
 

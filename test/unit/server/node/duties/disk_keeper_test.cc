@@ -60,12 +60,12 @@ class SmallDisks {
   }
 
   // The client of the first node goes on in a new keyspace of this protocol.
-  void select_keyspace(consensus::Protocol protocol, uint32_t ranges = 4) {
+  void select_keyspace(consensus::Protocol protocol, uint32_t ranges = 4, uint32_t write_quorum = 0) {
     server::KeyspaceRecord record;
     record.name = "other";
     record.number = 1;
     record.ranges = ranges;
-    record.replication = {.protocol = protocol};
+    record.replication = {.protocol = protocol, .write_quorum = write_quorum};
     node(0).admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
                             [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
     h_.run_for(5 * kSecond);
@@ -358,6 +358,45 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   c.restart_without_space(2);
   CHECK(waiting().core().stored_entries().size() == unapplied);
   CHECK(waiting().core().damaged());
+}
+
+TEST_CASE("a damaged copy keeps its applied entries while the others may lack them") {
+  const uint32_t write_quorum = GENERATE(2U, 3U);
+  SmallDisks c(5, [](server::NodeOptions& o) {
+    o.replication_factor = 5;
+    o.snapshot_chunk_bytes = 100;
+    o.snapshot_bytes_per_second = 100;  // No snapshot arrives during the test.
+  });
+  c.select_keyspace(consensus::Protocol::kMultiPaxos, 1, write_quorum);
+  c.write_keys(100);
+  c.harness().run_for(kSecond);
+  c.write_keys(1);
+  server::Replica& damaged = *c.node(2).replicas().rbegin()->second;
+  REQUIRE(c.harness().run_until([&] { return damaged.tablet().flushed().index < damaged.applied(); }));
+  dynamic_cast<storage::TabletImpl&>(damaged.tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
+  c.harness().stop("n5:7379");
+  c.harness().run_for(5 * kSecond);
+
+  REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
+  for (int round = 0; round < 6; ++round) c.write_keys(100);  // That is more than the budget of the log.
+  c.harness().run_for(5 * kSecond);
+  REQUIRE(damaged.core().damaged());
+  // Three sound voters of five share a member with every three, but not with every two.
+  CHECK((damaged.core().first_index() <= damaged.applied()) == (write_quorum == 2));
+}
+
+TEST_CASE("two full disks of five stop the writes of a write_quorum of four, but not its deletions") {
+  SmallDisks c(5, [](server::NodeOptions& o) { o.replication_factor = 5; });
+  c.select_keyspace(consensus::Protocol::kMultiPaxos, 1, 4);
+  REQUIRE(c.ask({"SET", "kept", "1"}) == "+OK\r\n");
+  REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
+  c.make_full(3);
+  c.make_full(4);
+  REQUIRE_FALSE(c.node(3).has_room());
+  CHECK(c.ask({"SET", "more", "1"}) == "+OK\r\n");
+  REQUIRE(c.ask({"SELECT", "1"}) == "+OK\r\n");
+  CHECK_THAT(c.ask({"SET", "more", "1"}), Catch::StartsWith("-MISCONF"));
+  CHECK(c.ask({"DEL", "kept"}) == ":1\r\n");
 }
 
 TEST_CASE("a range takes writes again within a second when the follower that it needs has room") {
