@@ -129,8 +129,11 @@ void BackgroundPool::work(bool high_only) {
   // The loops go first when cores are short.
   setpriority(PRIO_PROCESS, static_cast<id_t>(syscall(SYS_gettid)), high_only ? 1 : 5);
   std::unique_lock lock(mutex_);
-  while (wait(lock, high_only)) {
-    const bool high = takes_high(high_only);
+  for (bool high = false; wait(lock, high_only);) {
+    // High and low jobs take turns on the first thread. Else a few long high ones, such as the scans of both halves of
+    // a split, would keep the log from its next segment, and so stop all writes.
+    const bool is_turn_of_low = !high_only && high && !low_.empty() && low_due_ <= nanoseconds(CLOCK_MONOTONIC);
+    high = !is_turn_of_low && takes_high(high_only);
     CAIRN_ASSERT(high || !high_only);
     if (high_only) --idle_high_;
     run_one(lock, high);

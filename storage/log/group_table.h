@@ -26,7 +26,7 @@ class GroupTable {
   void unpin_from(RangeId id, LogIndex index);
   // The group cannot let go of entries with so many bytes. That holds until its log gets a new start.
   void note_stuck(RangeId id, uint64_t bytes) { set_stuck(groups_[id], bytes); }
-  uint64_t stuck_bytes() const { return stuck_bytes_; }  // of all groups
+  uint64_t stuck_bytes() const { return stuck_bytes_; }  // The bytes that all groups cannot let go of.
 
   size_t suspects() const { return suspects_; }
   bool holds_entries(uint64_t segment) const;  // in exactly this segment

@@ -156,6 +156,7 @@ bool SharedLogImpl::room_for(uint64_t bytes) {
     prepared_.reset();
   }
   wanted_bytes_ = align_up(kLogAlign + bytes);
+  if (const auto maker = maker_.lock()) maker->hurry();
   return false;
 }
 
@@ -182,8 +183,8 @@ bool SharedLogImpl::make_room_for_rewrite(uint64_t bytes) {
   const uint64_t needed = waiting_bytes() + align_up(bytes) + kLogAlign;
   if (write_at_ + needed <= segments_.back().file_bytes / 2 || (prepared_ && needed <= prepared_->bytes / 2))
     return true;
-  auto claim =
-      try_claim(env_.claim, std::max(needed, options_.segment_bytes) + options_.segment_bytes, DiskUse::kFreeing);
+  const uint64_t segment = next_segment_bytes(options_, UINT64_MAX, env_.fs->free_bytes(dir_).value_or(0));
+  auto claim = try_claim(env_.claim, std::max(needed, segment) + segment, DiskUse::kFreeing);
   if (claim) newest_rewrite_.claim = std::move(*claim);
   return claim.has_value();
 }
@@ -263,6 +264,8 @@ void SharedLogImpl::prepare(uint64_t bytes) {
   }
   background_busy_ = true;
   auto maker = std::make_shared<SegmentMaker>(*env_.fs, dir_, next_segment_++, bytes, recycle);
+  maker_ = maker;
+  if (wanted_bytes_ != 0) maker->hurry();
   auto claim = std::make_shared<TempBytes>(recycle == 0 ? claim_owed(env_.claim, bytes) : TempBytes());
   env_.background->submit(JobPriority::kLow, [maker, claim, loop = env_.loop, weak = std::weak_ptr(self_)] {
     if (maker->step()) return true;

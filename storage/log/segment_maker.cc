@@ -20,6 +20,7 @@ SegmentMaker::SegmentMaker(FileSystem& fs, std::string dir, uint64_t sequence, u
 
 bool SegmentMaker::step() {
   auto done = recycle_ != 0 ? take_over() : fill();
+  while (done && !*done && hurries_) done = fill();
   if (done && !*done) return true;
   if (done) done = finish();
   if (done) return false;

@@ -2,6 +2,7 @@
 // thread.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,6 +26,8 @@ class SegmentMaker {
   SegmentMaker(FileSystem& fs, std::string dir, uint64_t sequence, uint64_t bytes, uint64_t recycle);
   // One slice. True while more remains; then result() is set. A failed new file is removed again.
   bool step();
+  // Writes wait for this segment, so the next slice does all that remains. Thread safety: any thread.
+  void hurry() { hurries_ = true; }
   Result<PreparedSegment>& result() { return *result_; }
 
  private:
@@ -36,6 +39,7 @@ class SegmentMaker {
   std::string dir_, path_, temporary_;
   uint64_t sequence_, bytes_, recycle_;
   uint64_t filled_ = 0;
+  std::atomic<bool> hurries_ = false;
   std::unique_ptr<File> file_;
   std::optional<Result<PreparedSegment>> result_;
 };

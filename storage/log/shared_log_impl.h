@@ -130,6 +130,7 @@ class SharedLogImpl final : public SharedLog {
     Duration pause = 0;
   } ask_again_;  // give_back() calls on_quiet again in the same segment, ever more seldom
   bool background_busy_ = false;
+  std::weak_ptr<SegmentMaker> maker_;  // The job that prepares the next segment.
   bool no_space_ = false;
   uint64_t wanted_bytes_ = 0;  // a batch waits for a segment of at least this size; 0 = none waits
 

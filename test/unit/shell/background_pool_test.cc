@@ -93,6 +93,29 @@ TEST_CASE("one thread does all jobs, high ones first") {
   CHECK(order == "hl");
 }
 
+TEST_CASE("a low job goes on while long high jobs want every thread") {
+  constexpr int kHighJobs = 3, kLowSlices = 10, kPatience = 1000;
+  BackgroundPool pool(GENERATE(1U, 2U), 0);
+  std::latch submitted(1), done(kHighJobs + 1);
+  std::atomic<int> low_slices = 0, high_slices_on_first = 0;
+  const auto goes_on_if = [&](bool more) {
+    if (!more) done.count_down();
+    return more;
+  };
+  for (int job = 0; job < kHighJobs; ++job) {
+    pool.submit(JobPriority::kHigh, [&] {
+      submitted.wait();
+      if (low_slices < kLowSlices && thread_name() == "cairn-compact") ++high_slices_on_first;
+      return goes_on_if(low_slices < kLowSlices && high_slices_on_first < kPatience);
+    });
+  }
+  pool.submit(JobPriority::kLow, [&] { return goes_on_if(++low_slices < kLowSlices); });
+  submitted.count_down();
+  done.wait();
+  pool.stop();
+  CHECK(high_slices_on_first <= kLowSlices);
+}
+
 TEST_CASE("jobs that must rest, for others use the processors, go on all the same") {
   constexpr double kAlmostAll = 0.9;
   BackgroundPool pool(2, kAlmostAll);

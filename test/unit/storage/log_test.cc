@@ -626,12 +626,15 @@ TEST_CASE("a rewritten tail frees its segments, and a power cut at any write los
 
 TEST_CASE("a rewrite never leaves a nearly full disk without room for a vote") {
   const size_t tail_bytes = GENERATE(40'000U, 200'000U);
+  const uint64_t largest_segment = GENERATE(64U << 10, 512U << 10);  // A disk so small never gets the larger one.
   const std::vector<LogEntry> tail{{{1}, {1}, 1, 0, SharedBytes(std::string(tail_bytes, 't'))}};
   bool was_rewritten = false;
   for (uint64_t free = 0; !was_rewritten; free += 16 << 10) {
-    CAPTURE(tail_bytes, free);
+    CAPTURE(tail_bytes, largest_segment, free);
     REQUIRE(free < 1 << 20);
     LogFixture f;
+    f.options.segment_bytes = largest_segment;
+    f.fs.set_capacity(4 << 20);
     const auto claimed = std::make_shared<std::atomic<uint64_t>>(0);
     f.claim = [&](uint64_t bytes, DiskUse use) {
       std::optional<TempBytes> claim;
@@ -640,7 +643,7 @@ TEST_CASE("a rewrite never leaves a nearly full disk without room for a vote") {
     };
     REQUIRE(f.open());
     f.log->append({1}, tail.front());
-    for (uint64_t index = 1; index <= 61; ++index) {
+    for (uint64_t index = 1; index <= (largest_segment == 64 << 10 ? 61 : 161); ++index) {
       f.entry(2, index, std::string(10'000, 'x'));
       f.log->compact_to({2}, {{index}, {1}, "members"});
       f.log->flush();
@@ -656,6 +659,27 @@ TEST_CASE("a rewrite never leaves a nearly full disk without room for a vote") {
     CHECK(f.log->durable() == f.log->end());
     CHECK(*claimed == 0);
   }
+}
+
+TEST_CASE("a segment that writes wait for takes only one more turn in the background") {
+  const bool was_begun = GENERATE(false, true);
+  LogFixture f;
+  f.options.first_segment_bytes = f.options.segment_bytes = 4 << 20;
+  REQUIRE(f.open());
+  const auto run_loop = [&] {
+    f.log->flush();
+    while (f.machine.loop.run_one()) {
+    }
+  };
+  f.entry(1, 1, std::string(was_begun ? 3 << 20 : 1 << 20, 'x'));
+  run_loop();
+  REQUIRE(f.machine.background.run_one() == was_begun);
+  f.entry(1, 2, std::string(3 << 20, 'x'));
+  run_loop();
+  REQUIRE(f.log->durable() < f.log->end());
+  REQUIRE(f.machine.background.run_one());
+  run_loop();
+  CHECK(f.log->durable() == f.log->end());
 }
 
 TEST_CASE("tails that are most of the log together are not written again for ever") {
