@@ -127,10 +127,11 @@ void add_stalls(MetricsText& page, const DataPlaneFacts& facts) {
   for (size_t i = 0; i < std::size(kPaces); ++i) {
     const HistogramView waits = metrics.pace_waits[i].view();
     const std::string labels = fmt::format("cause=\"{}\"", kPaces[i]);
-    page.counter("cairn_lsm_write_throttle_seconds_total", "Time in which writes waited to keep the pace of flushes.",
+    page.counter("cairn_lsm_write_throttle_seconds_total",
+                 "Time in which writes waited to keep the pace of flushes and compactions.",
                  number(waits.sum_ns) * 1e-9, labels);
     page.histogram("cairn_lsm_write_throttle_wait_seconds",
-                   "Length of one pause that keeps writes at the pace of flushes.", waits, labels);
+                   "Length of one pause that keeps writes at the pace of flushes and compactions.", waits, labels);
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/lazy_queue.h"
 #include "storage/io/paced_job.h"
+#include "storage/tablet/compaction_backlog.h"
 
 namespace cairn::storage {
 
@@ -28,6 +29,8 @@ class BackgroundJobs {
   // While this is set, the jobs of kCopy keep no pace, those that have begun too.
   void hurry_copies(bool hurries) { *hurries_copies_ = hurries; }
   uint64_t buffer_bytes() const;  // Estimates the memory of the jobs that run.
+  CompactionBacklog& backlog() { return backlog_; }
+  const CompactionBacklog& backlog() const { return backlog_; }
 
  private:
   struct Queue {
@@ -40,6 +43,7 @@ class BackgroundJobs {
 
   const PacedJob::Environment env_;
   std::shared_ptr<std::atomic<bool>> hurries_copies_ = std::make_shared<std::atomic<bool>>(false);
+  CompactionBacklog backlog_;
   // Indexed by JobKind.
   std::array<Queue, 5> queues_{{{4, 1U << 20}, {3, 4U << 20}, {1, 8U << 20}, {4, 1U << 20}, {SIZE_MAX, 512U << 10}}};
 };

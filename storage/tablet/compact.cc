@@ -71,6 +71,21 @@ uint64_t held_by_chain(const Version& version, const CompactionPlan& plan) {
   return bytes;
 }
 
+// Counts the runs by which compactions lag behind writes. Closed time windows are meant to stay, and the tables that an
+// earlier strategy has left (`inherited`) are no fault of today's writes.
+size_t count_unmerged_runs(const Version& version, const CompactionChoice& choice,
+                           const std::vector<uint64_t>& inherited) {
+  if (version.runs.size() <= kUnmergedRunsWithoutDelay) return 0;  // So few are no backlog.
+  size_t runs = 0;
+  std::vector<SstableInfo> windowed;
+  for (const Run& run : version.runs_of(Family::kPlain)) {
+    if (contains(inherited, run.infos.front().id)) continue;
+    ++runs;
+    if (choice.kind() == StrategyKind::kTwcs) windowed.insert(windowed.end(), run.infos.begin(), run.infos.end());
+  }
+  return windowed.empty() ? runs : choice.strategy().tier0_runs({windowed, {}});
+}
+
 // How the inputs of a compaction change. `rest`: the first key that stays in them.
 TabletEdit edit_of(uint64_t life, const Version& version, const CompactionPlan& plan,
                    const std::optional<std::string>& rest) {
@@ -128,7 +143,10 @@ void TabletImpl::set_windows(const TimeWindows& windows) {
   shape_.reset();
 }
 
+// Only a tablet that compacts has a backlog, since slower writes would not help one that cannot.
 void TabletImpl::maybe_compact() {
+  if (compacting_ && !dropped_)
+    store_.jobs().backlog().note(range_, count_unmerged_runs(*version_, choice_, reshaped_));
   if (compacting_ || compaction_timer_ != 0 || frozen_ || corruption_ || dropped_ || store_.failed()) return;
   if (start_full()) return;
   const std::vector<SstableInfo> infos = tables();
@@ -158,6 +176,7 @@ bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const Clai
 
 void TabletImpl::start_compaction(CompactionPlan plan) {
   compacting_ = true;
+  store_.jobs().backlog().note(range_, count_unmerged_runs(*version_, choice_, reshaped_));
   compaction_began_ = store_.env().clock->now();
   if (plan.kind != CompactionPlan::Kind::kMerge) return commit_compaction(std::move(plan), {}, std::nullopt);
   uint64_t bytes_in = 0;
@@ -242,10 +261,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
 }
 
 void TabletImpl::compaction_done(const std::shared_ptr<OutputJob>& job, CompactionPlan plan) {
-  if (frozen_) {  // what it has written goes with the job
-    compacting_ = false;
-    return;
-  }
+  if (frozen_) return compaction_ended();  // What the job has written goes with it.
   if (job->error()) {
     // Damaged inputs are the end of it.
     if (job->source_failed()) report_corruption(*job->error());
@@ -266,6 +282,7 @@ void TabletImpl::compaction_done(const std::shared_ptr<OutputJob>& job, Compacti
 
 void TabletImpl::compaction_ended() {
   compacting_ = false;
+  store_.jobs().backlog().note(range_, 0);
   uninstalled_ = {};
   store_.mutable_metrics().compaction_ns.add_owned(store_.env().clock->now() - compaction_began_);
   store_.sample_rates();

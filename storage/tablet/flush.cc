@@ -208,6 +208,7 @@ void TabletImpl::close_keeping_files() {
 
 void TabletImpl::end_life(std::vector<std::shared_ptr<const void>> dead) {
   dropped_ = true;
+  store_.jobs().backlog().note(range_, 0);
   store_.tables_changed();
   end_pending({ErrorCode::kUnavailable, "the tablet was dropped"});
   dead.push_back(std::exchange(mutable_, new_memtable()));

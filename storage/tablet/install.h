@@ -24,7 +24,7 @@ class InstallJob final : public EditJob {
   RangeId range() const { return range_; }
   const AppliedPosition& position() const { return position_; }
   const std::string& state() const { return state_; }
-  const std::optional<RowSum>& rows() const { return rows_; }  // as the sender has counted them
+  const std::optional<RowSum>& rows() const { return rows_; }  // The sender's count of the snapshot's rows.
   uint64_t life() const { return life_; }                      // of the new tablet, once it is committed
   Tables& installed() { return installed_; }
   // Any thread. From its return on nothing is committed any more; what was committed by then stays so.

@@ -9,6 +9,8 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kLookupSliceRows = 1024;
+// A key is looked for in every run. The next segment of the log and all compactions wait for a slice.
+constexpr size_t kLookupSliceProbes = 4096;
 constexpr size_t kLookupBatchKeys = 32;  // A client's read may find so many reads ahead of it at the device.
 constexpr size_t kLastBlocksMax = 16;
 }  // namespace
@@ -36,7 +38,9 @@ bool RowLookup::step() {
     for (Decoder in(keys); !in.at_end();) sorted_.push_back(in.bytes());
     std::ranges::sort(sorted_);
   }
-  const size_t end = std::min(sorted_.size(), next_ + kLookupSliceRows);
+  const size_t runs = std::max<size_t>(below.version->runs_of(Family::kPlain).size(), 1);
+  const size_t end =
+      std::min(sorted_.size(), next_ + std::clamp<size_t>(kLookupSliceProbes / runs, 1, kLookupSliceRows));
   while (next_ < end && !failed) look_up_batch();
   for (size_t rows = 0; rows < kLookupSliceRows && !prefixes.empty() && !failed; ++rows) weigh_next_row();
   return (next_ < sorted_.size() || !prefixes.empty()) && !failed;

@@ -288,6 +288,7 @@ WritePressure StoreImpl::write_pressure() const {
   pressure.limit_bytes = kMemtableLimit * options_.memtable_budget_bytes;
   pressure.used_bytes = memtable_bytes_;
   pressure.sealed_bytes = sealed_bytes_;
+  pressure.unmerged_runs = jobs_.backlog().most_runs();
   if (sealed_bytes_ == 0) return pressure;
   pressure.flushing = env_.clock->now() - flush_begun_;
   pressure.flush_rate = flush_rate_.bytes_per_second();

@@ -1,5 +1,5 @@
 // How fast writes may come while flushes go on, so that memory never fills before a flush has made room: every write
-// waits a little instead of some for a whole flush.
+// waits a little instead of some for a whole flush. Writes also slow down while compactions lag.
 #pragma once
 
 #include <algorithm>
@@ -11,16 +11,23 @@ namespace cairn::storage {
 
 // The memory that memtables take, against the flushes that free it.
 struct WritePressure {
-  uint64_t limit_bytes = 0;   // of all memtables
-  uint64_t used_bytes = 0;    // of all of them now
-  uint64_t sealed_bytes = 0;  // of those that wait for their flush or are being written; freed as each one ends
-  Duration flushing = 0;      // since the flush under way has begun
-  double flush_rate = 0;      // memtable bytes a second, at which flushes have gone
+  uint64_t limit_bytes = 0;    // of all memtables
+  uint64_t used_bytes = 0;     // of all of them now
+  uint64_t sealed_bytes = 0;   // of those that wait for their flush or are being written; freed as each one ends
+  Duration flushing = 0;       // since the flush under way has begun
+  double flush_rate = 0;       // memtable bytes a second, at which flushes have gone
+  uint64_t unmerged_runs = 0;  // The most sorted runs that wait for the compactions of one tablet.
 };
 
+// Every run costs reads time and scans memory, which compactions then lack. So beyond this number, which no strategy
+// keeps by itself, writes slow down until the compactions keep up.
+inline constexpr uint64_t kUnmergedRunsWithoutDelay = 48;
+inline constexpr double kSlowestForCompactionsNsPerByte = 500;  // This lets 2 MB a second pass.
+
 // Nanoseconds from a write to the next one, for every byte of it: what room is left, spread over what the flushes
-// still take. 0: nothing waits to be flushed. Flushes that take longer than expected meet writes that slow down ever
-// more, by e in a quarter of the time they should have taken, and stop only just below the limit, at kSlowestNsPerByte.
+// still take. 0: neither flushes nor compactions lag. Flushes that take longer than expected meet writes that slow down
+// ever more, by e in a quarter of the time they should have taken, and stop only just below the limit, at
+// kSlowestNsPerByte.
 inline constexpr double kSlowestNsPerByte = 10'000;  // a put of 100 bytes in a millisecond
 double write_delay_ns_per_byte(const WritePressure& pressure);
 

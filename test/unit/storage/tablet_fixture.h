@@ -46,6 +46,7 @@ struct TabletFixture {
                              .io = {}};
   AsyncReader* reader = nullptr;  // null: the machine's background reads
   Executor* loop = nullptr;       // null: the machine's
+  BackgroundExecutor* background = &machine.background;
   std::unique_ptr<TabletStore> store;
   std::optional<Error> fatal;
   std::vector<std::pair<RangeId, Error>> corruptions;
@@ -62,7 +63,7 @@ struct TabletFixture {
     waiting.clear();
     auto opened =
         TabletStore::open({.fs = &faulty,
-                           .background = &machine.background,
+                           .background = background,
                            .loop = loop != nullptr ? loop : &machine.loop,
                            .clock = &machine.clock,
                            .reader = reader,
