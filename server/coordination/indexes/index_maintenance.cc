@@ -16,6 +16,9 @@ namespace {
 constexpr std::array<size_t, 4> kStepsAtOnce{4, 1, 64, 64};        // of each Kind
 constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
 constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
+// Brief passes, as after a split, are soon over. Those that go on for more steps take only a tenth of the time.
+constexpr uint64_t kStepsOfBriefPasses = 64;
+constexpr Duration kRestOfLongPass = 9;
 constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields so long after another command has run.
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
@@ -35,6 +38,7 @@ void IndexMaintenance::wake_feed(RangeId range, bool tends) {
 void IndexMaintenance::add(Name name) {
   const auto [chore, fresh] = chores_.try_emplace(name);
   chore->second.again = !fresh;
+  if (fresh && name.second == kPass) pass_steps_ = 0;
   if (fresh) queue(name, name.second == kPass ? 0 : kGatherFor);
 }
 
@@ -74,7 +78,7 @@ void IndexMaintenance::step(Name name) {
   const std::string position = chore.position;
   std::vector<std::string_view> argv{spec.name, position};
   // A publication costs round trips, which short steps would multiply.
-  if (name.second && loop_.now() < yields_until_ && chore.published.empty())
+  if (name.second == kPass && loop_.now() < yields_until_ && chore.published.empty())
     argv.insert(argv.begin() + 1, indexing::kShortStep);
   // What it tells of an index must outlive this node, whatever the durability of the keyspace is.
   const CommandCall call{&spec,
@@ -84,10 +88,16 @@ void IndexMaintenance::step(Name name) {
                          {{}, Consistency::kQuorum}};
   auto done = [this, name, began = loop_.now()](std::string_view reply) {
     Task next = [this, name, reply = std::string(reply)] { stepped(name, reply); };
-    const Duration rest = name.second == kPass && has_served_others() ? (loop_.now() - began) * kRestOfPass : 0;
-    rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(std::min(rest, kRestMax), std::move(next)));
+    const Duration rest = name.second == kPass ? rest_of_pass(loop_.now() - began) : 0;
+    rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(rest, std::move(next)));
   };
   range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
+}
+
+// Counts a step of a pass, and returns the pause that follows it.
+Duration IndexMaintenance::rest_of_pass(Duration step_time) {
+  const bool is_long = ++pass_steps_ > kStepsOfBriefPasses;
+  return has_served_others() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
 }
 
 // Whether other commands have run lately. The last step of a pass may have taken two evaluations itself.

@@ -46,6 +46,7 @@ class IndexMaintenance : DataPlanePart {
   void queue(Name name, Duration pause);
   void run_queued();
   void step(Name name);
+  Duration rest_of_pass(Duration step_time);
   bool has_served_others();
   void stepped(Name name, std::string_view reply);
   void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
@@ -61,6 +62,7 @@ class IndexMaintenance : DataPlanePart {
   std::array<std::deque<Name>, kKinds> queued_;  // The tasks that wait to run.
   std::array<size_t, kKinds> running_{};
   uint64_t publications_ = 0, evaluations_ = 0;
+  uint64_t pass_steps_ = 0;   // The steps of all passes since the newest one began.
   Instant yields_until_ = 0;  // Until then a pass takes short steps, and rests between them.
 };
 
