@@ -9,6 +9,9 @@
 #include "server/runtime/uring_result.h"
 
 namespace cairn::server {
+namespace {
+constexpr unsigned kReadsOfOneCall = 16;
+}
 
 std::unique_ptr<UringReads> UringReads::create(Executor& loop, storage::AsyncReader& otherwise) {
   auto reads = std::unique_ptr<UringReads>(new UringReads(loop, otherwise));
@@ -65,6 +68,8 @@ bool UringReads::prepare(uint32_t slot) {
   io_uring_prep_read(sqe, read.file->read_descriptor(), rest.data(), static_cast<unsigned>(rest.size()),
                      read.offset + read.got);
   io_uring_sqe_set_data64(sqe, slot);
+  // The device works while the turn goes on. What the kernel does not take now stays queued for submit().
+  if (io_uring_sq_ready(&ring_) >= kReadsOfOneCall) io_uring_submit(&ring_);
   if (!std::exchange(submit_posted_, true)) {
     loop_.post([this, alive = alive_] {
       if (*alive) submit();

@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-// What is asked for during a turn of the loop is handed to the kernel at its end, with one call. Somebody has to call
+// Reads are handed to the kernel in batches, at the latest when the turn of the loop ends. Somebody has to call
 // reap() while reads are under way: whoever waits for descriptor() to become readable, or calls wait().
 // Thread safety: on the loop, on whose thread it was created. The destructor waits for reads under way, whose `done` is
 // destroyed unrun.
