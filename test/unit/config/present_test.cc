@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "config/node_config.h"
+#include "test/support/source_tree.h"
 
 using namespace cairn;
 using namespace cairn::config;
@@ -70,7 +71,7 @@ TEST_CASE("config show names every key, its value and its origin, and no secret"
 }
 
 TEST_CASE("docs/cairn.schema.json is what the keys say") {
-  std::ifstream in(CAIRN_TEST_DATA "/../../docs/cairn.schema.json");
+  std::ifstream in(cairn::test::in_source_tree("docs/cairn.schema.json"));
   std::stringstream text;
   text << in.rdbuf();
   INFO("cairnd config schema > docs/cairn.schema.json mends it");

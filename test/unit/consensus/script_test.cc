@@ -21,6 +21,7 @@
 #include <sstream>
 
 #include "cluster.h"
+#include "test/support/source_tree.h"
 
 using namespace cairn;
 using namespace cairn::consensus;
@@ -383,7 +384,7 @@ std::string play(const std::string& input) {
 TEST_CASE("the scripts of test/data/raft play as written") {
   const bool rewrite = std::getenv("CAIRN_REWRITE") != nullptr;
   std::vector<std::filesystem::path> files;
-  for (const auto& entry : std::filesystem::directory_iterator(std::string(CAIRN_TEST_DATA) + "/raft")) {
+  for (const auto& entry : std::filesystem::directory_iterator(cairn::test::in_source_tree("test/data/raft"))) {
     if (entry.path().extension() == ".txt") files.push_back(entry.path());
   }
   std::sort(files.begin(), files.end());

@@ -13,6 +13,7 @@
 #include "server/net/peer_transport.h"
 #include "server/runtime/event_loop.h"
 #include "test/support/node_harness.h"
+#include "test/support/source_tree.h"
 #include "test/support/tls_files.h"
 
 using namespace cairn;
@@ -24,7 +25,7 @@ namespace {
 std::set<std::string> documented_metrics() {
   std::set<std::string> names;
   const std::regex name("(?:`|^\\| (?=cairn_lsm_))(cairn_[a-z0-9_]+[a-z0-9])(?:\\{[^`]*)?[`, ]");
-  const std::filesystem::path docs = std::filesystem::path(CAIRN_TEST_DATA) / "../../docs";
+  const std::filesystem::path docs = cairn::test::in_source_tree("docs");
   for (const auto& page : std::filesystem::recursive_directory_iterator(docs)) {
     if (page.path().extension() != ".md") continue;
     std::ifstream in(page.path());

@@ -11,6 +11,7 @@
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"
+#include "test/support/source_tree.h"
 #include "test/support/tls_files.h"
 
 using namespace cairn;
@@ -21,7 +22,7 @@ namespace {
 // What stands between the two marks.
 std::string documented(const std::string& page, const std::string& name) {
   std::stringstream text;
-  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/operating/" + page).rdbuf();
+  text << std::ifstream(cairn::test::in_source_tree("docs/operating/") + page).rdbuf();
   const std::string all = text.str(), begin = "<!-- cairnd dump " + name + " -->\n";
   const size_t at = all.find(begin);
   REQUIRE(at != std::string::npos);

@@ -9,6 +9,7 @@
 #include "storage/compaction/full.h"
 #include "storage/compaction/strategy.h"
 #include "storage/compaction/tree_shape.h"
+#include "test/support/source_tree.h"
 
 namespace cairn::storage {
 namespace {
@@ -154,12 +155,12 @@ void run_script(const std::string& path) {
 }  // namespace
 
 TEST_CASE("a compaction on request takes what its script says") {
-  run_script(std::string(CAIRN_TEST_DATA) + "/compaction/full.txt");
+  run_script(cairn::test::in_source_tree("test/data/compaction/full.txt"));
 }
 
 TEST_CASE("every strategy picks what its script says") {
   for (const StrategyKind kind : kStrategyKinds) {
-    run_script(std::string(CAIRN_TEST_DATA) + "/compaction/" + std::string(to_string(kind)) + ".txt");
+    run_script(cairn::test::in_source_tree("test/data/compaction/") + std::string(to_string(kind)) + ".txt");
   }
 }
 

@@ -16,11 +16,12 @@
 #include "storage/version/manifest.h"
 #include "table_rows.h"
 #include "tablet_fixture.h"
+#include "test/support/source_tree.h"
 
 namespace cairn::storage {
 namespace {
 
-std::string golden_path(const std::string& name) { return std::string(CAIRN_TEST_DATA) + "/golden/" + name; }
+std::string golden_path(const std::string& name) { return cairn::test::in_source_tree("test/data/golden/") + name; }
 
 // Unless `whole`, without trailing zeroes, so that preallocated files stay small in the repository.
 void check_golden(const std::string& name, std::string bytes, bool whole = false) {

@@ -7,6 +7,7 @@
 #include "server/commands/table/commands_page.h"
 #include "test/support/replies.h"
 #include "test/support/session_harness.h"
+#include "test/support/source_tree.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -395,7 +396,7 @@ TEST_CASE("COMMAND GETKEYSANDFLAGS") {
 
 TEST_CASE("docs/using/commands.md is what the command table says") {
   std::stringstream text;
-  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/using/commands.md").rdbuf();
+  text << std::ifstream(cairn::test::in_source_tree("docs/using/commands.md")).rdbuf();
   INFO("cairnd dump commands > docs/using/commands.md mends it");
   CHECK(text.str() == commands_page());
 }
