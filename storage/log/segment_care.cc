@@ -156,7 +156,7 @@ bool SharedLogImpl::room_for(uint64_t bytes) {
     prepared_.reset();
   }
   wanted_bytes_ = align_up(kLogAlign + bytes);
-  if (const auto maker = maker_.lock()) maker->hurry();
+  if (const auto maker = job_.maker.lock()) maker->hurry();
   return false;
 }
 
@@ -190,7 +190,7 @@ bool SharedLogImpl::make_room_for_rewrite(uint64_t bytes) {
 }
 
 void SharedLogImpl::work_ahead() {
-  if (background_busy_ || failed_) return;
+  if (job_.runs || failed_) return;
   const Segment& last = segments_.back();
   const bool half_full = (write_at_ + waiting_bytes()) * 2 > last.file_bytes;
   if (durable_ >= newest_rewrite_.end && (prepared_ || !half_full)) newest_rewrite_.claim.set(0);
@@ -262,9 +262,9 @@ void SharedLogImpl::prepare(uint64_t bytes) {
     bytes = dead_.front().file_bytes;
     dead_.pop_front();
   }
-  background_busy_ = true;
+  job_.runs = true;
   auto maker = std::make_shared<SegmentMaker>(*env_.fs, dir_, next_segment_++, bytes, recycle);
-  maker_ = maker;
+  job_.maker = maker;
   if (wanted_bytes_ != 0) maker->hurry();
   auto claim = std::make_shared<TempBytes>(recycle == 0 ? claim_owed(env_.claim, bytes) : TempBytes());
   env_.background->submit(JobPriority::kLow, [maker, claim, loop = env_.loop, weak = std::weak_ptr(self_)] {
@@ -278,7 +278,7 @@ void SharedLogImpl::prepare(uint64_t bytes) {
 }
 
 void SharedLogImpl::prepared(Result<PreparedSegment> result) {
-  background_busy_ = false;
+  job_.runs = false;
   if (failed_) return;
   if (!result) {
     if (result.error().code != ErrorCode::kNoSpace) return fail(result.error());
@@ -293,14 +293,14 @@ void SharedLogImpl::prepared(Result<PreparedSegment> result) {
 void SharedLogImpl::remove_dead() {
   const uint64_t sequence = dead_.front().sequence;
   dead_.pop_front();
-  background_busy_ = true;
+  job_.runs = true;
   env_.background->submit(JobPriority::kLow,
                           [fs = env_.fs, dir = dir_, sequence, loop = env_.loop, weak = std::weak_ptr(self_)] {
                             // A file that stays is found and removed by the next recovery.
                             if (fs->remove(join_path(dir, segment_name(sequence)))) (void)fs->sync_dir(dir);
                             loop->post([weak] {
                               if (const auto self = weak.lock()) {
-                                (*self)->background_busy_ = false;
+                                (*self)->job_.runs = false;
                                 (*self)->work_ahead();
                               }
                             });

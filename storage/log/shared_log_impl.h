@@ -129,8 +129,10 @@ class SharedLogImpl final : public SharedLog {
     Instant at = 0;
     Duration pause = 0;
   } ask_again_;  // give_back() calls on_quiet again in the same segment, ever more seldom
-  bool background_busy_ = false;
-  std::weak_ptr<SegmentMaker> maker_;  // The job that prepares the next segment.
+  struct {
+    bool runs = false;
+    std::weak_ptr<SegmentMaker> maker;  // It is set if the job prepares a segment.
+  } job_;                               // One background job at a time prepares or removes a segment.
   bool no_space_ = false;
   uint64_t wanted_bytes_ = 0;  // a batch waits for a segment of at least this size; 0 = none waits
 

@@ -71,17 +71,26 @@ uint64_t held_by_chain(const Version& version, const CompactionPlan& plan) {
   return bytes;
 }
 
+std::vector<uint64_t> ids_of_tables(const Version& version) {
+  std::vector<uint64_t> ids;
+  for (const Run& run : version.runs) {
+    for (const SstableInfo& info : run.infos) ids.push_back(info.id);
+  }
+  return ids;
+}
+
 // Counts the runs by which compactions lag behind writes. Closed time windows are meant to stay, and the tables that an
 // earlier strategy has left (`inherited`) are no fault of today's writes.
 size_t count_unmerged_runs(const Version& version, const CompactionChoice& choice,
                            const std::vector<uint64_t>& inherited) {
   if (version.runs.size() <= kUnmergedRunsWithoutDelay) return 0;  // So few are no backlog.
+  const bool has_windows = choice.windows().for_plain_rows(choice.kind()) == StrategyKind::kTwcs;
   size_t runs = 0;
   std::vector<SstableInfo> windowed;
   for (const Run& run : version.runs_of(Family::kPlain)) {
     if (contains(inherited, run.infos.front().id)) continue;
     ++runs;
-    if (choice.kind() == StrategyKind::kTwcs) windowed.insert(windowed.end(), run.infos.begin(), run.infos.end());
+    if (has_windows) windowed.insert(windowed.end(), run.infos.begin(), run.infos.end());
   }
   return windowed.empty() ? runs : choice.strategy().tier0_runs({windowed, {}});
 }
@@ -127,10 +136,7 @@ Tables with_infos(std::vector<std::shared_ptr<Sstable>> tables, uint64_t run, ui
 
 void TabletImpl::set_strategy(StrategyKind kind) {
   if (kind != choice_.kind()) {
-    reshaped_.clear();
-    for (const Run& run : version_->runs) {
-      for (const SstableInfo& info : run.infos) reshaped_.push_back(info.id);
-    }
+    reshaped_ = ids_of_tables(*version_);
     shape_.reset();
     choice_ = {kind, choice_.windows(), store_.strategy(kind), store_.options().compaction};
   }
@@ -139,6 +145,7 @@ void TabletImpl::set_strategy(StrategyKind kind) {
 
 void TabletImpl::set_windows(const TimeWindows& windows) {
   if (windows == choice_.windows()) return;
+  if (choice_.kind() == StrategyKind::kTwcs) reshaped_ = ids_of_tables(*version_);
   choice_ = {choice_.kind(), windows, store_.strategy(choice_.kind()), store_.options().compaction};
   shape_.reset();
 }

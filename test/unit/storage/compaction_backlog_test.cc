@@ -76,7 +76,8 @@ TEST_CASE("the runs of closed time windows slow no writes down, also under the n
   starved.flush_runs(2 * kUnmergedRunsWithoutDelay, starved.fixture.options.compaction.twcs.window_ms);
   starved.flush_runs(10);
   CHECK(starved.delay() == 0);
-  starved.fixture.store->set_strategy(StrategyKind::kStcs);
+  SECTION("another strategy") { starved.fixture.store->set_strategy(StrategyKind::kStcs); }
+  SECTION("a longer window") { starved.fixture.tablet()->set_windows({.window_ms = 86'400'000}); }
   starved.flush_runs(10);
   CHECK(starved.delay() == 0);
   starved.flush_runs(kUnmergedRunsWithoutDelay);
