@@ -8,6 +8,7 @@ CAIRN_SEED repeats, and beside a load that takes all processors.
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import contextlib
+import functools
 import json
 import os
 import random
@@ -152,7 +153,7 @@ def replay_shows_the_logs(page):
     expect(len(page.texts(".entry.committed[data-index='%d']" % held["log_last"])) == 3, "the replay ends with three commits")
 
 
-def transaction_and_elections(page):
+def transaction(page):
     browser = page.browser
     page.press("#transact", "MSET k hello")
     expect(page.client("lab-raft", "MGET", *page.texts("#steps-title")[0].split()[1::2]) == [b"hello"] * 2, "the keys of the transaction")
@@ -168,17 +169,20 @@ def transaction_and_elections(page):
     browser.click("#unfold")
     expect(len(folded) < 35 < 70 < len(page.kinds()) and browser.text("#caption") == caption, "the folded steps: %s" % folded)
     browser.click("#unfold")
-    for protocol, kind in (("raft", "vote-granted"), ("multipaxos", "promise"), ("zab", "epoch-accepted")):
-        browser.enter("#keyspace", "lab-" + protocol)
-        browser.until("document.querySelectorAll('#steps li').length === 0", "the live view")
-        page.press("#elect", "An election")
-        page.go_to(kind)
-        browser.click("#steps li:last-child button")
-        term = max(term_of(text.split()[1]) for text in page.texts(".spot.leader .fact:not(.end)"))
-        expect(browser.value(LABELS_FIT) and not re.search(r"\d{6}", browser.text("#steps")), "a term of %s cannot be read" % protocol)
-        page.look("election-" + protocol)
-        wait_for(lambda: page.admin("/v1/ranges?keyspace=lab-%s&key=k" % protocol).get("term", 0) >= term > 1, "the term that the page shows")
-        page.lab.wait_well()
+
+
+def election(page, protocol, kind):
+    browser = page.browser
+    browser.enter("#keyspace", "lab-" + protocol)
+    browser.until("document.querySelectorAll('#steps li').length === 0", "the live view")
+    page.press("#elect", "An election")
+    page.go_to(kind)
+    browser.click("#steps li:last-child button")
+    term = max(term_of(text.split()[1]) for text in page.texts(".spot.leader .fact:not(.end)"))
+    expect(browser.value(LABELS_FIT) and not re.search(r"\d{6}", browser.text("#steps")), "a term of %s cannot be read" % protocol)
+    page.look("election-" + protocol)
+    wait_for(lambda: page.admin("/v1/ranges?keyspace=lab-%s&key=k" % protocol).get("term", 0) >= term > 1, "the term that the page shows")
+    page.lab.wait_well()
 
 
 def workbench(workspace):
@@ -186,7 +190,15 @@ def workbench(workspace):
         for protocol in WRITE_STEPS:
             write_and_read(page, protocol)
         replay_shows_the_logs(page)
-        transaction_and_elections(page)
+        transaction(page)
+        election(page, "raft", "vote-granted")
+
+
+def election_in_own_lab(workspace, protocol, kind):
+    """An election cuts links. A link that is cut again within seconds counts as slow, and its ends then give their leaderships away."""
+    with page_of(workspace) as page:
+        write_and_read(page, protocol)
+        election(page, protocol, kind)
 
 
 def holders(page, keyspace):
@@ -402,6 +414,8 @@ def main():
     full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
     for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)
+    for protocol, kind in (("multipaxos", "promise"), ("zab", "epoch-accepted")):
+        runner.check("lab_election_" + protocol, functools.partial(election_in_own_lab, protocol=protocol, kind=kind))
     runner.finish()
 
 

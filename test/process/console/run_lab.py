@@ -44,9 +44,10 @@ class Lab(Demo):
         return (ask(self.admin(asked - 1), "GET", "/v1/ranges?key=k").json().get("leader") or {}).get("node")
 
     def wait_well(self):
+        """The limit outlasts the probation of a link that cuts in quick succession have made slow."""
         nodes = len(ask(self.page, "GET", "/v1/lab").json()["nodes"])
         wait_for(lambda: [view["status"] for view in ask(self.page, "GET", "/v1/lab/views").json()] == ["ok"] * nodes,
-                 "%d nodes that say ok" % nodes, pause=0.05)
+                 "%d nodes that say ok" % nodes, 60, 0.05)
 
     def pid(self, node):
         return ask(self.page, "GET", "/v1/lab").json()["nodes"][node - 1]["pid"]
