@@ -18,18 +18,21 @@ set(CTEST_CUSTOM_MAXIMUM_FAILED_TEST_OUTPUT_SIZE 4000000)
 ]])
 enable_testing()
 
-# cairn_add_test(NAME KIND SECONDS [QUICK|REST] [CLOCKS [ALONE]|PARALLEL] [NEEDS target...] [AFTER fixture] COMMAND word...)
+# cairn_add_test(NAME KIND SECONDS [QUICK|REST|LONG] [CLOCKS [ALONE]|PARALLEL] [NEEDS target...] [AFTER fixture] COMMAND word...)
 # KIND is a label. SECONDS is about what the test takes; long tests begin first.
 #   QUICK     `scripts/test quick` runs it too.
-#   REST      Only `scripts/test all` runs it.
+#   REST      Only `scripts/test all` and `.ci/run` run it.
+#   LONG      Only `scripts/test all` and `scripts/endure` run it.
 #   CLOCKS    It depends on real clocks, as a process test does. With ALONE, no other one runs beside it.
 #   PARALLEL  It uses all processors by itself.
 #   NEEDS     CTest builds these targets before the test, together with those of the other tests of its tier.
 function(cairn_add_test name kind seconds)
-  cmake_parse_arguments(PARSE_ARGV 3 ARG "QUICK;REST;CLOCKS;ALONE;PARALLEL" "AFTER" "NEEDS;COMMAND")
+  cmake_parse_arguments(PARSE_ARGV 3 ARG "QUICK;REST;LONG;CLOCKS;ALONE;PARALLEL" "AFTER" "NEEDS;COMMAND")
   set(tier usual)
   if(ARG_REST)
     set(tier rest)
+  elseif(ARG_LONG)
+    set(tier long)
   endif()
   set(labels ${kind} ${tier})
   if(ARG_QUICK)
@@ -66,7 +69,7 @@ function(cairn_add_build name fixture)
     TIMEOUT 3600 FIXTURES_SETUP ${fixture})
 endfunction()
 
-foreach(tier usual rest)
+foreach(tier usual rest long)
   add_custom_target(${tier}_tests)
   cairn_add_build(build_${tier}_tests ${tier}_built
     ${CMAKE_COMMAND} --build ${CMAKE_BINARY_DIR} -j ${CAIRN_BUILD_JOBS} --target ${tier}_tests)

@@ -1,14 +1,17 @@
 # Fuzz targets: every parser of bytes that come from a disk, a peer or a client. The presets fuzz and fuzz-fixed build
 # them, and scripts/fuzz runs one. Every other preset has a test for each, with so many fixed inputs.
-if(NOT CAIRN_FUZZ)
-  cairn_add_build(build_fuzzers fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed)
-endif()
+# The targets that need the server take most of the time to build, so their tests are LONG.
 
 # cairn_fuzz(NAME RUNS library... [SOURCES file...])
 # SOURCES are named from server/, and are those that the libraries of these presets lack.
 function(cairn_fuzz name runs)
   if(NOT CAIRN_FUZZ)
-    cairn_add_test(${name} fuzz 10 REST AFTER fuzzers_built
+    set(tier REST)
+    if(cairn_server_core IN_LIST ARGN)
+      set(tier LONG)
+    endif()
+    set(${tier}_fuzzers ${${tier}_fuzzers} ${name} PARENT_SCOPE)
+    cairn_add_test(${name} fuzz 10 ${tier} AFTER ${tier}_fuzzers_built
       COMMAND env CAIRN_FUZZ_BUILT=1 ${CMAKE_SOURCE_DIR}/scripts/fuzz ${name} --runs ${runs})
     return()
   endif()
@@ -41,3 +44,8 @@ cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wi
   cluster/wire/probe_frames.cc ranges/convergent/values/notes.cc ranges/convergent/values/versioned_row.cc)
 cairn_fuzz(http_fuzz 20000 cairn_server_core nlohmann_json::nlohmann_json
   SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc)
+
+if(NOT CAIRN_FUZZ)
+  cairn_add_build(build_fuzzers REST_fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed ${REST_fuzzers})
+  cairn_add_build(build_long_fuzzers LONG_fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed ${LONG_fuzzers})
+endif()

@@ -25,14 +25,15 @@ if(Catch2_FOUND)
   cairn_add_test(test_checker unit 2 QUICK NEEDS test_checker COMMAND $<TARGET_FILE:test_checker>)
 endif()
 
-# cairn_lives(MODE FIRST LAST SECONDS [QUICK|REST])
+# cairn_lives(MODE FIRST LAST SECONDS [QUICK|REST|LONG])
 function(cairn_lives mode first last seconds)
   cairn_add_test(lives_${mode}_${first}_${last} sim ${seconds} ${ARGN} NEEDS cairn-sim
     COMMAND $<TARGET_FILE:cairn-sim> --mode ${mode} --seeds ${first}..${last})
 endfunction()
 
 cairn_lives(mix 1 10 10 QUICK)
-cairn_lives(mix 11 210 200 REST)  # 200 lives in one run must meet every kind of fault.
+cairn_lives(mix 11 70 60 REST)
+cairn_lives(mix 71 270 200 LONG)  # 200 lives in one run must meet every kind of fault.
 cairn_lives(crossing 166 180 10 QUICK)
 cairn_lives(crossing 1 165 150)  # These must give every pair of values a verdict.
 cairn_lives(crossing 363100200 363100200 1)  # A move sends a FLUSHDB at the level LOCAL to another site.
@@ -70,7 +71,7 @@ cairn_add_test(lives_stays_new_life_blame sim 3 REST NEEDS cairn-sim
 cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
 set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)
-cairn_add_test(same_lives_twice determinism 60 REST NEEDS cairn-sim
+cairn_add_test(same_lives_twice determinism 60 LONG NEEDS cairn-sim
   COMMAND ${same_lives} 1..30 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim>)
 cairn_add_test(same_lives_in_zoo determinism 40 REST NEEDS cairn-sim cairn-sim-zoo
   COMMAND ${same_lives} 1..20 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim-zoo>)
