@@ -118,6 +118,7 @@ inline std::vector<std::string_view> plants() {
           "heard-is-reached",
           "heartbeats-stand-for-data",
           "late-answers-ignored",
+          "compaction-lag-ignored",
           "feed-without-mark",
           "feed-split-forgets-queue",
           "feed-publishes-before-commit",

@@ -340,12 +340,26 @@ class Summary {
       }
     }
     tell_slow_nodes();
+    tell_compactions();
     tell_lags();
     if (never_made_ > 0) {
       tell("copies_missing",
            fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_), most_wanted_),
            "Until they are made, the loss of one node can stop these ranges, and the loss of its disk their data.");
     }
+  }
+
+  void tell_compactions() {
+    const auto lagging = nodes_that([&](const ViewedNode& node) {
+      return reports(node) && reachable(node.id) && node.report->facts && node.report->facts->compactions_lag;
+    });
+    if (lagging.empty()) return;
+    blame(ids_of(lagging), "compactions_lag",
+          fmt::format("compactions do not keep up on {}: the ranges that are led there take writes more slowly",
+                      names_of(lagging)),
+          fmt::format("It passes when writes ebb. If it lasts, a faster disk, more processors or a larger "
+                      "memory.budget help. `cairnd storage levels --node {}` shows the runs.",
+                      lagging.front()->id.value));
   }
 
   // A disk is slow only beside others that are not: otherwise it is the load.

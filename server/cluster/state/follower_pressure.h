@@ -17,8 +17,8 @@ class FollowerPressure {
   void report(NodeId node, bool reachable, double delay_ns_per_byte);
   // Nanoseconds from a write of a group to the next one, for every byte of it, so that a majority of its voters keeps
   // up: of the others that a commit needs beside `self`, the slowest of the fastest. 0: none of these lags. One slow
-  // voter of three throttles nobody.
-  double delay(const std::vector<consensus::Member>& voters, NodeId self) const;
+  // voter of three throttles nobody, unless a commit needs more `copies` than a majority.
+  double delay(const std::vector<consensus::Member>& voters, NodeId self, size_t copies = 0) const;
 
   bool any_lags() const { return lagging_ > 0; }
 

@@ -133,10 +133,10 @@ void put_facts(std::string& out, const NodeFacts& facts) {
   put_varint(out, facts.disk->scale_bytes);
   put_u8(out, static_cast<uint8_t>(facts.disk->largest));
   put_varint(out, facts.disk->largest_bytes);
-  if (!facts.table_indexes) return;
-  put_varint(out, facts.table_indexes->all_bytes);
-  put_varint(out, facts.table_indexes->least_bytes);
-  put_varint(out, facts.table_indexes->bytes_max);
+  if (!facts.table_indexes && !facts.compactions_lag) return;
+  const TableIndexFacts indexes = facts.table_indexes.value_or(TableIndexFacts());
+  for (const uint64_t bytes : {indexes.all_bytes, indexes.least_bytes, indexes.bytes_max}) put_varint(out, bytes);
+  put_u8(out, facts.compactions_lag ? 1 : 0);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -153,6 +153,8 @@ NodeFacts get_facts(Decoder& in) {
   if (in.ok() && !in.at_end())
     facts.disk = {in.varint(), in.varint(), static_cast<DiskFacts::Part>(in.u8()), in.varint()};
   if (in.ok() && !in.at_end()) facts.table_indexes = {in.varint(), in.varint(), in.varint()};
+  if (facts.table_indexes == TableIndexFacts()) facts.table_indexes.reset();
+  if (in.ok() && !in.at_end()) facts.compactions_lag = in.u8() != 0;
   return facts;
 }
 

@@ -79,6 +79,7 @@ struct NodeFacts {
   std::optional<LoadFacts> load = {};                 // None: the node runs an earlier version.
   std::optional<DiskFacts> disk = {};                 // Likewise. It is sent only together with `load`.
   std::optional<TableIndexFacts> table_indexes = {};  // None: all fit. It is sent only together with `disk`.
+  bool compactions_lag = false;                       // See CompactionGauge. It is sent only together with `disk`.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

@@ -59,7 +59,9 @@ void WriteAdmission::resume() {
 
 double WriteAdmission::follower_write_delay(const Replica& replica) const {
   if (!node_.follower_pressure.any_lags()) return 0;
-  return node_.follower_pressure.delay(replica.core().configuration().voters, node_.identity.node);
+  const auto& voters = replica.core().configuration().voters;
+  return node_.follower_pressure.delay(voters, node_.identity.node,
+                                       needed_copies(voters.size(), replica.shape().accept_quorum));
 }
 
 // The own flushes pace all ranges together, those of followers every range by itself.

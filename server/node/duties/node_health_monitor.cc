@@ -36,6 +36,7 @@ bool tells_of_no_trouble(const HealthReport& report) {
 
 void NodeHealthMonitor::tick(Instant now) {
   if (state_.identity.node.value == 0) return;
+  compactions_.look(now, data_plane_.store().write_pressure().unmerged_runs);
   watch_nodes(now);
   extend_unchanged_reports(now);
   look_for_room(now);
@@ -196,7 +197,10 @@ void NodeHealthMonitor::send(Instant now) {
 void NodeHealthMonitor::tell(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
-  if (own_.facts) own_.facts->users = data_plane_.user_store().facts();
+  if (own_.facts) {
+    own_.facts->users = data_plane_.user_store().facts();
+    own_.facts->compactions_lag = compactions_.lags();
+  }
   own_.tls = own_tls_;
   own_at_ = now;
   next_survey_ = now + kReportEvery;

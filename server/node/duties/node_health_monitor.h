@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/transport.h"
+#include "server/node/data_plane/compaction_gauge.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::server {
@@ -113,6 +114,7 @@ class NodeHealthMonitor : NodePart {
   };
   std::map<NodeId, std::pair<Heard, Instant>> heard_;  // What was last seen of each node, and since when.
   uint64_t hearings_ = 0;                              // How often an entry of `heard_` has changed.
+  CompactionGauge compactions_;
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;

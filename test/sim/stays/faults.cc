@@ -5,6 +5,10 @@
 #include <algorithm>
 #include <numeric>
 
+#include "server/replica/replica.h"
+#include "storage/tablet.h"
+#include "storage/tablet/background_jobs.h"
+
 namespace cairn::sim::stays {
 
 // Gives one fault the means to begin.
@@ -108,6 +112,27 @@ void fill_disk(Injector& in) {
   in.every(10 * kMillisecond, [](const Injector& self) { self.machine().set_capacity(self.machine().used_bytes()); });
 }
 
+// Endless jobs take the places of compactions, and frequent flushes stand for a heavy load.
+void stall_compactions(Injector& in) {
+  constexpr size_t kEndlessJobs = 8, kRunsEnough = 100;
+  server::Node* node = in.machine().node();
+  in.machine().run_on_loop([node] {
+    for (size_t job = 0; job < kEndlessJobs; ++job) {
+      node->data_plane().store().background_jobs()->submit(storage::JobKind::kCompaction, [] {
+        return storage::PacedSlice{true, 0};
+      });
+    }
+    // The daemon's admin service collects these facts, without which a report does not tell of compactions.
+    node->admin().set_facts({.version = {}, .load = server::LoadFacts(), .disk = node->admin().disk_facts()});
+  });
+  in.every(20 * kMillisecond, [node](const Injector& self) {
+    self.machine().run_on_loop([node] {
+      if (node->data_plane().store().write_pressure().unmerged_runs >= kRunsEnough) return;
+      for (const auto& [range, replica] : node->replicas()) replica->tablet().flush();
+    });
+  });
+}
+
 void set_clock_wrong(Injector& in) {
   const int64_t ms = static_cast<int64_t>(in.random().between(5'000, 3'600'000)) * (in.random().chance(0.5) ? 1 : -1);
   in.note(fmt::format("by {} ms", ms));
@@ -192,7 +217,11 @@ constexpr FaultKind kKinds[] = {
     {"reordering", kEither, kMild, [](Injector& in) { in.set(&Path::reorder, 0.1); }},
     {"corruption", kEither, kMild | kBreaks, [](Injector& in) { in.set(&Path::damage, 0.003); }},
     {"resets", kEither, kMild | kBreaks, reset_again_and_again},
+
+    {kStalledCompactions, kNode, kNamed | kMild | kNeedsLoad | kNeedsBytes, stall_compactions},
 };
+// The last kind is never drawn, so that the seeds of known bugs keep their faults. The seed itself chooses it.
+constexpr size_t kDrawnKinds = std::size(kKinds) - 1;
 }  // namespace
 
 std::span<const FaultKind> all_fault_kinds() { return kKinds; }
@@ -208,7 +237,7 @@ Faults::Faults(Random& random, size_t nodes, std::string_view pinned) {
   };
   while (faults_.size() < nodes / 2) {
     Fault& fault = faults_.emplace_back();
-    fault.kind = &kKinds[random.below(std::size(kKinds))];
+    fault.kind = &kKinds[random.below(kDrawnKinds)];
     if (!pinned.empty()) {
       const size_t comma = pinned.find(',');
       fault.kind = std::ranges::find(kKinds, pinned.substr(0, comma), &FaultKind::name);

@@ -31,6 +31,8 @@ struct FaultKind {
   void (*begin)(Injector&);
 };
 
+inline constexpr std::string_view kStalledCompactions = "stalled-compactions";
+
 std::span<const FaultKind> all_fault_kinds();
 
 struct Fault {

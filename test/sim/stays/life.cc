@@ -39,7 +39,8 @@ struct Plan {
     shape.resting = options.resting;
     shape.has_feed = seed % 4 == 0 && !is_convergent(shape.protocol);
     if (options.fault.empty() ? !random.chance(0.125) : options.fault != kNoFault) {
-      faults = Faults(random, shape.nodes, options.fault);
+      const bool stalls = options.fault.empty() && seed % 37 == 9;
+      faults = Faults(random, shape.nodes, stalls ? kStalledCompactions : std::string_view(options.fault));
     } else if (const uint64_t dice = random.below(3); dice == 0) {
       distance = random.between(1, 100) * kMillisecond;
     } else if (dice == 1) {

@@ -1,32 +1,27 @@
 // Writes slow down while compactions lag, and only then.
 #include <catch2/catch.hpp>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include "storage/tablet/write_pacer.h"
 #include "tablet_fixture.h"
+#include "test/support/starved_background.h"
 
 namespace cairn::storage::test {
 namespace {
 
 // A store whose jobs of low priority get no processor until release().
-class StarvedStore final : public BackgroundExecutor {
+class StarvedStore {
  public:
   explicit StarvedStore(StrategyKind strategy) {
-    fixture.background = this;
+    background_.starve();
+    fixture.background = &background_;
     fixture.options.strategy = strategy;
     REQUIRE(fixture.open());
   }
-  ~StarvedStore() override { fixture.store.reset(); }
+  ~StarvedStore() { fixture.store.reset(); }
 
-  void submit(JobPriority priority, Slice slice) override {
-    if (priority == JobPriority::kLow && starves_) return held_.push_back(std::move(slice));
-    fixture.machine.background.submit(priority, std::move(slice));
-  }
   void release() {
-    starves_ = false;
-    for (Slice& slice : std::exchange(held_, {})) submit(JobPriority::kLow, std::move(slice));
+    background_.release();
     fixture.machine.settle();
   }
   void flush_runs(size_t count, uint64_t apart_ms = 0) {
@@ -44,8 +39,7 @@ class StarvedStore final : public BackgroundExecutor {
   TabletFixture fixture;
 
  private:
-  std::vector<Slice> held_;
-  bool starves_ = true;
+  cairn::test::StarvedBackground background_{fixture.machine.background};
   uint64_t index_ = 0, time_ms_ = 1000;
 };
 

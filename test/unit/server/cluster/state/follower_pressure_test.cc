@@ -19,6 +19,7 @@ TEST_CASE("writes keep the pace of the slowest follower that a majority needs, a
   CHECK(pressure.delay(voters(3), self) == 0);
   pressure.report({2}, true, 500);
   CHECK(pressure.delay(voters(3), self) == 0);  // 3 keeps up
+  CHECK(pressure.delay(voters(3), self, 3) == 500);
   CHECK(pressure.delay(voters(2), self) == 500);
   CHECK(pressure.delay(voters(1), self) == 0);
   pressure.report({3}, true, 300);

@@ -49,6 +49,8 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   CHECK(newest.encode().starts_with(without_disk));
   const std::string without_indexes = newest.encode();
   CHECK(HealthReport::decode(without_indexes) == newest);
+  newest.facts->compactions_lag = true;
+  CHECK(HealthReport::decode(newest.encode()) == newest);
   newest.facts->table_indexes = TableIndexFacts{3000, 1000, 2000};
   CHECK(newest.encode().starts_with(without_indexes));
   CHECK(HealthReport::decode(newest.encode() + "more") == newest);

@@ -1,0 +1,25 @@
+// Judges whether the compactions of a node lag so far that an operator should know. Pure.
+#pragma once
+
+#include <cstdint>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+// The lag begins when writes are slowed down much. It lasts until they have gone at full speed for kWellAfter, so the
+// status does not change with each compaction.
+class CompactionGauge {
+ public:
+  static constexpr uint64_t kRunsOfLag = 72;
+  static constexpr Duration kWellAfter = 10 * kSecond;
+
+  void look(Instant now, uint64_t unmerged_runs);  // The runs are those of storage::WritePressure.
+  bool lags() const { return lags_; }
+
+ private:
+  bool lags_ = false;
+  Instant slowed_at_ = 0;
+};
+
+}  // namespace cairn::server
