@@ -83,8 +83,8 @@ def look_at(browser, workspace, name, *selectors):
             shoot(browser, workspace, "%s-%d-%s" % (name, width, "dark" if dark else "light"))
 
 
-def shows(browser, selector, text):
-    browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector))
+def shows(browser, selector, text, limit=40):
+    browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector), limit)
 
 
 def headline(browser, text):

@@ -19,6 +19,9 @@ from run_admin import TOKEN, ask
 from run_console import clean, is_grey
 from run_inside import MARKUP, look_at, shows
 
+# Faults in quick succession make a link slow. It stays so for the probation of its ends: 30 s, or 60 s after a relapse.
+WELL_AGAIN_S = 90
+
 
 def output_of(*words, code=0, **variables):
     """A command that succeeds must speak on its standard output, and one that fails on its standard error."""
@@ -44,10 +47,9 @@ class Lab(Demo):
         return (ask(self.admin(asked - 1), "GET", "/v1/ranges?key=k").json().get("leader") or {}).get("node")
 
     def wait_well(self):
-        """The limit outlasts the probation of a link that cuts in quick succession have made slow."""
         nodes = len(ask(self.page, "GET", "/v1/lab").json()["nodes"])
         wait_for(lambda: [view["status"] for view in ask(self.page, "GET", "/v1/lab/views").json()] == ["ok"] * nodes,
-                 "%d nodes that say ok" % nodes, 60, 0.05)
+                 "%d nodes that say ok" % nodes, WELL_AGAIN_S, 0.05)
 
     def pid(self, node):
         return ask(self.page, "GET", "/v1/lab").json()["nodes"][node - 1]["pid"]
@@ -228,7 +230,7 @@ def says_it_is_gone(browser):
 
 
 def says_it_is_back(browser):
-    shows(browser, "#node-1", "All is well")
+    shows(browser, "#node-1", "All is well", WELL_AGAIN_S)
     shows(browser, "body", "3 of 3 nodes run")
     expect("The lab does not answer" not in browser.text("body") and not is_grey(browser, "#node-1"), "the page is still stale")
 
@@ -286,7 +288,7 @@ def page(workspace):
         browser.click("#heal-all")
         browser.click("[aria-label='Start node 2']")
         shows(browser, "#n-faults", "No link")
-        shows(browser, "#node-2", "All is well")
+        shows(browser, "#node-2", "All is well", WELL_AGAIN_S)
         expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")
         clean(browser, lab.page, ("401", "400"))
         lab.process.send_signal(signal.SIGSTOP)

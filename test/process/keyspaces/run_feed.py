@@ -266,7 +266,8 @@ def wrong_type(workspace):
     expect(cluster.range_of("{a}")["id"] != cluster.range_of("{b}")["id"], "the two tags share a range")
     write_each(node, long_keys)
     await_message(cluster, "feed_lags", "WRONGTYPE")
-    expect("feed_gap" not in feed_messages(node) and metrics(node.admin)['cairn_feed_queue_bytes{keyspace="default"}'] > 16 << 20, "no warning before the gap")
+    wait_for(lambda: metrics(node.admin)['cairn_feed_queue_bytes{keyspace="default"}'] > 16 << 20, "the size of the queue")
+    expect("feed_gap" not in feed_messages(node), "no warning before the gap")
     for _ in range(3):
         write_each(node, long_keys)
     await_message(cluster, "feed_gap")

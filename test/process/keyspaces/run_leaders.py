@@ -40,8 +40,8 @@ def leaders_follow_clients(workspace):
         load.stop()
         errors = [outcome.error for outcome in load.outcomes if outcome.error]
         expect(not errors, "clients got %s" % errors[:3])
-        said = cairnd(node, "range", "decisions")
-        expect("most of its commands come through node %d" % id_of(node) in said, said)
+        reason = "most of its commands come through node %d" % id_of(node)
+        wait_for(lambda: reason in cairnd(node, "range", "decisions"), "the decision that says: " + reason, pause=0.1)
 
 
 def leaders_take_their_zones(workspace):
