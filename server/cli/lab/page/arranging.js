@@ -51,12 +51,14 @@ export function placeOn(id, nodes) {
   return until(`the move of range ${id}`, isPlaced, PLANNER_SECONDS);
 }
 
+// The wait is long, because the cuts of earlier experiments may have put the node on probation.
 export function leadFrom(id, node) {
-  return until(`node ${node} as the leader of range ${id}`, async () => {
+  const leads = async () => {
     const range = await rangeNumbered(id);
     if (range.leader?.node === node) return range.state === "healthy";
     await callAny("POST", `/v1/ranges/${id}/transfer?to=${node}`);
-  });
+  };
+  return until(`node ${node} as the leader of range ${id}`, leads, PLANNER_SECONDS);
 }
 
 export function demandRoomForNode() {
