@@ -37,7 +37,8 @@ class PageCachePolicy {
     hits_ += hit ? 1 : 0;
     if (++probes_ < kWindow) return;
     if (hits_ >= kWindow / 8) {
-      offered_bytes_ = 0;
+      const uint64_t taken_back = kWindowsTakenBack * kWindow * kPageBytes * (samples_ ? kSampleEvery : 1);
+      offered_bytes_ = direct_ ? 0 : offered_bytes_ - std::min(offered_bytes_, taken_back);
       direct_ = false;
     } else if (options_.has_direct_reads && !direct_) {
       direct_ = offered_bytes_ >= std::min(data_bytes_() / 4, options_.memory_bytes);
@@ -50,11 +51,14 @@ class PageCachePolicy {
 
  private:
   static constexpr uint64_t kPageBytes = 4096;
+  // Much data takes thousands of windows to offer, and some of them hit by chance. So a window in which the page cache
+  // was of use does not begin its trial anew, but takes back what so many windows offer.
+  static constexpr uint64_t kWindowsTakenBack = 4;
 
   const Options options_;
   const std::function<uint64_t()> data_bytes_;
   uint32_t probes_ = 0, hits_ = 0, lookups_ = 0;
-  uint64_t offered_bytes_ = 0;  // Counts from the last window in which the page cache was of use.
+  uint64_t offered_bytes_ = 0;  // The page cache was offered so much in vain.
   bool samples_ = false, direct_ = false;
 };
 

@@ -137,5 +137,18 @@ TEST_CASE("reads bypass the page cache only if it stays useless although it was 
   }
 }
 
+TEST_CASE("rare bursts of hits do not keep reads from bypassing the page cache, and frequent ones do") {
+  const auto [burst_every, becomes_direct] = GENERATE(table<int, bool>({{20, true}, {3, false}}));
+  PageCachePolicy policy({.has_direct_reads = true}, [] { return uint64_t{2} << 30; });
+  for (int window = 0; window < 2000 && !policy.reads_directly(); ++window) {
+    const bool hits = window % burst_every == 0;
+    for (uint32_t probe = 0; probe < PageCachePolicy::kWindow; ++probe) {
+      policy.note_probe(hits);
+      if (!hits) policy.note_offered(2000);
+    }
+  }
+  CHECK(policy.reads_directly() == becomes_direct);
+}
+
 }  // namespace
 }  // namespace cairn::storage
