@@ -64,6 +64,7 @@ def local_indexes(run: Run) -> None:
         fill(target.port, name, count)
     create(target.port, "small")
     await_index(target.port, "small")
+    wait_quiet(target.pids, 2, 0.15)  # The work that the load has left would slow the GETs before the backfill.
     backfill(run, target.port, "large")
     large, small = ((target, Load(f"{count:,} documents", f"FT.SEARCH {name} @team:{{{R}}}", keys=count // HITS)) for name, count in sizes.items())
     run.race(f"query with {HITS} hits beside GET", [large, (target, GET)], clients=1, figure="p50_ms")
