@@ -37,7 +37,7 @@ class PageCachePolicy {
     hits_ += hit ? 1 : 0;
     if (++probes_ < kWindow) return;
     if (hits_ >= kWindow / 8) {
-      const uint64_t taken_back = kWindowsTakenBack * kWindow * kPageBytes * (samples_ ? kSampleEvery : 1);
+      const uint64_t taken_back = kWindowsTakenBack * std::max(window_bytes_, kWindow * kPageBytes);
       offered_bytes_ = direct_ ? 0 : offered_bytes_ - std::min(offered_bytes_, taken_back);
       direct_ = false;
     } else if (options_.has_direct_reads && !direct_) {
@@ -45,9 +45,14 @@ class PageCachePolicy {
     }
     samples_ = direct_ || (options_.batches_reads && hits_ < kWindow / 2);
     probes_ = hits_ = 0;
+    window_bytes_ = 0;
   }
   // Reports that a block was read through the page cache.
-  void note_offered(uint64_t bytes) { offered_bytes_ += std::max(bytes, kPageBytes); }
+  void note_offered(uint64_t bytes) {
+    bytes = std::max(bytes, kPageBytes);
+    offered_bytes_ += bytes;
+    window_bytes_ += bytes;
+  }
 
  private:
   static constexpr uint64_t kPageBytes = 4096;
@@ -59,6 +64,7 @@ class PageCachePolicy {
   const std::function<uint64_t()> data_bytes_;
   uint32_t probes_ = 0, hits_ = 0, lookups_ = 0;
   uint64_t offered_bytes_ = 0;  // The page cache was offered so much in vain.
+  uint64_t window_bytes_ = 0;   // The page cache was offered so much in the present window.
   bool samples_ = false, direct_ = false;
 };
 

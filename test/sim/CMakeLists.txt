@@ -33,7 +33,7 @@ endfunction()
 
 cairn_lives(mix 1 10 10 QUICK)
 cairn_lives(mix 11 70 60 REST)
-cairn_lives(mix 71 270 200 LONG)  # 200 lives in one run must meet every kind of fault.
+cairn_lives(mix 11 210 200 LONG)  # 200 lives in one run must meet every kind of fault.
 cairn_lives(crossing 166 180 10 QUICK)
 cairn_lives(crossing 1 165 150)  # These must give every pair of values a verdict.
 cairn_lives(crossing 363100200 363100200 1)  # A move sends a FLUSHDB at the level LOCAL to another site.

@@ -30,7 +30,7 @@ bool has_whole_copies(const HealthReport::Group& group) {
 bool tells_of_no_trouble(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
          report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
-         std::ranges::all_of(report.led, has_whole_copies);
+         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_whole_copies);
 }
 }  // namespace
 

@@ -150,5 +150,15 @@ TEST_CASE("rare bursts of hits do not keep reads from bypassing the page cache, 
   CHECK(policy.reads_directly() == becomes_direct);
 }
 
+TEST_CASE("large blocks do not use up the trial of a page cache that is of use") {
+  PageCachePolicy policy({.has_direct_reads = true}, [] { return uint64_t{2} << 30; });
+  for (uint32_t probe = 0; probe < 1001 * PageCachePolicy::kWindow; ++probe) {
+    const bool hits = probe % 2 == 0 && probe < 1000 * PageCachePolicy::kWindow;
+    policy.note_probe(hits);
+    if (!hits) policy.note_offered(64 << 10);
+  }
+  CHECK_FALSE(policy.reads_directly());
+}
+
 }  // namespace
 }  // namespace cairn::storage
