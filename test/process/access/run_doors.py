@@ -3,6 +3,7 @@
 are reported before a restart, and new files are closed to others."""
 import http.client
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -127,6 +128,12 @@ def restore_and_files(workspace):
     expect("without a password" in told and says(node, ("GET", "k")).startswith("NOAUTH"), "a restore opens the cluster: " + told)
 
 
+def peer_connections_to(node):
+    """Counts those over which the node has sent its certificate."""
+    listed = subprocess.check_output(["ss", "-Htin", "state", "established", "dport", "=", ":%d" % node.peer], text=True)
+    return sum(int(count) > 500 for count in re.findall(r"bytes_received:(\d+)", listed))
+
+
 def untrusted_certificate(workspace):
     certs = Certs(workspace.path)
     cluster = TlsCluster(workspace.path, 2, {**QUIET, "tls.dir": certs.dir, "peer.tls": "require"})
@@ -134,6 +141,8 @@ def untrusted_certificate(workspace):
     own = shutil.copytree(certs.dir, os.path.join(workspace.path, "own"))
     second.write({"tls.dir": own})
     cluster.start()
+    # Two of the four channels open only with their first probe. If that failed, the nodes would lose their data connections too.
+    wait_for(lambda: all(peer_connections_to(node) >= 4 for node in cluster.nodes), "all channels")
     shared = certs.dir
     certs.dir, certs.ca_key = own, os.path.join(workspace.path, "new.key")
     certs.make("create-ca")
