@@ -129,7 +129,7 @@ def restore_and_files(workspace):
 
 
 def peer_connections_to(node):
-    """Counts those over which the node has sent its certificate."""
+    """Counts the connections to its peer port over which the node has sent its certificate."""
     listed = subprocess.check_output(["ss", "-Htin", "state", "established", "dport", "=", ":%d" % node.peer], text=True)
     return sum(int(count) > 500 for count in re.findall(r"bytes_received:(\d+)", listed))
 
