@@ -4,13 +4,11 @@ import os
 import socket
 import statistics
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process", "harness"))
-from cluster import ROOT, client_fields, expect, info, wait_for  # noqa: E402
-from resp import Client, encode  # noqa: E402
+from harness.cluster import ROOT, client_fields, expect, info, wait_for
+from harness.resp import Client, encode
 
 LOAD_TOOL = os.environ.get("CAIRN_CLIENT_LOAD", os.path.join(ROOT, "build", "release", "cairn-client-load"))
 KEYS = 100000

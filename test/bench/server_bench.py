@@ -26,10 +26,8 @@ import sys
 import time
 
 import connection_sections
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process", "harness"))
-from cluster import ROOT, Demo, Workspace, wait_for  # noqa: E402
-from suite.servers import Servers  # noqa: E402
+from harness.cluster import ROOT, Demo, Workspace, wait_for
+from suite.servers import Servers
 
 TICK = os.sysconf("SC_CLK_TCK")
 

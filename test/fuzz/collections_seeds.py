@@ -5,12 +5,10 @@ import shutil
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process" / "harness"))
-import folders  # noqa: E402, F401
-import module_records as records  # noqa: E402
-from collection_grammar import TEMPLATES, Grammar  # noqa: E402
-from differential import Client, start_redis  # noqa: E402
-from run_collections import ask  # noqa: E402
+from harness import module_records as records
+from harness.collection_comparison import ask
+from harness.collection_grammar import TEMPLATES, Grammar
+from harness.typed_resp import Client, start_redis
 
 values = records.small_values()
 values |= {"more-" + name: b"\xcb" + values[name] for name in ("filter", "compressed")}

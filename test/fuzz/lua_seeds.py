@@ -4,9 +4,7 @@ import random
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process" / "harness"))
-import folders  # noqa: E402, F401
-from script_grammar import SHOW, TEMPLATES, Grammar  # noqa: E402
+from harness.script_grammar import SHOW, TEMPLATES, Grammar
 
 grammar = Grammar(random.Random(1))
 for family in TEMPLATES:

@@ -1,2 +1,1 @@
 """The code of scripts/bench."""
-import folders  # noqa: F401  # The suite uses modules of the process tests.

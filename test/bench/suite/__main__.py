@@ -4,7 +4,7 @@ import signal
 import sys
 import time
 
-from cluster import Failure
+from harness.cluster import Failure
 
 from . import pages, programs, tables
 from .options import options_of, parse

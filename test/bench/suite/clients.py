@@ -5,8 +5,8 @@ import subprocess
 import time
 from typing import Any, Callable, Iterable, Mapping
 
-from cluster import Failure, expect
-from resp import Client, Error, encode
+from harness.cluster import Failure, expect
+from harness.resp import Client, Error, encode
 
 from .results import Figures
 from .servers import CustomTest, RedisTarget

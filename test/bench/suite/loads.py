@@ -3,7 +3,7 @@ import dataclasses
 import random
 from typing import Callable
 
-from cluster import expect
+from harness.cluster import expect
 from connection_sections import KEYS, VALUE, LoadTool
 
 from .clients import MILLION, R, ask, pipe

@@ -3,7 +3,7 @@ import pathlib
 import time
 from typing import Sequence
 
-from cluster import wait_for
+from harness.cluster import wait_for
 
 
 def processor_seconds(*pids: int) -> float:

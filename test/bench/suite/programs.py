@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 
-from cluster import BINARY, ROOT
+from harness.cluster import BINARY, ROOT
 
 from .results import BEFORE, CAIRN, ETCD, PACKAGE, REDIS_7, REDIS_8, VALKEY_9
 

@@ -6,7 +6,7 @@ import time
 from statistics import median
 from typing import Callable, Mapping
 
-from cluster import Failure, Skipped, expect
+from harness.cluster import Failure, Skipped, expect
 
 from .clients import CLIENTS
 from .markdown import significant

@@ -7,9 +7,9 @@ import re
 import subprocess
 from typing import Any, Sequence
 
-from cluster import BINARY, Cluster, Node, Workspace, expect, free_base, wait_for
+from harness.cluster import BINARY, Cluster, Node, Workspace, expect, free_base, wait_for
+from harness.redis_server import RedisServer
 from connection_sections import KEYS
-from redis_server import RedisServer
 
 from .results import Figures
 

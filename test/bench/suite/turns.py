@@ -7,7 +7,7 @@ import resource
 import shlex
 from typing import Callable, Iterator, Mapping, Sequence, TypeVar
 
-from cluster import Failure, expect
+from harness.cluster import Failure, expect
 from connection_sections import LoadTool
 
 from .clients import CLIENTS

@@ -9,14 +9,13 @@ import signal
 import subprocess
 from pathlib import Path
 
-import folders  # noqa: F401
-from cluster import Runner, expect, need_root, wait_for, write_config
-from command_line import cairnd_at
-from run_admin import TOKEN, single
-from run_roles import ROOT_LOGIN, SECRET, basic, call, read, set_user, write
-from run_tls import is_refused, logged, messages
-from tls import Certs, TlsCluster, context_for
-from tls import cairnd as run_cairnd
+from harness.admin_api import TOKEN, single
+from harness.cluster import expect, need_root, wait_for, write_config
+from harness.command_line import cairnd_at
+from harness.logins import ROOT_LOGIN, SECRET, basic, call, read, set_user, write
+from harness.runner import Runner
+from harness.tls import Certs, TlsCluster, cairnd as run_cairnd, context_for
+from harness.tls_node import is_refused, logged, messages
 
 QUIET = {"cluster.ranges": 2, "cluster.balance": False}
 

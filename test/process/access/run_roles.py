@@ -2,7 +2,6 @@
 """Roles in the admin API: every route with every role and with none, logins and their end, the rules on data, the audit
 log, the import of Redis' files, and logins while a node loads.
 """
-import base64
 import hashlib
 import http.client
 import json
@@ -10,16 +9,15 @@ import os
 import signal
 import urllib.parse
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from command_line import cairnd_at
-from remote_storage import read_request, write_request
-from resp import Client
-from run_admin import TOKEN, Answer, ask, check_against, request_body, single
-from tls import Certs, context_for
+from harness.admin_api import TOKEN, Answer, ask, check_against, request_body, single
+from harness.cluster import Cluster, expect, wait_for
+from harness.command_line import cairnd_at
+from harness.logins import ROOT_LOGIN, SECRET, VALUE, basic, call, read, set_user, write
+from harness.remote_storage import read_request, write_request
+from harness.resp import Client
+from harness.runner import Runner
+from harness.tls import Certs, context_for
 
-SECRET, VALUE = "marked-password", "marked-value"
-ROOT_LOGIN = {"Authorization": "Bearer " + TOKEN}
 ROLES = ("open", "viewer", "operator", "admin")
 QUIET = {"cluster.ranges": 2, "cluster.balance": False}
 # Any other GET is a viewer's, and any other method an admin's.
@@ -27,31 +25,6 @@ STATED = {"viewer": "runCommands browseKeys readValue writePrometheus readPromet
           "operator": "postProbe splitRange mergeRange moveRange transferRange drainNode resumeNode cancelJob createBackup verifyBackup listSlowCommands",
           "admin": "listUsers getUser getAclLog"}
 OF_DATA = ("browseKeys", "readValue", "listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
-
-
-def basic(user, password=SECRET):
-    return {"Authorization": "Basic " + base64.b64encode(("%s:%s" % (user, password)).encode()).decode()}
-
-
-def call(node, login, method, path, body=None):
-    return ask(node.admin, method, path, None if body is None else json.dumps(body), {**login, "Content-Type": "application/json"})
-
-
-def set_user(node, name, login=ROOT_LOGIN, **change):
-    answer = call(node, login, "PUT", "/v1/users/" + urllib.parse.quote(name, safe=""), change)
-    expect(answer.status in (200, 201), "PUT of %s: %s" % (name, answer.body))
-    return answer
-
-
-def write(node, name, data):
-    with open(os.path.join(node.directory, name), "wb") as out:
-        out.write(data)
-    return name
-
-
-def read(node, name):
-    with open(os.path.join(node.directory, name), "rb") as file:
-        return file.read()
 
 
 def wanted_role(method, path, operation):

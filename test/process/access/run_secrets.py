@@ -8,10 +8,10 @@ import signal
 import socket
 import subprocess
 
-import folders  # noqa: F401
-from busy_client import BusyClient, advance_all, stop_all
-from cluster import BINARY, Cluster, Node, Runner, expect, free_base, http_get, wait_for, write_config
-from resp import Client
+from harness.busy_client import BusyClient, advance_all, stop_all
+from harness.cluster import BINARY, Cluster, Node, expect, free_base, http_get, wait_for, write_config
+from harness.resp import Client
+from harness.runner import Runner
 
 OLDER = os.environ.get("CAIRND_OLDER")
 WORDS = ["first-peer-word", "second-peer-word", "first-client-word", "second-client-word"]

@@ -14,17 +14,16 @@ import ssl
 import subprocess
 import time
 
-import folders  # noqa: F401
-from cluster import ROOT, Demo, Node, Runner, expect, free_base, http_get, http_request, metrics, slot_of, wait_for
-from command_line import cairnd
-from load import Load
-from resp import Client, Error, encode
-from run_client_libraries import CLIENTS, node_modules
-from run_clients import cli, run
-from run_failover import check_history
-from tls import Certs, Proxy, TlsClient, TlsCluster, context_for
+from harness.client_programs import CLIENTS, cli, node_modules, run
+from harness.cluster import ROOT, Demo, Node, expect, free_base, http_request, metrics, slot_of, wait_for
+from harness.command_line import cairnd
+from harness.history import check_history
+from harness.load import Load
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
+from harness.tls import Certs, Proxy, TlsClient, TlsCluster, context_for
+from harness.tls_node import QUIET, is_refused, logged, messages, one_node
 
-QUIET = {"cluster.ranges": 6, "cluster.balance": False}
 MARK = b"marked-value"
 
 
@@ -36,28 +35,6 @@ def read(path):
 def write(path, data):
     with open(path, "wb") as file:
         file.write(data)
-
-
-def logged(node, text):
-    wait_for(lambda: text in node.log(), "'%s' in the log of node %d" % (text, node.number))
-
-
-def messages(node):
-    return " ".join(m["text"] for m in json.loads(http_get(node.admin, "/v1/cluster"))["messages"])
-
-
-def is_refused(port, context):
-    try:
-        with TlsClient(port, context) as client:
-            client("PING")
-    except OSError:
-        return True
-    return False
-
-
-def one_node(workspace, settings=None):
-    certs = Certs(workspace.path)
-    return certs, TlsCluster(workspace.path, 1, {**QUIET, "tls.dir": certs.dir, **(settings or {})}).start().nodes[0]
 
 
 def programs(workspace):

@@ -7,11 +7,11 @@ import signal
 import subprocess
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from operations import call, create_keyspace
-from resp import Client, Error, encode
-from run_client_libraries import CLIENTS, node_modules
+from harness.client_programs import CLIENTS, node_modules
+from harness.cluster import Cluster, expect, wait_for
+from harness.operations import call, create_keyspace
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
 from users_beside import beside_redis, beside_valkey
 from users_paths import in_databases, in_keyspaces
 

@@ -3,9 +3,9 @@ import contextlib
 import random
 import re
 
-from cluster import Cluster, expect
-from redis_server import redis_port
-from resp import Client, Error
+from harness.cluster import Cluster, expect
+from harness.redis_server import redis_port
+from harness.resp import Client, Error
 from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
 
 CALLS_OF_RULE = 25

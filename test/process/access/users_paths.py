@@ -2,9 +2,9 @@
 import hashlib
 import random
 
-from cluster import Cluster, expect
-from operations import create_keyspace
-from resp import Client, Error
+from harness.cluster import Cluster, expect
+from harness.operations import create_keyspace
+from harness.resp import Client, Error
 from users_grammar import Calls, describe
 
 MARK = "marked-value"

@@ -18,13 +18,13 @@ import random
 import re
 import time
 
-import folders  # noqa: F401
-from cluster import ROOT, Cluster, Runner, expect, wait_for
-from differential import Client, Error
-from operations import get, id_of, order, post, rest
-from redis_server import redis_port
-from run_collections import CONTENT, ask
-from run_libraries import HEAVY_PACKAGES, LIBRARIES, MODULES, Application, Library, freeze, install_modules, missing_packages, settle
+from harness.cluster import ROOT, Cluster, expect, wait_for
+from harness.collection_comparison import CONTENT, ask
+from harness.job_queues import HEAVY_PACKAGES, LIBRARIES, MODULES, Application, Library, freeze, install_modules, missing_packages, settle
+from harness.operations import get, id_of, order, post, rest
+from harness.redis_server import redis_port
+from harness.runner import Runner
+from harness.typed_resp import Client, Error
 
 QUEUES = {"sidekiq": ["queue:default"], "celery": ["celery"], "rq": ["rq:queue:default"], "laravel": ["queues:default"],
           "bullmq": ["bull:jobs:wait", "bull:jobs:prioritized"]}

@@ -5,45 +5,17 @@ modes."""
 import json
 import os
 import re
-import shutil
 import subprocess
 import time
 import urllib.request
 
-import folders  # noqa: F401
-from cluster import Cluster, Demo, Runner, expect, free_base, locked, wait_for
-from resp import Client
-from run_clients import cli, run
-from stopwatch import Stopwatch
+from harness.client_programs import CLIENTS, cli, line_of, node_modules, run
+from harness.cluster import Cluster, Demo, expect, free_base, wait_for
+from harness.resp import Client
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-CLIENTS = os.path.join(HERE, "clients")
 RECOVERY_MS = 3000
-
-
-def node_modules():
-    """Where ioredis and redis are installed: once for all runs, outside of the source tree."""
-    root = os.environ.get("CAIRN_TEST_CACHE") or os.path.join(HERE, "..", "..", "..", "build", "test-clients")
-    done = os.path.join(root, "node_modules", "ioredis", "package.json")
-    wanted = open(os.path.join(CLIENTS, "package.json")).read()
-    copy = os.path.join(root, "package.json")
-    with locked(root):
-        if not os.path.exists(done) or not os.path.exists(copy) or open(copy).read() != wanted:
-            shutil.copy(os.path.join(CLIENTS, "package.json"), copy)
-            code, output = run("npm", "install", "--no-audit", "--no-fund", "--prefix", root, limit=200)
-            expect(code == 0, "npm install: %s" % output[-500:])
-    return os.path.join(os.path.abspath(root), "node_modules")
-
-
-def line_of(process, start, limit=40):
-    end = time.monotonic() + limit
-    while time.monotonic() < end:
-        line = process.stdout.readline()
-        expect(line, "the client ended")
-        if line.startswith(start):
-            return line[len(start):].strip()
-        expect(not line.startswith("failed"), line.strip())
-    raise TimeoutError("no line %s" % start)
 
 
 def survives(workspace, command, mode, environment=None):

@@ -1,22 +1,11 @@
 #!/usr/bin/env python3
 """Redis' own programs against a demo of three nodes, and against one whose keyspace is one range."""
 import re
-import subprocess
 
-import folders  # noqa: F401
-from cluster import Demo, Runner, expect, info
-from resp import Client, Map
-
-
-def run(*command, limit=90, text=None):
-    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=limit)
-    return done.returncode, done.stdout + done.stderr
-
-
-def cli(port, *arguments, text=None):
-    code, output = run("redis-cli", "-p", str(port), *arguments, text=text, limit=30)
-    expect(code == 0, "redis-cli -p %d %s: %s" % (port, " ".join(arguments), output))
-    return output.strip()
+from harness.client_programs import cli, run
+from harness.cluster import Demo, expect, info
+from harness.resp import Client, Map
+from harness.runner import Runner
 
 
 def redis_cli(workspace):

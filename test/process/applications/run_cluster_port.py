@@ -5,10 +5,10 @@ import json
 import os
 import socket
 
-import folders  # noqa: F401
-from cluster import Cluster, Demo, Node, Runner, expect, free_base, wait_for
-from resp import Client
-from run_clients import cli, run
+from harness.client_programs import cli, run
+from harness.cluster import Cluster, Demo, Node, expect, free_base, wait_for
+from harness.resp import Client
+from harness.runner import Runner
 
 CLIENTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clients")
 KEYS = 60

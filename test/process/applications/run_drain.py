@@ -14,11 +14,10 @@ import socketserver
 import subprocess
 import threading
 
-import folders  # noqa: F401
-from cluster import BINARY, Cluster, Runner, expect, wait_for
-from operations import get, id_of, order, wait_whole
-from run_client_libraries import CLIENTS, line_of, node_modules
-from run_clients import run
+from harness.client_programs import CLIENTS, line_of, node_modules, run
+from harness.cluster import BINARY, Cluster, expect, wait_for
+from harness.operations import get, id_of, order, wait_whole
+from harness.runner import Runner
 
 LIBRARIES = {"redis-py": ["/usr/bin/python3", os.path.join(CLIENTS, "redis_py_client.py")],
              "ioredis": ["node", os.path.join(CLIENTS, "node_client.js"), "ioredis"],

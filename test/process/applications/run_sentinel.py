@@ -12,12 +12,12 @@ import select
 import statistics
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from operations import id_of, order
-from resp import Client
-from run_libraries import MODULES, Application, Library, install_modules, node, worker_and_producer
-from tls import Certs, TlsClient, TlsCluster, context_for
+from harness.cluster import Cluster, expect, wait_for
+from harness.job_queues import MODULES, Application, Library, install_modules, node, worker_and_producer
+from harness.operations import id_of, order
+from harness.resp import Client
+from harness.runner import Runner
+from harness.tls import Certs, TlsClient, TlsCluster, context_for
 
 PYTHON = ["/usr/bin/python3", "sentinel_app.py"]
 LIBRARIES = [Library("redis-py", (), "write", [[*PYTHON, "redis-py"]]),

@@ -5,12 +5,12 @@ The limits of the configuration are set low. With --full they have their default
 import random
 from pathlib import Path
 
-import folders  # noqa: F401
-from cluster import Runner, expect
-from resp import Error, encode
-from run_backups import Place
-from run_export import source
-from run_import import LATER, pairs, to
+from exported_files import source
+from harness.backup_place import Place
+from harness.cluster import expect
+from harness.resp import Error, encode
+from harness.runner import Runner
+from harness.sample_data import LATER, pairs, to
 
 MIB = 1 << 20
 ARGUMENTS_MAX = 1 << 20

@@ -5,11 +5,11 @@ import threading
 import urllib.parse
 from pathlib import Path
 
-import folders  # noqa: F401
-import s3_mock
-from cluster import Runner, Skipped, expect
-from command_line import cairnd
-from run_backups import SECRET, Place, credentials, expect_equal, strings
+from harness import s3_mock
+from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
+from harness.cluster import Skipped, expect
+from harness.command_line import cairnd
+from harness.runner import Runner
 
 
 def site_with_bucket(workspace, nodes=1, more_credentials="", prefix=""):

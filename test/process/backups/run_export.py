@@ -2,7 +2,6 @@
 """`cairnd export` and `redis-cli --rdb`, with files that redis-server loads.
 
 With --full they also go to the programs that REDIS_8 and VALKEY_9 name."""
-import contextlib
 import os
 import pty
 import random
@@ -14,48 +13,20 @@ import subprocess
 import threading
 from pathlib import Path
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Cluster, Runner, expect, wait_for
-from command_line import cairnd
-from redis_server import RedisServer
-from resp import Client, Error, encode
-from run_import import FEW_RANGES, LATER, LIBRARY, content, every_type, expect_equal, run_all, to
-from tls import Certs, TlsCluster
+from exported_files import large_values, loaded, redis_cli, source
+from harness.cluster import BINARY, ROOT, Cluster, expect, wait_for
+from harness.command_line import cairnd
+from harness.resp import Error, encode
+from harness.runner import Runner
+from harness.sample_data import FEW_RANGES, LATER, LIBRARY, content, every_type, expect_equal, run_all, to
+from harness.tls import Certs, TlsCluster
 
 # With its head it has 16,383 bytes in a listpack, whose length the servers write in two ways.
 ODD_ITEM = b"x" * 16378
 
 
-def source(node):
-    return "--from=127.0.0.1:%d" % node.client
-
-
 def admin(node):
     return "--address=127.0.0.1:%d" % node.admin
-
-
-@contextlib.contextmanager
-def loaded(path, program="redis-server"):
-    options = ("--dbfilename", path.name, "--sanitize-dump-payload", "yes", "--databases", 32, "--logfile", path.name + ".log")
-    with RedisServer(path.parent, *options, program=program) as server, Client(server.port, 120) as client:
-        yield client
-
-
-def redis_cli(port, path, *words):
-    return subprocess.run(["redis-cli", "-p", str(port), *words, "--rdb", path], capture_output=True, text=True, timeout=120)
-
-
-def large_values(count):
-    """Each of them fills several pages, and the stream's pending entries do with --full."""
-    rng = random.Random(1)
-    commands = [("SET", "long", rng.randbytes(3 << 20), "PXAT", LATER), ("HSET", "wide", "long", rng.randbytes(3 << 20), "", "")]
-    for i in range(count):
-        item = rng.randbytes(2_500_000 // count)
-        commands += [("RPUSH", "list", item), ("SADD", "set", item), ("ZADD", "zset", i, item), ("HSET", "wide", i, item),
-                     ("XADD", "stream", "%d-0" % (i + 1), "f", item)]
-    return commands + [("XGROUP", "CREATE", "stream", "g", 0), ("XGROUP", "CREATE", "stream", "h", 0),
-                       *(("XREADGROUP", "GROUP", group, name, "COUNT", size, "STREAMS", "stream", ">")
-                         for group in "gh" for name, size in (("b", 1), ("", 1), ("c", count - 4), ("a", 1)))]
 
 
 def out_and_back(workspace, program, target, count, settings):

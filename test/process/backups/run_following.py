@@ -14,13 +14,13 @@ import threading
 import time
 from pathlib import Path
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Cluster, Runner, expect, free_base, slot_of, wait_for
-from command_line import cairnd
-from redis_server import client_if_loaded
-from resp import Client, Error, encode
-from run_import import FEW_RANGES, LATER, LIBRARY, SMALL_PIECES, content, every_type, expect_equal, run_all, to
-from tls import Certs
+from following_import import caught_up, following, of, redis, said
+from harness.cluster import BINARY, ROOT, Cluster, expect, free_base, slot_of, wait_for
+from harness.command_line import cairnd
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
+from harness.sample_data import FEW_RANGES, LATER, LIBRARY, SMALL_PIECES, content, every_type, expect_equal, run_all, to
+from harness.tls import Certs
 
 OTHERS = [program for program in (os.environ.get("REDIS_8"), os.environ.get("VALKEY_9")) if program]
 
@@ -34,34 +34,8 @@ def running(words, **more):
             process.kill()
 
 
-def redis(workspace, *options, program="redis-server", directory=None):
-    """Starts a server that sends its data to a replica at once."""
-    return client_if_loaded(directory or workspace.sub(str(time.monotonic_ns())), "--repl-diskless-sync-delay", 0, "--repl-backlog-size", "64mb",
-                            *options, program=program)
-
-
 def expect_same(node, old):
     expect_equal(node, old, replayed=("times", "reads"))
-
-
-def of(old):
-    return "--from=redis://127.0.0.1:%d" % old.port
-
-
-def following(workspace, old, *more, source=None):
-    with open(Path(workspace.path, "said"), "a") as said:
-        return subprocess.Popen([BINARY, "import", source or of(old), *more], cwd=workspace.path, stdin=subprocess.DEVNULL, stdout=said,
-                                stderr=said)
-
-
-def said(workspace):
-    return "".join(path.read_text() for path in Path(workspace.path).glob("said"))
-
-
-def caught_up(workspace, old):
-    """The importer acknowledges what the cluster has. A source without replicas counts no offset."""
-    wait_for(lambda: b"state=online" in old("INFO", "replication"), "a replica", 60)
-    expect(old.pipeline([("INCR", "{3}marks"), ("WAIT", 1, 90_000)])[1] >= 1, "it has not caught up: " + said(workspace))
 
 
 def mixed(prefix):

@@ -10,15 +10,15 @@ import socketserver
 import threading
 from pathlib import Path
 
-import folders  # noqa: F401
-import module_records as records
-from cluster import BINARY, Cluster, Runner, expect, free_base
-from command_line import cairnd
-from module_records import Typed, cbor, document, field, index, indexes, payload, rdb_file, record, series
-from resp import Error, encode
-from run_backups import Place
-from run_export import loaded, redis_cli, source
-from run_import import FEW_RANGES, LATER, SMALL_PIECES, pairs, run_all, to
+from exported_files import loaded, redis_cli, source
+from harness import module_records as records
+from harness.backup_place import Place
+from harness.cluster import BINARY, Cluster, expect, free_base
+from harness.command_line import cairnd
+from harness.module_records import Typed, cbor, document, field, index, indexes, payload, rdb_file, record, series
+from harness.resp import Error, encode
+from harness.runner import Runner
+from harness.sample_data import FEW_RANGES, LATER, SMALL_PIECES, pairs, run_all, to
 
 SMALL = {"name": "é\n\U0001f600", "n": [0, -1, 2**64 - 1, -2**63, 1.5, 0.1, 1e300], "none": None, "yes": True, "empty": [{}, []]}
 LARGE = {"rows": [{"id": i, "text": "é\"%d" % i, "gone": None} for i in range(4000)], "long": "€" * 30_000, "k" * 70_000: 1}

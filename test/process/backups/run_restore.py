@@ -7,14 +7,10 @@ import shutil
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Node, Runner, expect, free_base, http_get, http_request, wait_for
-from command_line import run_cairnd
-from resp import Client
-
-
-def restore(directory, name):
-    return run_cairnd("restore", "--data-dir", os.path.join(directory, "data"), "--name", name, code=None, timeout=30)
+from harness.cluster import Cluster, Node, expect, free_base, http_get, http_request, wait_for
+from harness.recovery import restore
+from harness.resp import Client
+from harness.runner import Runner
 
 
 def stop(nodes):

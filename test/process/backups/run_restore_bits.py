@@ -5,14 +5,14 @@ import random
 import struct
 import threading
 
-import folders  # noqa: F401
-import s3_mock
-from cluster import Runner, expect, wait_for
-from remote_storage import HEADERS, labels_of, nested, snappy, varint
-from resp import Error
-from run_admin import ask
-from run_backups import SECRET, Place, credentials
-from run_import import LATER
+from harness import s3_mock
+from harness.admin_api import ask
+from harness.backup_place import SECRET, Place, credentials
+from harness.cluster import expect, wait_for
+from harness.remote_storage import HEADERS, labels_of, nested, snappy, varint
+from harness.resp import Error
+from harness.runner import Runner
+from harness.sample_data import LATER
 
 STALE = struct.pack("<Q", 0x7FF0000000000002)
 ODD_BITS = [STALE, *(struct.pack("<Q", bits) for bits in (0xFFF8000000000000, 0x7FF8000000000123, 1 << 63, 1, 0x7FF0000000000000))]

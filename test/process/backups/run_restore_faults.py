@@ -6,12 +6,12 @@ import signal
 import threading
 from pathlib import Path
 
-import folders  # noqa: F401
-import s3_mock
-from cluster import Runner, expect, wait_for
-from resp import Error
-from run_backups import SECRET, Place, credentials, expect_equal, strings
-from run_import import LIBRARY, every_type
+from harness import s3_mock
+from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
+from harness.cluster import expect, wait_for
+from harness.resp import Error
+from harness.runner import Runner
+from harness.sample_data import LIBRARY, every_type
 
 RUNNER = None
 

@@ -9,14 +9,14 @@ import signal
 import threading
 from pathlib import Path
 
-import folders  # noqa: F401
-import s3_mock
-from cluster import BINARY, Runner, expect, wait_for
-from resp import Error, encode
-from run_admin import ask, check_against
-from run_backups import SECRET, Place, Writer, credentials, expect_equal, strings
-from run_import import every_type
-from run_operator import RECIPES
+from harness import s3_mock
+from harness.admin_api import ask, check_against
+from harness.backup_place import SECRET, Place, Writer, credentials, expect_equal, strings
+from harness.cluster import BINARY, expect, wait_for
+from harness.recipes import RECIPES
+from harness.resp import Error, encode
+from harness.runner import Runner
+from harness.sample_data import every_type
 
 RUNNER = None
 NOTHING_REMOVED = "ERR nothing was removed"

@@ -7,11 +7,11 @@ import os
 import tarfile
 from pathlib import Path
 
-import folders  # noqa: F401
-from cluster import ROOT, Cluster, Runner, expect, wait_for
-from run_backups import Place, expect_equal
-from run_export import loaded, redis_cli, source
-from run_import import every_type, run_all
+from exported_files import loaded, redis_cli, source
+from harness.backup_place import Place, expect_equal
+from harness.cluster import ROOT, Cluster, expect, wait_for
+from harness.runner import Runner
+from harness.sample_data import every_type, run_all
 
 GOLDEN = Path(ROOT, "test/data/golden/damaged-hashes.tar.xz")
 DAMAGED = ("page", "wide")  # The second one fills some pages of an export before its damage shows.

@@ -8,13 +8,13 @@ import socket
 import threading
 from pathlib import Path
 
-import folders  # noqa: F401
 import write_forms
-from cluster import Cluster, Runner, expect, free_base, slot_of, wait_for
-from command_line import cairnd
-from resp import Client, Error
-from run_following import caught_up, following, of, redis, said
-from run_import import FEW_RANGES, LIBRARY, SMALL_PIECES, content, run_all, to
+from following_import import caught_up, following, of, redis, said
+from harness.cluster import Cluster, expect, free_base, slot_of, wait_for
+from harness.command_line import cairnd
+from harness.resp import Client, Error
+from harness.runner import Runner
+from harness.sample_data import FEW_RANGES, LIBRARY, SMALL_PIECES, content, run_all, to
 
 LARGE = b"x" * 70_000  # SMALL_PIECES refuses it.
 

@@ -1,7 +1,7 @@
 """Random commands on keys of any slots, for Cairn and for a redis-server: in pipelines, in transactions, under WATCH beside
 a rival, and in scripts and functions that declare all, some or none of their keys."""
-from collection_grammar import FILLING, GENERIC, TEMPLATES, Grammar
-from run_collections import ALONE, Comparison, ask, has_later_option, overflows_in_redis, waits_long
+from harness.collection_comparison import ALONE, Comparison, ask, has_later_option, overflows_in_redis, waits_long
+from harness.collection_grammar import FILLING, GENERIC, TEMPLATES, Grammar
 
 # LCS has a limit, so it gets only the keys that stay short.
 STRINGS = """(MSET|MSET|MSETNX) {<text> <value>}; (MSET|MSETNX) {<short> <m>}; (MGET|EXISTS|TOUCH) {<string>}; (DEL|UNLINK) <string> <string>;

@@ -7,8 +7,8 @@ import subprocess
 import threading
 import time
 
-from cluster import BINARY, expect, wait_for
-from resp import Client, Error
+from harness.cluster import BINARY, expect, wait_for
+from harness.resp import Client, Error
 
 CHECKER = os.environ.get("CAIRN_CHECK_LISTS", os.path.join(os.path.dirname(BINARY), "cairn-check-lists"))
 LISTS = 8

@@ -21,17 +21,17 @@ import socket
 import threading
 import time
 
-import folders  # noqa: F401
-import beside_redis
 from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGrammar
 from any_keys_load import Load
-from cluster import Cluster, Runner, expect, info, metrics, wait_for
-from command_line import run_cairnd
-from operations import call, contend, create_keyspace, get, merge, order, post, reshape_at_random
-from redis_server import redis_port
-from resp import Client, Error, encode
-from run_admin import ask, check_against
-from stopwatch import Stopwatch
+from harness import beside_redis
+from harness.admin_api import ask, check_against
+from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.command_line import run_cairnd
+from harness.operations import call, contend, create_keyspace, get, merge, order, post, reshape_at_random
+from harness.redis_server import redis_port
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 SIZES = (4, 40, 4, 600, 40, 7000)  # the last only with --full
 SPLIT_KEYS = ("b", "l", "sp", "w2")  # between the keys of the grammar

@@ -8,10 +8,10 @@ import socket
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info, wait_for
-from redis_server import redis_port
-from resp import Client, Error
+from harness.cluster import Cluster, expect, info, wait_for
+from harness.redis_server import redis_port
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 GROUP = "XGROUP CREATE s g $ MKSTREAM"
 READ = "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >"

@@ -5,8 +5,8 @@ import re
 import subprocess
 import sys
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect
+from harness.cluster import Cluster, expect
+from harness.runner import Runner
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 

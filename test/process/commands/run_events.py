@@ -9,12 +9,13 @@ import os
 import random
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_request, info, metrics, wait_for
-from collection_grammar import TEMPLATES, Grammar
-from differential import Client, Error, Generator
-from redis_server import redis_port
-from run_collections import SMALL_CACHES, ask, waits_long
+from differential import Generator
+from harness.cluster import Cluster, expect, http_request, info, metrics, wait_for
+from harness.collection_comparison import SMALL_CACHES, ask, waits_long
+from harness.collection_grammar import TEMPLATES, Grammar
+from harness.redis_server import redis_port
+from harness.runner import Runner
+from harness.typed_resp import Client, Error
 
 ALL_CLASSES = "KEAmn"
 MARKER = b"marker"

@@ -3,8 +3,8 @@
 import re
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_request, metrics, wait_for
+from harness.cluster import Cluster, expect, http_request, metrics, wait_for
+from harness.runner import Runner
 
 SETTLED_S = 2.0  # after the last write
 

@@ -5,12 +5,12 @@ import os
 import random
 import sys
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect
-from collection_grammar import Grammar, templates
-from differential import Client, Error
-from redis_server import redis_port
-from run_collections import SMALL_CACHES, Comparison, ask, whole_scan
+from harness.cluster import Cluster, expect
+from harness.collection_comparison import SMALL_CACHES, Comparison, ask, whole_scan
+from harness.collection_grammar import Grammar, templates
+from harness.redis_server import redis_port
+from harness.runner import Runner
+from harness.typed_resp import Client, Error
 
 EXPIRY = "[(EXAT <second>|PXAT <ms>|KEEPTTL)]"
 RULE = "[(KEEPREF|DELREF|ACKED)]"

@@ -6,12 +6,12 @@ import signal
 import socket
 import threading
 
-import folders  # noqa: F401
-from beside_redis import compare
-from cluster import Cluster, Runner, client_fields, expect, wait_for
-from redis_server import redis_port
-from resp import Client, Error
-from stopwatch import Stopwatch
+from harness.beside_redis import compare
+from harness.cluster import Cluster, client_fields, expect, wait_for
+from harness.redis_server import redis_port
+from harness.resp import Client, Error
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 SCENES = [
     ["a 2 SUBSCRIBE x y", "b 1 PSUBSCRIBE x*", "b 2 SUBSCRIBE x x", "c 1 PUBLISH x 1", "a 1", "b 2", "c 1 PUBLISH z ''",

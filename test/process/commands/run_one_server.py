@@ -3,9 +3,9 @@
 import re
 import signal
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from resp import Client, Error
+from harness.cluster import Cluster, expect, wait_for
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 
 def key_counts(client):

@@ -11,12 +11,12 @@ What the scripts leave out, because the servers differ there:
 """
 import random
 
-import folders  # noqa: F401
-from beside_redis import Wire
-from cluster import Cluster, Runner, expect
-from redis_server import redis_port
-from resp import encode
-from script_grammar import KEYS, TEMPLATES, Grammar
+from harness.beside_redis import Wire
+from harness.cluster import Cluster, expect
+from harness.redis_server import redis_port
+from harness.resp import encode
+from harness.runner import Runner
+from harness.script_grammar import KEYS, TEMPLATES, Grammar
 
 BATCH = 50
 

@@ -2,10 +2,10 @@
 """Cairn knows every command, subcommand and parameter of redis-server: it works, or its error says why not."""
 import contextlib
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info
-from differential import Client, Error
-from redis_server import redis_port
+from harness.cluster import Cluster, expect, info
+from harness.redis_server import redis_port
+from harness.runner import Runner
+from harness.typed_resp import Client, Error
 
 EQUAL = """MOVE a 0; MOVE a 99; MOVE a x; MOVE a 99999999999; ACL GETUSER default; ACL GETUSER nobody; ACL DRYRUN default GET a;
     ACL DRYRUN default GET; ACL DRYRUN default nosuch; ACL DRYRUN default CLIENT KILL; ACL DRYRUN nobody GET a; CONFIG SET hz x;

@@ -6,9 +6,9 @@ import subprocess
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect
-from resp import Client, Error
+from harness.cluster import Cluster, expect
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 BATCH = 500
 

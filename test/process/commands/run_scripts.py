@@ -4,11 +4,11 @@ import hashlib
 import random
 import threading
 
-import folders  # noqa: F401
-from beside_redis import compare
-from cluster import Cluster, Runner, expect, metrics, wait_for
-from redis_server import redis_port
-from resp import Client, Error
+from harness.beside_redis import compare
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.redis_server import redis_port
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 LIBRARY = ("#!lua name=lib\n"
            "redis.register_function{function_name='peek', flags={'no-writes'}, description='reads',"

@@ -5,9 +5,9 @@ Several connections, each through another node, count two keys of one slot up by
 lost or given twice, the keys may never differ for those who read both in one EXEC."""
 import threading
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from resp import Client, Error
+from harness.cluster import Cluster, expect, wait_for
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 FIRST, SECOND = b"{count}a", b"{count}b"
 

@@ -4,7 +4,7 @@ CORPUS: (name, bytes). Cairn must answer each as Redis does, byte for byte, up t
 DIFFERENT names those where it does not, with what it answers instead."""
 import random
 
-from resp import encode
+from harness.resp import encode
 
 
 def _corpus():

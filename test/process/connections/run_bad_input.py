@@ -12,31 +12,12 @@ import subprocess
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import (BINARY, Cluster, Demo, Node, Runner, expect, free_base, gone, http_get, http_request, info, metrics,
-                     need_root, wait_for, write_config)
-from load import Load
-from resp import Client, Error, Map, encode
-from run_failover import check_history
-
-
-def single(workspace, settings=None, flags=("--bootstrap", "--initial-nodes", "1"), name="node1"):
-    node = Node(os.path.join(workspace.path, name), free_base(1), 1, settings, flags).start()
-    return node
-
-
-def single_ready(workspace, settings=None):
-    node = single(workspace, settings)
-    node.wait_ready()
-    wait_for(lambda: http_request(node.admin, "POST", "/v1/probe")[0] == 200, "a probe")
-    return node
-
-
-def healthy(node):
-    expect(node.running(), "the node ended: %s" % node.tail())
-    with Client(node.client) as client:
-        expect(client("SET", "healthy", "yes") == b"OK" and client("GET", "healthy") == b"yes", "the node does not serve")
-    expect(http_request(node.admin, "GET", "/readyz")[0] == 200, "/readyz")
+from harness.cluster import BINARY, Cluster, Demo, Node, expect, free_base, gone, http_get, http_request, info, metrics, need_root, wait_for, write_config
+from harness.history import check_history
+from harness.load import Load
+from harness.resp import Client, Error, Map, encode
+from harness.runner import Runner
+from single_node import healthy, single, single_ready
 
 
 # Clients

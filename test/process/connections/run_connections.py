@@ -3,12 +3,12 @@
 import socket
 import threading
 
-import folders  # noqa: F401
-from cluster import Demo, Runner, client_fields, expect, info, wait_for
-from resp import Client, encode
-from run_bad_input import healthy, single_ready
-from run_limits import ended
-from stopwatch import Stopwatch
+from harness.cluster import Demo, client_fields, expect, info, wait_for
+from harness.resp import Client, encode
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
+from raw_sockets import ended
+from single_node import healthy, single_ready
 
 ROUNDS = 10
 

@@ -7,10 +7,10 @@ import signal
 import socket
 import threading
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_get, metrics, slot_of, wait_for
-from resp import Client, Error
-from stopwatch import Stopwatch
+from harness.cluster import Cluster, expect, http_get, metrics, slot_of, wait_for
+from harness.resp import Client, Error
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 WAIT = 5.0  # cluster.wait_for_leader
 

@@ -5,37 +5,16 @@ import signal
 import socket
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Node, Runner, client_fields, expect, free_base, info, metrics, wait_for
-from resp import Client, Error, encode
-from run_bad_input import healthy, single_ready
-from stopwatch import Stopwatch
+from harness.cluster import Cluster, Node, client_fields, expect, free_base, info, metrics, wait_for
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
+from raw_sockets import ended, take
+from single_node import healthy, single_ready
 
 
 def closed(node, reason):
     return metrics(node.admin)['cairn_resp_closed_connections_total{reason="%s"}' % reason]
-
-
-def ended(sock, limit=10.0):
-    """True once the other side has closed; what it still sends is thrown away."""
-    sock.settimeout(limit)
-    try:
-        while sock.recv(1 << 20):
-            pass
-        return True
-    except (ConnectionError, BrokenPipeError):
-        return True
-    except TimeoutError:
-        return False
-
-
-def take(sock, size):
-    data = bytearray()
-    while len(data) < size:
-        got = sock.recv(size - len(data))
-        expect(got, "the connection ended")
-        data += got
-    return bytes(data)
 
 
 def half_closed(workspace):

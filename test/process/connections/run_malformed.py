@@ -7,10 +7,10 @@ import shutil
 import socket
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Runner, expect, free_base, wait_for
+from harness.cluster import expect, free_base, wait_for
+from harness.runner import Runner
 from malformed import CORPUS
-from run_bad_input import healthy, single_ready
+from single_node import healthy, single_ready
 
 # What is answered in other words, with a reason: (name, Cairn's answer). docs/using/clients.md says so too.
 DIFFERENT = {

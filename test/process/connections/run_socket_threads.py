@@ -14,13 +14,13 @@ import subprocess
 import sys
 import threading
 
-import folders  # noqa: F401
-from cluster import Runner, client_fields, expect, info, metrics, wait_for
-from resp import Client, encode
-from run_bad_input import healthy, single_ready
-from run_limits import take
-from run_tls import one_node
-from tls import TlsClient, context_for
+from harness.cluster import client_fields, expect, info, metrics, wait_for
+from harness.resp import Client, encode
+from harness.runner import Runner
+from harness.tls import TlsClient, context_for
+from harness.tls_node import one_node
+from raw_sockets import take
+from single_node import healthy, single_ready
 
 THREADS = 3
 MIB = 1 << 20

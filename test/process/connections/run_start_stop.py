@@ -9,9 +9,9 @@ import subprocess
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import BINARY, Node, Runner, expect, free_base, http_request, wait_for, write_config
-from resp import Client, Error, encode
+from harness.cluster import BINARY, Node, expect, free_base, http_request, wait_for, write_config
+from harness.resp import Client, Error, encode
+from harness.runner import Runner
 
 LOADING = "LOADING cairn is loading the dataset in memory"
 

@@ -7,10 +7,10 @@ import os
 import signal
 import subprocess
 
-import folders  # noqa: F401
-from cluster import BINARY, Runner, expect, gone, wait_for
-from run_admin import single
-from run_inside import MARKUP, console_of, look_at, shows
+from console_page import MARKUP, console_of, look_at, shows
+from harness.admin_api import single
+from harness.cluster import BINARY, expect, gone, wait_for
+from harness.runner import Runner
 
 SAFE = ("raft", "multipaxos", "zab", "raft-all", "quorum")
 

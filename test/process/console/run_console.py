@@ -9,82 +9,29 @@ import http.client
 import http.server
 import itertools
 import json
-import os
 import signal
 import subprocess
 import threading
 import urllib.parse
 
-import folders  # noqa: F401
-from browser import Browser
-from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
-from command_line import cairnd_at
-from operations import call, contend, create_keyspace, get, id_of
-from run_admin import TOKEN, single
-from run_roles import set_user
-from tls import Certs
+from console_page import CONTRAST, MARKUP, clean, is_grey, look_at, shoot, shows
+from harness.admin_api import TOKEN, single
+from harness.browser import Browser
+from harness.cluster import Cluster, Failure, expect, http_get, wait_for
+from harness.command_line import cairnd_at
+from harness.logins import set_user
+from harness.operations import call, contend, create_keyspace, get, id_of
+from harness.runner import Runner
+from harness.tls import Certs
 
-SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
-MARKUP = "<img/src=x>"
 # A figure may show only until the next refresh, so the page itself notes each one.
 NOTE_RATES = """window.notedRates = [];
 new MutationObserver(() => notedRates.push(document.querySelector('#keyspace-figures td.num').textContent))
   .observe(document.querySelector('#keyspace-figures'), {childList: true, characterData: true, subtree: true})"""
-# The first element that ends beyond the screen, or that hides a part of its table.
-CUT_OFF = """[...document.querySelectorAll('header *, main *, dialog *')].find((e) => e.checkVisibility() && !e.closest('svg') &&
-  (e.getBoundingClientRect().right > %d + 0.5 || (e.matches('.scroll, ol') && e.scrollWidth > e.clientWidth)))?.outerHTML.slice(0, 200)"""
-
-
-def shoot(browser, workspace, name):
-    path = os.path.join(SHOTS or workspace.path, "console-%s.png" % name)
-    expect(browser.screenshot(path) > 10000, "the screenshot %s is empty" % name)
-
-
-def clean(browser, port, allowed=()):
-    complaints = [c for c in browser.complaints() if not any(a in c for a in allowed)]
-    expect(not complaints, "the page complains: %s" % complaints[:3])
-    hosts = {urllib.parse.urlsplit(u).netloc for u in browser.requests() if not u.startswith(("about:", "data:"))}
-    expect(hosts == {"127.0.0.1:%d" % port}, "requests to %s" % sorted(hosts))
 
 
 def fits(browser, width):
     expect(browser.value("document.documentElement.scrollWidth") <= width, "the page is wider than %d" % width)
-
-
-def is_grey(browser, selector):
-    return browser.value("""(() => {
-      for (let e = document.querySelector(%s); e; e = e.parentElement) if (getComputedStyle(e).filter.includes("grayscale(1)")) return true;
-      return false;
-    })()""" % json.dumps(selector))
-
-
-# Contrast of an element's text to what is behind it, by the rule of WCAG.
-CONTRAST = """((selector) => {
-  const element = document.querySelector(selector);
-  const parse = (c) => c.match(/[0-9.]+/g).map(Number);
-  let behind = element, ground = [0, 0, 0, 0];
-  while (behind && (ground.length === 4 && ground[3] === 0)) { ground = parse(getComputedStyle(behind).backgroundColor); behind = behind.parentElement; }
-  const light = (c) => { const [r, g, b] = c.map((v) => { v /= 255; return v <= 0.03928 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4; }); return 0.2126 * r + 0.7152 * g + 0.0722 * b; };
-  const a = light(parse(getComputedStyle(element).color).slice(0, 3)), b = light(ground.slice(0, 3));
-  return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
-})(%s)"""
-
-
-def look_at(browser, workspace, name, *selectors):
-    for width, dark in ((400, False), (400, True), (1280, True), (1280, False)):
-        browser.size(width, 900, dark=dark)
-        browser.until("innerWidth === %d" % width, "the width")
-        cut = browser.value(CUT_OFF % width)
-        expect(not cut, "%s at %d px is cut off: %s" % (name, width, cut))
-        for selector in selectors:
-            ratio = browser.value(CONTRAST % json.dumps(selector))
-            expect(ratio >= 4.5, "contrast of %s, dark %s: %.1f" % (selector, dark, ratio))
-        if SHOTS:
-            shoot(browser, workspace, "%s-%d-%s" % (name, width, "dark" if dark else "light"))
-
-
-def shows(browser, selector, text, limit=40):
-    browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector), limit)
 
 
 def headline(browser, text):

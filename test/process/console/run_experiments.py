@@ -18,14 +18,13 @@ import sys
 import time
 import urllib.parse
 
-import folders  # noqa: F401
-from browser import Browser
-from cluster import ROOT, Runner, expect, free_base, wait_for
-from resp import Error
-from run_admin import ask
-from run_console import clean
-from run_inside import MARKUP, look_at, shows
-from run_lab import Lab
+from console_page import MARKUP, clean, look_at, shows
+from harness.admin_api import ask
+from harness.browser import Browser
+from harness.cluster import ROOT, expect, free_base, wait_for
+from harness.lab import Lab
+from harness.resp import Error
+from harness.runner import Runner
 
 WRITE_STEPS = {"raft": "appends entry", "multipaxos": "phase 2a", "zab": "PROPOSAL", "quorum": "write quorum", "sites": "sends the row"}
 LABELS_FIT = """[...document.querySelectorAll('#drawing .entry')].every((cell) =>

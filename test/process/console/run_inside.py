@@ -4,7 +4,6 @@ of a range, the ring, keyspaces and the box for commands. Every view is looked a
 
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
-import contextlib
 import json
 import os
 import re
@@ -12,11 +11,10 @@ import signal
 import subprocess
 import urllib.parse
 
-import folders  # noqa: F401
-from browser import Browser
-from cluster import BINARY, Cluster, Runner, expect, wait_for
-from run_admin import TOKEN, ask, single
-from run_console import MARKUP, clean, look_at, shows
+from console_page import MARKUP, console_of, look_at, shows
+from harness.admin_api import TOKEN, ask, single
+from harness.cluster import BINARY, Cluster, expect, wait_for
+from harness.runner import Runner
 
 ELECTIONS = {"raft": ["pre-vote", "candidate", "vote-granted", "vote-counted", "leader", "follower", "first-commit"],
              "multipaxos": ["prepare", "promise", "promise-counted", "accept", "leader", "follower", "first-commit"],
@@ -48,19 +46,6 @@ def run_in(node, number, *commands):
 
 def kinds_of(node, range_id):
     return {event["kind"] for replica in get(node, "/v1/ranges/%d/events?replicas=all" % range_id)["replicas"] for event in replica["events"]}
-
-
-@contextlib.contextmanager
-def console_of(workspace, node, view="", allowed=()):
-    browser = Browser(workspace.path)
-    try:
-        browser.size(1280, 900)
-        browser.open("http://127.0.0.1:%d/%s" % (node.admin, view))
-        yield browser
-        expect(browser.value("document.querySelector('main img, dialog img') === null"), "markup has become an element")
-        clean(browser, node.admin, allowed)
-    finally:
-        browser.close()
 
 
 def timeline_with(browser, range_id, wanted):

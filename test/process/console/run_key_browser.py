@@ -7,10 +7,10 @@ import json
 import random
 from urllib.parse import quote, unquote_to_bytes
 
-import folders  # noqa: F401
-from cluster import Runner, expect, wait_for
-from run_admin import TOKEN, ask, check_against, single
-from run_roles import ROOT_LOGIN, SECRET, basic, call, set_user
+from harness.admin_api import TOKEN, ask, check_against, single
+from harness.cluster import expect, wait_for
+from harness.logins import ROOT_LOGIN, SECRET, basic, call, set_user
+from harness.runner import Runner
 
 SETTINGS = {"cluster.ranges": 4, "admin.token": TOKEN}
 ODD_KEYS = [b"", b"-", b"-a", b"+", b"*", b"*a", b"[a]", b"\\", b"%41", b"\xff\xfe", b"\xff", b"a\x00b", b"<b>", "é".encode(), b"k" * 70000]

@@ -5,12 +5,12 @@ import glob
 import os
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from load import Load, first_writes, key_in
-from run_admin import ask
-from run_failover import check_history
-from run_health import well
+from harness.admin_api import ask
+from harness.cluster import Cluster, expect, wait_for
+from harness.health import well
+from harness.history import check_history
+from harness.load import Load, first_writes, key_in
+from harness.runner import Runner
 
 SETTINGS = {"cluster.ranges": 6, "storage.memtable_bytes": "256KiB"}
 

@@ -6,11 +6,11 @@
 import itertools
 import threading
 
-import folders  # noqa: F401
-from busy_client import BusyClient, advance_all, stop_all
-from cluster import Cluster, Runner, expect, metrics, wait_for
-from operations import create_keyspace, get, merge, order
-from resp import Client, Error
+from harness.busy_client import BusyClient, advance_all, stop_all
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.operations import create_keyspace, get, merge, order
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 CLIENTS = 50
 COUNT_BOTH = "redis.call('INCR', ARGV[1]) return redis.call('INCR', KEYS[1])"  # it does not name its second key

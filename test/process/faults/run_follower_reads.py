@@ -3,10 +3,9 @@
 
 Nothing that a follower answers may be older than what was acknowledged or read anywhere before the read was sent. Reads of
 all keys wait in the sockets of the stopped node, too, which follows most of their ranges."""
-import folders  # noqa: F401
-import run_failover
-import run_pause
-from cluster import Runner
+import failover_rounds
+import pause_rounds
+from harness.runner import Runner
 
 SETTINGS = {"cluster.redirect": "never"}  # READONLY makes a connection one that is told MOVED
 
@@ -14,8 +13,8 @@ SETTINGS = {"cluster.redirect": "never"}  # READONLY makes a connection one that
 def main():
     runner = Runner(__doc__)
     count = runner.rounds(1, 10)
-    runner.check("follower-reads-pause", lambda w: run_pause.rounds(w, count, SETTINGS, True))
-    runner.check("follower-reads-kill", lambda w: run_failover.rounds(w, count, SETTINGS, True))
+    runner.check("follower-reads-pause", lambda w: pause_rounds.rounds(w, count, SETTINGS, True))
+    runner.check("follower-reads-kill", lambda w: failover_rounds.rounds(w, count, SETTINGS, True))
     runner.finish()
 
 

@@ -4,11 +4,11 @@
 Nothing acknowledged may be lost, and every range must take writes again, through every node, within 3 s of the start."""
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from load import Load, first_writes, key_in
-from run_failover import check_history
-from stopwatch import Stopwatch
+from harness.cluster import Cluster, expect, wait_for
+from harness.history import check_history
+from harness.load import Load, first_writes, key_in
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 LIMIT = 3.0
 

@@ -5,11 +5,11 @@ The faults that are slow to judge run only with --full, which also waits until t
 It needs root, and nftables."""
 import time
 
-import folders  # noqa: F401
-from alerts import expect_alerts, scrape
-from cluster import Runner, wait_for
-from lasting_faults import FAULTS, Ward, complaints
-from paced_load import PATIENCE_S
+from harness.alerts import expect_alerts, scrape
+from harness.cluster import wait_for
+from harness.lasting_faults import FAULTS, Ward, complaints
+from harness.paced_load import PATIENCE_S
+from harness.runner import Runner
 
 LIMIT_S = 60
 # All must be right for so long on end. A command that hangs from the beginning of that time fails within it.

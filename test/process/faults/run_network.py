@@ -3,13 +3,13 @@
 No acknowledged write is lost, and no read is stale."""
 import time
 
-import folders  # noqa: F401
-from cluster import Runner, expect, wait_for
-from load import key_in
-from network import Network, NetworkLoad
-from resp import Error
-from run_failover import check_history
-from stopwatch import Stopwatch
+from harness.cluster import expect, wait_for
+from harness.history import check_history
+from harness.load import key_in
+from harness.network import Network, NetworkLoad
+from harness.resp import Error
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 HEALED_S = 2.0  # from the first packet that arrives to a write in every range through every node
 RANGES = [(first, first + 1023) for first in range(0, 16384, 1024)]

@@ -6,9 +6,10 @@ import shutil
 import signal
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, slot_of, wait_for
-from operations import call, get, id_of, join, order, reshape_at_random, rest, wait_whole
+from harness.cluster import Cluster, expect, slot_of, wait_for
+from harness.operations import call, id_of, join, order, reshape_at_random, rest, wait_whole
+from harness.recovery import lose, recover
+from harness.runner import Runner
 
 KEYS = ["key%d" % i for i in range(2000)]
 
@@ -21,23 +22,6 @@ def write(node, value):
 def read(node):
     with node.client_connection() as client:
         return dict(zip(KEYS, client.pipeline([("GET", key) for key in KEYS])))
-
-
-def lose(cluster, nodes):
-    ids = ",".join(str(id_of(node)) for node in nodes)
-    for node in nodes:
-        node.kill()
-        cluster.nodes.remove(node)
-    return "/v1/recovery?lost=" + ids
-
-
-def recover(cluster, path):
-    plan = wait_for(lambda: [plan for status, plan, _ in [call(cluster.nodes[0], "POST", path)] if status == 200], "a plan")[0]
-    for node in cluster.nodes:
-        wait_for(lambda: call(node, "POST", path + "&apply=true")[0] == 202, "the consent of every survivor")
-    wait_for(lambda: len(get(cluster, "/v1/nodes")) == len(cluster.nodes) or
-             all(job["kind"] == "decommission" for job in get(cluster, "/v1/jobs") or [{"kind": ""}]), "the end of the recovery", 50)
-    return plan
 
 
 def one_of_three(workspace):

@@ -6,9 +6,9 @@ import os
 import random
 import threading
 
-import folders  # noqa: F401
-from cluster import Cluster, Failure, Runner, expect, metrics, wait_for
-from run_admin import ask
+from harness.admin_api import ask
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.runner import Runner
 
 KEYS = 400
 SETTINGS = {"cluster.ranges": 2, "storage.block_cache_bytes": "1MiB", "storage.scrub_bytes_per_second": "64MiB"}

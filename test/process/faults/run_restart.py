@@ -2,9 +2,9 @@
 """Each node in turn is stopped with SIGTERM and started again, under load: no client of the others sees an error."""
 import functools
 
-import folders  # noqa: F401
-from busy_client import BusyClient, advance_all, stop_all
-from cluster import Cluster, Runner, expect, wait_for
+from harness.busy_client import BusyClient, advance_all, stop_all
+from harness.cluster import Cluster, expect, wait_for
+from harness.runner import Runner
 
 
 def write_and_read(prefix, client, number):

@@ -4,8 +4,8 @@ import os
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics, wait_for
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.runner import Runner
 
 VALUE = 100_000
 

@@ -7,12 +7,12 @@ import signal
 import socket
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, process_state, wait_for
-from operations import create_keyspace, get
-from resp import Client, encode
-from run_tls import one_node
-from tls import TlsClient, context_for
+from harness.cluster import Cluster, expect, process_state, wait_for
+from harness.operations import create_keyspace, get
+from harness.resp import Client, encode
+from harness.runner import Runner
+from harness.tls import TlsClient, context_for
+from harness.tls_node import one_node
 
 STANDSTILL_S = 0.7  # A node notices half a second.
 REFUSAL = "ERR the client closed the connection before the command could run"

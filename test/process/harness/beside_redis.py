@@ -2,9 +2,9 @@
 import contextlib
 import shlex
 
-from cluster import expect
-from redis_server import redis_port
-from resp import Client
+from harness.cluster import expect
+from harness.redis_server import redis_port
+from harness.resp import Client
 
 
 class Wire(Client):

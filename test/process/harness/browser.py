@@ -7,7 +7,7 @@ import socket
 import struct
 import subprocess
 
-from cluster import Failure, expect, wait_for
+from harness.cluster import Failure, expect, wait_for
 
 # This function acts on an element that a user can reach, and otherwise returns what is in the way. It checks and acts
 # in one turn of the page, so that the page cannot replace or move the element in between.

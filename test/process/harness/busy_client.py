@@ -2,8 +2,8 @@
 import threading
 import time
 
-from cluster import Failure, wait_for
-from resp import Client
+from harness.cluster import Failure, wait_for
+from harness.resp import Client
 
 ERRORS_MAX = 10
 

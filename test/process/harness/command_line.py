@@ -1,7 +1,7 @@
 """Runs one command of `cairnd` to its end, and checks how it ends."""
 import subprocess
 
-from cluster import BINARY, expect
+from harness.cluster import BINARY, expect
 
 
 def run_cairnd(*words, code=0, says="", binary=BINARY, timeout=600, **more):

@@ -13,8 +13,8 @@ import socket
 import threading
 import time
 
-from cluster import slot_of
-from resp import Client, Error, ReplyBuffer, encode
+from harness.cluster import slot_of
+from harness.resp import Client, Error, ReplyBuffer, encode
 
 
 class Lane:

@@ -5,8 +5,8 @@ import re
 import shlex
 import subprocess
 
-from cluster import expect, wait_for
-from network import Namespace
+from harness.cluster import expect, wait_for
+from harness.network import Namespace
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"}
 

@@ -7,8 +7,8 @@ import ctypes
 import os
 import subprocess
 
-from cluster import Node, expect, need_root, wait_for
-from load import Load
+from harness.cluster import Node, expect, need_root, wait_for
+from harness.load import Load
 
 CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)

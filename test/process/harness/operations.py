@@ -6,9 +6,9 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from cluster import Cluster, Node, expect, free_base, http_get, http_request, metrics, process_state, wait_for
-from network import Network
-from resp import Error
+from harness.cluster import Cluster, Node, expect, free_base, http_get, http_request, metrics, process_state, wait_for
+from harness.network import Network
+from harness.resp import Error
 
 
 def answering(cluster: Cluster | Network) -> list[Node]:

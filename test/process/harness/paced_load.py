@@ -6,8 +6,8 @@ import socket
 import threading
 import time
 
-from cluster import Node
-from resp import Error, ReplyBuffer, encode
+from harness.cluster import Node
+from harness.resp import Error, ReplyBuffer, encode
 
 PATIENCE_S = 3.0  # A command without a reply in this time has failed, and its connection is closed.
 KEYS = 1000

@@ -3,8 +3,8 @@ import contextlib
 import subprocess
 import tempfile
 
-from cluster import Failure, free_base, wait_for
-from resp import Client
+from harness.cluster import Failure, free_base, wait_for
+from harness.resp import Client
 
 
 class NotStarted(Failure):

@@ -5,7 +5,7 @@ import struct
 import subprocess
 import urllib.parse
 
-from cluster import expect, free_base, http_get, http_request, wait_for
+from harness.cluster import expect, free_base, http_get, http_request, wait_for
 
 HEADERS = {"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"}
 VERSION_TWO = {"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v2.Request"}

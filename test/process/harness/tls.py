@@ -6,9 +6,9 @@ import socket
 import ssl
 import threading
 
-from cluster import Cluster, Node, free_base, write_config
-from command_line import cairnd
-from resp import Client
+from harness.cluster import Cluster, Node, free_base, write_config
+from harness.command_line import cairnd
+from harness.resp import Client
 
 TLS_PORTS = 4000  # above the plain port
 

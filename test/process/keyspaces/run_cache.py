@@ -5,13 +5,13 @@ import random
 import re
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_request, info, metrics, wait_for
-from command_line import cairnd, cairnd_at
-from operations import call, create_keyspace, get, order
-from redis_server import RedisServer
-from resp import Client, Error
-from run_backups import Place
+from harness.backup_place import Place
+from harness.cluster import Cluster, expect, http_request, info, metrics, wait_for
+from harness.command_line import cairnd, cairnd_at
+from harness.operations import call, create_keyspace, get, order
+from harness.redis_server import RedisServer
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 VALUE = "x" * 100
 WEIGHT = 124  # A key of 8 bytes with VALUE weighs so much, and 8 bytes more with an expiry.

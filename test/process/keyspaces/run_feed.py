@@ -10,17 +10,16 @@ import sqlite3
 import subprocess
 import time
 
-import folders  # noqa: F401
-from busy_client import BusyClient, advance_all, stop_all
-from cluster import BINARY, ROOT, Cluster, Runner, expect, metrics, wait_for
-from command_line import cairnd, cairnd_at
-from operations import answering, call, create_keyspace, get, merge, order, reshape_at_random
-from resp import Error
-from run_backups import Place
-from run_disk_full import start as start_on_small_disks
-from run_import import every_type, saved, to
-from run_recovery import lose, recover
-from run_restore import restore
+from harness.backup_place import Place
+from harness.busy_client import BusyClient, advance_all, stop_all
+from harness.cluster import BINARY, ROOT, Cluster, expect, metrics, wait_for
+from harness.command_line import cairnd, cairnd_at
+from harness.operations import answering, call, create_keyspace, get, merge, order, reshape_at_random
+from harness.recovery import lose, recover, restore
+from harness.resp import Error
+from harness.runner import Runner
+from harness.sample_data import every_type, saved, to
+from harness.small_disk import start as start_on_small_disks
 
 STREAM = "feed:main"
 SETTINGS = {"cluster.ranges": 4, "cluster.redirect": "never", "cluster.balance": False}

@@ -10,32 +10,12 @@ import random
 import threading
 import urllib.parse
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info, slot_of, wait_for
-from operations import call, create_keyspace, get, join, order, post, reads_of_ranges, rest, wait_whole
-from redis_server import redis_port
-from resp import Client
-
-
-def refused(cluster, method, path, body, status, words):
-    code, problem, _ = call(cluster.nodes[-1], method, "/v1/keyspaces" + path, body)
-    expect(code == status and words in problem["detail"], "%s %s %s answers %d %s" % (method, path, body, code, problem))
-
-
-def answers(client, *pairs):
-    """An expected str is a part of an error."""
-    for command, wanted in pairs:
-        got = client(*command.split())
-        expect(isinstance(got, str) and wanted in got if isinstance(wanted, str) else got == wanted, "%s answers %r" % (command, got))
-
-
-def scan_all(clients, *options, cursor=b"0"):
-    keys = []
-    for client in itertools.cycle(clients):
-        cursor, page = client("SCAN", cursor, *options)
-        keys += page
-        if cursor == b"0":
-            return keys
+from harness.cluster import Cluster, expect, info, slot_of, wait_for
+from harness.operations import call, create_keyspace, get, join, order, post, reads_of_ranges, rest, wait_whole
+from harness.redis_server import redis_port
+from harness.resp import Client
+from harness.runner import Runner
+from keyspace_replies import answers, refused, scan_all
 
 
 def life(workspace):

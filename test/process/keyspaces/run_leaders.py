@@ -2,11 +2,11 @@
 """Leaders go to their clients and to the zones that their keyspace names, on real nodes."""
 import json
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from command_line import cairnd_at as cairnd
-from operations import call, get, id_of, wait_whole
-from paced_load import PacedLoad
+from harness.cluster import Cluster, expect, wait_for
+from harness.command_line import cairnd_at as cairnd
+from harness.operations import call, get, id_of, wait_whole
+from harness.paced_load import PacedLoad
+from harness.runner import Runner
 
 ZONES = ["east", "west", "north"]
 

@@ -15,13 +15,13 @@ import threading
 import time
 import types
 
-import folders  # noqa: F401
-from browser import Browser
-from cluster import BadStatus, Cluster, Runner, expect, http_request, wait_for
-from load import Load
-from network import Network, NetworkLoad
-from operations import call, get, id_of, join, order, post, reshape_at_random, rest, wait_whole
-from run_failover import check_history
+from harness.browser import Browser
+from harness.cluster import BadStatus, Cluster, expect, http_request, wait_for
+from harness.history import check_history
+from harness.load import Load
+from harness.network import Network, NetworkLoad
+from harness.operations import call, get, id_of, join, order, post, reshape_at_random, rest, wait_whole
+from harness.runner import Runner
 
 BY_HAND = {"cluster.balance": False}
 

@@ -4,11 +4,11 @@ which a second one reads the same raw samples from Cairn alone. --full kills 20 
 """
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Node, Runner, expect, free_base, metrics, wait_for
-from remote_storage import HEADERS, VERSION_TWO, Prometheus, nested, read_request, snappy, varint, write_request, write_request_two
-from resp import Error
-from run_admin import TOKEN, ask, single
+from harness.admin_api import TOKEN, ask, single
+from harness.cluster import Cluster, Node, expect, free_base, metrics, wait_for
+from harness.remote_storage import HEADERS, VERSION_TWO, Prometheus, nested, read_request, snappy, varint, write_request, write_request_two
+from harness.resp import Error
+from harness.runner import Runner
 
 PATH = "/v1/keyspaces/default/prometheus/"
 RUNNER = Runner(__doc__, leaders_follow=False)

@@ -7,15 +7,15 @@ import signal
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info, metrics, wait_for
-from load import Load
-from network import Network
-from operations import answering, call, create_keyspace, get, id_of, in_zones, join, order, post, wait_whole
-from redis_server import redis_port
-from resp import Client, Error
-from run_failover import check_history
-from run_keyspaces import answers, refused, scan_all
+from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.history import check_history
+from harness.load import Load
+from harness.network import Network
+from harness.operations import answering, call, create_keyspace, get, id_of, in_zones, join, order, post, wait_whole
+from harness.redis_server import redis_port
+from harness.resp import Client, Error
+from harness.runner import Runner
+from keyspace_replies import answers, refused, scan_all
 
 
 def selected(node, keyspace, timeout=15.0):

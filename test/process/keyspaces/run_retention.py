@@ -2,9 +2,9 @@
 """A keyspace's retention and window are chosen and checked; files of old samples go, and newer samples stay."""
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics, wait_for
-from operations import call, create_keyspace
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.operations import call, create_keyspace
+from harness.runner import Runner
 
 SERIES = 20
 

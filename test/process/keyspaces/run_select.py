@@ -3,11 +3,11 @@
 import concurrent.futures
 import contextlib
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, Workspace, expect, info, wait_for
-from operations import call, get
-from resp import Client
-from run_keyspaces import answers
+from harness.cluster import Cluster, Workspace, expect, info, wait_for
+from harness.operations import call, get
+from harness.resp import Client
+from harness.runner import Runner
+from keyspace_replies import answers
 
 # Each read gets all of these. Most are wrong for it, and then the errors must be the same.
 ARGUMENTS = ["", "k", "0", "k 0", "k f", "{t}a {t}b", "k 0 -1", "k - +", "k 0 -1 WITHSCORES", "k a b", "2 {t}a {t}b", "STREAMS k 0",

@@ -6,10 +6,10 @@ import os
 import random
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_request
-from resp import Client, Error, Map, Status
-from run_client_libraries import CLIENTS, node_modules
+from harness.client_programs import CLIENTS, node_modules
+from harness.cluster import Cluster, expect, http_request
+from harness.resp import Client, Error, Map, Status
+from harness.runner import Runner
 from series_model import AGGREGATORS, END, Buckets, Model, Query, Refused
 
 POLICIES = ["BLOCK", "FIRST", "LAST", "LAST", "MIN", "MAX", "SUM"]

@@ -16,7 +16,7 @@ import tempfile
 
 import yaml
 
-from cluster import BINARY, ROOT, BadStatus, expect, free_base, wait_for
+from harness.cluster import BINARY, ROOT, BadStatus, expect, free_base, wait_for
 
 RENDERED = os.path.join(ROOT, "test", "data", "helm")
 NAMESPACE = "db"

@@ -2,7 +2,6 @@
 """The admin API over its socket: every operation of its own description is called and its answer checked against the
 schema; then who may ask, what is refused, and what slow connections can do to others (nothing).
 """
-import http.client
 import json
 import os
 import re
@@ -11,41 +10,9 @@ import time
 
 import jsonschema
 
-import folders  # noqa: F401
-from cluster import BINARY, Cluster, Demo, Node, Runner, expect, free_base, http_get, http_request, wait_for
-
-TOKEN = "a-token-of-some-length"
-
-
-def single(workspace, settings=None):
-    node = Node(workspace.sub("node"), free_base(), 1, settings, ["--bootstrap", "--initial-nodes", "1"])
-    node.start().wait_ready()
-    wait_for(lambda: ask(node.admin, "POST", "/v1/probe", headers=bearer(settings)).status == 200, "a probe")
-    return node
-
-
-def bearer(settings):
-    token = (settings or {}).get("admin.token")
-    return {"Authorization": "Bearer " + token} if token else {}
-
-
-class Answer:
-    def __init__(self, reply):
-        self.status, self.body = reply.status, reply.read()
-        self.headers = {k.lower(): v for k, v in reply.getheaders()}
-        self.type = self.headers.get("content-type", "")
-
-    def json(self):
-        return json.loads(self.body)
-
-
-def ask(port, method, path, body=None, headers=None, timeout=15.0):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
-    try:
-        connection.request(method, path, body, headers or {})
-        return Answer(connection.getresponse())
-    finally:
-        connection.close()
+from harness.admin_api import TOKEN, ask, bearer, check_against, media, request_body, single
+from harness.cluster import BINARY, Cluster, Demo, expect, free_base, http_get, wait_for
+from harness.runner import Runner
 
 
 def raw(port, data, timeout=8.0):
@@ -64,40 +31,6 @@ def raw(port, data, timeout=8.0):
 
 
 # ---- the description ----
-
-def media(type_header):
-    return ";".join(part.strip() for part in type_header.split(";"))
-
-
-def resolve(document, schema):
-    """The schema with components in reach of its references."""
-    return {**schema, "components": document["components"]}
-
-
-def check_against(document, operation, answer, what):
-    answers = operation["responses"]
-    expect(str(answer.status) in answers, "%s answers %d, which its description does not know" % (what, answer.status))
-    content = answers[str(answer.status)].get("content", {})
-    if not content:
-        expect(answer.body == b"", "%s: a body where there should be none" % what)
-        return
-    types = {media(t): c for t, c in content.items()}
-    expect(media(answer.type) in types, "%s is of type %s, described as %s" % (what, answer.type, sorted(types)))
-    if "json" in answer.type:
-        schema = resolve(document, types[media(answer.type)]["schema"])
-        jsonschema.Draft202012Validator.check_schema(schema)
-        errors = list(jsonschema.Draft202012Validator(schema).iter_errors(answer.json()))
-        expect(not errors, "%s: %s" % (what, errors and errors[0].message))
-
-
-def request_body(document, operation):
-    if "requestBody" not in operation:
-        return None
-    schema = operation["requestBody"]["content"]["application/json"]["schema"]
-    if "$ref" in schema:
-        schema = document["components"]["schemas"][schema["$ref"].rsplit("/", 1)[1]]
-    names = schema["required"] if "required" in schema else schema["properties"]
-    return {name: schema["properties"][name]["example"] for name in names}
 
 
 # What an example may answer that names a job which is not there, a scrub where one runs already or none, a

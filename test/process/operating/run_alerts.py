@@ -5,11 +5,11 @@ import os
 import random
 import socket
 
-import folders  # noqa: F401
-from alerts import expect_alerts, scrape
-from cluster import Cluster, Runner, expect, http_get, metrics, wait_for
-from command_line import cairnd
-from resp import Error, encode
+from harness.alerts import expect_alerts, scrape
+from harness.cluster import Cluster, expect, http_get, metrics, wait_for
+from harness.command_line import cairnd
+from harness.resp import Error, encode
+from harness.runner import Runner
 
 MIB = 1 << 20
 

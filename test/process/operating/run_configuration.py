@@ -4,10 +4,10 @@ import os
 import signal
 import subprocess
 
-import folders  # noqa: F401
-from cluster import BINARY, Node, Runner, expect, free_base, wait_for
-from command_line import run_cairnd
-from network import Namespace
+from harness.cluster import BINARY, Node, expect, free_base, wait_for
+from harness.command_line import run_cairnd
+from harness.network import Namespace
+from harness.runner import Runner
 
 TEXT = "data_dir: /d\nclient:\n  max: 7\nlog:\n  level: INFO\n"
 

@@ -17,12 +17,12 @@ from typing import Any
 
 import yaml
 
-import folders  # noqa: F401
-from cluster import ROOT, Runner, Workspace, expect, wait_for
-from machine import System, must, run
-from network import Namespace
-from resp import Client
-from run_admin import ask
+from harness.admin_api import ask
+from harness.cluster import ROOT, Workspace, expect, wait_for
+from harness.machine import System, must, run
+from harness.network import Namespace
+from harness.resp import Client
+from harness.runner import Runner
 
 NODES = ("node1", "node2", "node3")
 KEYS = 500

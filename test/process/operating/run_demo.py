@@ -4,9 +4,9 @@ import json
 import os
 import socket
 
-import folders  # noqa: F401
-from cluster import Demo, Runner, expect, free_base, http_get
-from command_line import cairnd
+from harness.cluster import Demo, expect, free_base, http_get
+from harness.command_line import cairnd
+from harness.runner import Runner
 
 
 def failed(directory, port, code, *words, **variables):

@@ -14,11 +14,11 @@ import time
 
 import yaml
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Failure, Runner, expect, free_base, gone, need_root, wait_for
-from resp import Client
-from run_admin import ask
-from stopwatch import Stopwatch
+from harness.admin_api import ask
+from harness.cluster import BINARY, ROOT, Failure, expect, free_base, need_root, wait_for
+from harness.resp import Client
+from harness.runner import Runner
+from harness.stopwatch import Stopwatch
 
 DEPLOY = os.path.join(ROOT, "deploy")
 

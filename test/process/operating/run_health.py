@@ -6,9 +6,10 @@ import json
 import os
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Cluster, Node, Runner, expect, free_base, http_get, http_request, metrics, wait_for
-from resp import Client
+from harness.cluster import Cluster, Node, expect, free_base, http_get, http_request, metrics, wait_for
+from harness.health import said, well
+from harness.resp import Client
+from harness.runner import Runner
 
 NO_LINKS = """
 #include <errno.h>
@@ -41,17 +42,8 @@ int clock_gettime(clockid_t id, struct timespec* t) {
 """
 
 
-def said(node):
-    return json.loads(http_get(node.admin, "/v1/cluster"))
-
-
 def texts(answer):
     return {m["name"]: m["text"] for m in answer["messages"]}
-
-
-def well(node):
-    answer = said(node)
-    return answer["status"] == "ok" and answer["can_lose_one_more_node"]
 
 
 def label(node):

@@ -16,10 +16,10 @@ import urllib.request
 
 import yaml
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Runner, Skipped, expect, free_base, wait_for
+from harness.cluster import BINARY, ROOT, Skipped, expect, free_base, wait_for
+from harness.runner import Runner
+from harness.tls import Certs, context_for
 from pods import NAMESPACE, RENDERED, Release, kept_manifests, manifests_of, text_of
-from tls import Certs, context_for
 
 CHART = os.path.join(ROOT, "deploy", "helm", "cairn")
 KEPT = ("plain", "secure")

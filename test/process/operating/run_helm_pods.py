@@ -16,12 +16,12 @@ import subprocess
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Failure, Runner, Skipped, expect, need_root, wait_for
+from harness.cluster import Failure, Skipped, expect, need_root, wait_for
+from harness.resp import Client
+from harness.runner import Runner
+from harness.s3_mock import KEY_ID, REGION, Bucket
+from harness.tls import Certs, context_for
 from pods import PASSWORD, Release, kept_manifests, text_of
-from resp import Client
-from s3_mock import KEY_ID, REGION, Bucket
-from tls import Certs, context_for
 
 RUNNER = Runner(__doc__)
 

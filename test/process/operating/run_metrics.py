@@ -8,11 +8,11 @@ import re
 import subprocess
 import time
 
-import folders  # noqa: F401
-from cluster import ROOT, Cluster, Node, Runner, expect, free_base, info, metrics, wait_for
-from operations import create_keyspace
-from run_admin import ask, single
-from tls import Certs
+from harness.admin_api import ask, single
+from harness.cluster import ROOT, Cluster, expect, info, metrics, wait_for
+from harness.operations import create_keyspace
+from harness.runner import Runner
+from harness.tls import Certs
 
 OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 DEPLOY = os.path.join(ROOT, "deploy")

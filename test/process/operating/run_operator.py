@@ -2,7 +2,6 @@
 """The recipes of docs/operating, by the command line alone. The commands come out of the documents, so a recipe without a test
 fails. They run at a terminal, where every question gets a yes."""
 import contextlib
-import glob
 import json
 import os
 import pty
@@ -12,8 +11,9 @@ import shlex
 import shutil
 import subprocess
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Node, Runner, expect, free_base, wait_for
+from harness.cluster import BINARY, Node, expect, free_base, wait_for
+from harness.recipes import RECIPES
+from harness.runner import Runner
 
 # Recipes that need a service manager or containers, or that other tests are about.
 ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
@@ -26,28 +26,7 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
              "backups: Undo a mistake": "run_undo.py", "repairing: I have deleted data": "run_undo.py",
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
-PAGES_WITHOUT_RECIPES = ("admin-api", "console", "kubernetes", "performance")
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
-
-
-def read_recipes():
-    """'page: heading' -> the lines of its code blocks, if cairnd is among them."""
-    found = {}
-    for path in glob.glob(os.path.join(ROOT, "docs", "operating", "*.md")):
-        page, heading, in_block = os.path.basename(path).removesuffix(".md"), "", False
-        with open(path) as file:
-            for line in file if page not in PAGES_WITHOUT_RECIPES else ():
-                expect("curl" not in line, "%s needs curl: %s" % (page, line))
-                if line.lstrip().startswith("```"):
-                    in_block = not in_block
-                elif in_block:
-                    found.setdefault("%s: %s" % (page, heading), []).append(line.strip())
-                elif line.startswith("#"):
-                    heading = line.lstrip("#").strip()
-    return {name: lines for name, lines in found.items() if any("cairnd " in line for line in lines)}
-
-
-RECIPES = read_recipes()
 
 
 def rest_of(keyboard):

@@ -9,10 +9,10 @@ import shlex
 import shutil
 import time
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Runner, expect, need_root, wait_for
-from machine import Machine, Switch, System, must
-from resp import Client
+from harness.cluster import BINARY, ROOT, expect, need_root, wait_for
+from harness.machine import Machine, Switch, System, must
+from harness.resp import Client
+from harness.runner import Runner
 
 FILE = "/etc/cairn/cairn.yaml"
 

@@ -4,11 +4,11 @@ import json
 import re
 import signal
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, wait_for
-from command_line import cairnd
-from resp import Error
-from run_admin import ask
+from harness.admin_api import ask
+from harness.cluster import Cluster, expect, wait_for
+from harness.command_line import cairnd
+from harness.resp import Error
+from harness.runner import Runner
 
 SECRET = "hunter2-value"
 

@@ -5,8 +5,8 @@ import re
 import signal
 import subprocess
 
-import folders  # noqa: F401
-from cluster import BINARY, ROOT, Demo, Failure, Runner, expect, free_base, wait_for
+from harness.cluster import BINARY, ROOT, Demo, Failure, expect, free_base, wait_for
+from harness.runner import Runner
 
 CHANGES = re.compile(r"\bkill\b|redis-benchmark|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
 LAB = "## Disturb the network"  # from here on the reader has another cluster

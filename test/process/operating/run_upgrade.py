@@ -6,12 +6,12 @@ import signal
 import struct
 import threading
 
-import folders  # noqa: F401
-from cluster import BINARY, Cluster, Failure, Node, Runner, expect, free_base, wait_for
-from load import Load
-from operations import call, get, join, merge, order, post, wait_whole
-from resp import Error
-from run_failover import check_history
+from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, wait_for
+from harness.history import check_history
+from harness.load import Load
+from harness.operations import call, get, join, merge, order, post, wait_whole
+from harness.resp import Error
+from harness.runner import Runner
 
 LEVEL = 23
 RELEASED = os.environ.get("CAIRND_RELEASED")

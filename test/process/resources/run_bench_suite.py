@@ -10,8 +10,8 @@ import shutil
 import sys
 from xml.etree import ElementTree
 
-import folders  # noqa: F401
-from cluster import ROOT, Failure, Runner, expect
+from harness.cluster import ROOT, Failure, expect
+from harness.runner import Runner
 
 sys.path.insert(0, os.path.join(ROOT, "test", "bench"))
 from suite import loads, markdown, options, pages, tables, turns  # noqa: E402

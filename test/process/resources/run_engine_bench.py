@@ -7,8 +7,8 @@ import csv
 import os
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Runner, expect
+from harness.cluster import expect
+from harness.runner import Runner
 
 BENCH = os.path.join(os.path.dirname(os.environ.get("CAIRND", "build/release/cairnd")), "cairn-bench")
 COLUMNS = ("round,workload,engine,key_style,keys,value_bytes,ops_per_s,p50_us,p99_us,p999_us,max_us,cpu_us_per_op,"

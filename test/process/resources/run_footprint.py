@@ -4,8 +4,8 @@ given back.
 """
 import os
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info, metrics, wait_for
+from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.runner import Runner
 
 MIB = 1 << 20
 MEMORY_OF_THREE = 70e6

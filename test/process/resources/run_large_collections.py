@@ -2,8 +2,8 @@
 """Collections that no log entry holds are copied, changed and restored whole or not at all, also across kill -9."""
 import os
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics, wait_for
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.runner import Runner
 
 
 def start(workspace):

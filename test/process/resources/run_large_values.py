@@ -6,9 +6,9 @@ import os
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics
-from resp import Client, Error
+from harness.cluster import Cluster, expect, metrics
+from harness.resp import Client, Error
+from harness.runner import Runner
 
 MIB = 1 << 20
 SETTINGS = {"storage.memtable_bytes": "16MiB", "storage.memtable_budget_bytes": "64MiB", "storage.block_cache_bytes": "16MiB"}

@@ -7,9 +7,9 @@ import random
 import threading
 import time
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics
-from resp import Client
+from harness.cluster import Cluster, expect, metrics
+from harness.resp import Client
+from harness.runner import Runner
 
 MEMORY = 2 << 20
 

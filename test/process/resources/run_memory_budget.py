@@ -5,18 +5,12 @@ import pathlib
 import random
 import socket
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, Skipped, expect, info, metrics, wait_for
-from command_line import cairnd
-from operations import compact_all
-from resp import Error, encode
-
-MIB = 1 << 20
-
-
-def peak_mib(node):
-    status = pathlib.Path("/proc/%d/status" % node.pid).read_text()
-    return int(status.split("VmHWM:")[1].split()[0]) / 1024
+from harness.cluster import Cluster, Skipped, expect, info, metrics, wait_for
+from harness.command_line import cairnd
+from harness.operations import compact_all
+from harness.resp import Error, encode
+from harness.runner import Runner
+from peak_memory import MIB, peak_mib
 
 
 def flush(node):

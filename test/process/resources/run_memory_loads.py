@@ -4,10 +4,10 @@ import concurrent.futures
 import os
 import pathlib
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, info, metrics, wait_for
-from resp import Error, encode
-from run_memory_budget import MIB, peak_mib
+from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.resp import Error, encode
+from harness.runner import Runner
+from peak_memory import MIB, peak_mib
 
 PEAK_MAX = 1.25  # of the budget
 LONE_COMMAND_MIB = 100 + 40  # A command that runs alone takes its turn and its reply beside what the other loads hold.

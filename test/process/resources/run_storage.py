@@ -4,9 +4,9 @@ all, and outlives restarts; what is no choice is refused by name.
 """
 import json
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, http_get, metrics, wait_for
-from run_admin import ask
+from harness.admin_api import ask
+from harness.cluster import Cluster, expect, http_get, metrics, wait_for
+from harness.runner import Runner
 
 JSON = {"Content-Type": "application/json"}
 

@@ -9,8 +9,8 @@ import re
 import signal
 import subprocess
 
-import folders  # noqa: F401
-from cluster import Cluster, Runner, expect, metrics, wait_for
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.runner import Runner
 
 CLIENTS = 64
 

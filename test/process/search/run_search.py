@@ -22,7 +22,6 @@ import os
 import re
 import subprocess
 
-import folders  # noqa: F401
 import search_answers
 import search_changes
 import search_documents
@@ -30,9 +29,10 @@ import search_faults
 import search_nearest
 import search_unique
 import search_writes
-from cluster import Runner, expect
-from resp import Error
-from run_client_libraries import CLIENTS, node_modules
+from harness.client_programs import CLIENTS, node_modules
+from harness.cluster import expect
+from harness.resp import Error
+from harness.runner import Runner
 from search_cluster import SCOPES, Keyspace, SharedCluster
 
 LACKS = "^ERR Cairn does not support .*"

@@ -3,8 +3,8 @@ import itertools
 import random
 import shlex
 
-from cluster import Failure, expect, wait_for
-from resp import Error
+from harness.cluster import Failure, expect, wait_for
+from harness.resp import Error
 from search_cluster import ALL, SCOPES, hits_of, named, rows_of, same_keys
 from search_model import PLAIN_SCHEMA, PREFIX, TEXT_SCHEMA, Aggregation, Documents, Search
 

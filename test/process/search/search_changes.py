@@ -3,8 +3,8 @@ import random
 import re
 import shlex
 
-from cluster import expect, wait_for
-from resp import Error
+from harness.cluster import expect, wait_for
+from harness.resp import Error
 from search_cluster import named, rows_of
 from search_documents import equal
 

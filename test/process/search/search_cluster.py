@@ -3,9 +3,9 @@ import contextlib
 import os
 import threading
 
-from cluster import Cluster, Failure, Workspace, expect, wait_for
-from operations import answering, call, create_keyspace, get, id_of, post
-from resp import Client, Error, Map, encode
+from harness.cluster import Cluster, Failure, Workspace, expect, wait_for
+from harness.operations import answering, call, create_keyspace, get, id_of, post
+from harness.resp import Client, Error, Map, encode
 
 SCOPES = {"local": [], "global": ["SCOPE", "GLOBAL"], "async": ["SCOPE", "GLOBAL", "ASYNC"]}
 ALL = ["LIMIT", 0, 1_000_000]

@@ -5,8 +5,8 @@ import math
 import random
 import struct
 
-from cluster import expect, wait_for
-from resp import Error
+from harness.cluster import expect, wait_for
+from harness.resp import Error
 from search_answers import RESHAPES, ask_batch
 from search_cluster import SCOPES, hits_of, rows_of, same_keys
 from search_model import PREFIX, Aggregation, FilteredDocuments, JsonDocuments, Nearest, Search

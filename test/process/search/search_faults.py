@@ -2,9 +2,9 @@
 import itertools
 import random
 
-from cluster import expect, wait_for
-from operations import get
-from resp import Error
+from harness.cluster import expect, wait_for
+from harness.operations import get
+from harness.resp import Error
 from search_answers import RESHAPES
 from search_cluster import ALL, OUTAGE, SCOPES, Crowd, hits_of, rows_of, same_keys
 from search_writes import SCHEMA, compare

@@ -3,9 +3,9 @@ import collections
 import itertools
 import random
 
-from cluster import expect, wait_for
-from operations import get
-from resp import Error
+from harness.cluster import expect, wait_for
+from harness.operations import get
+from harness.resp import Error
 from search_cluster import Crowd, hits_of
 
 SCHEMA = "mail TAG UNIQUE seat NUMERIC UNIQUE kind TAG"

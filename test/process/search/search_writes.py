@@ -2,8 +2,8 @@
 import itertools
 import time
 
-from cluster import Cluster, expect, wait_for
-from resp import Error
+from harness.cluster import Cluster, expect, wait_for
+from harness.resp import Error
 from search_cluster import ALL, SCOPES, Connection, Crowd, Keyspace, hits_of, hset, same_keys
 
 SCHEMA = "t TAG INDEXMISSING n NUMERIC"

@@ -10,10 +10,10 @@ from functools import partial
 from statistics import mean
 from typing import Callable
 
-from cluster import Cluster, Node, expect
+from harness.cluster import Cluster, Node, expect
+from harness.lab import Lab
+from harness.resp import Client, Error, encode
 from connection_sections import VALUE
-from resp import Client, Error, encode
-from run_lab import Lab
 
 from .. import loads
 from ..clients import CLIENTS, R, checked, highest_during, milliseconds, pipe

@@ -6,9 +6,9 @@ import time
 from functools import partial
 from statistics import median
 
-from cluster import BINARY, Cluster, expect, wait_for
-from command_line import cairnd
-from operations import get
+from harness.cluster import BINARY, Cluster, expect, wait_for
+from harness.command_line import cairnd
+from harness.operations import get
 
 from ..clients import ask, checked, command_file, p99, pipe, pipe_file, seconds
 from ..processes import processor_seconds, wait_quiet

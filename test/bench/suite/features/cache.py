@@ -6,9 +6,9 @@ import time
 from functools import partial
 from statistics import mean
 
-from cluster import Cluster, expect, wait_for
+from harness.cluster import Cluster, expect, wait_for
+from harness.resp import Client
 from connection_sections import KEYS, VALUE, LoadTool
-from resp import Client
 
 from ..clients import CLIENTS, R, ask
 from ..loads import BILLION, Load, repeat, strings

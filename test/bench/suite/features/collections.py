@@ -4,7 +4,7 @@ from functools import partial
 from statistics import median
 from typing import Callable
 
-from cluster import expect
+from harness.cluster import expect
 
 from ..clients import R, ask, checked, milliseconds, p99, rate
 from ..loads import BILLION, fill

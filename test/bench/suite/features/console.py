@@ -2,9 +2,9 @@
 import json
 from typing import Callable
 
-from browser import Browser
-from cluster import Cluster, wait_for
-from operations import get
+from harness.browser import Browser
+from harness.cluster import Cluster, wait_for
+from harness.operations import get
 
 from ..clients import pipe
 from ..results import Figures

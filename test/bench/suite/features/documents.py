@@ -3,7 +3,7 @@ import json
 import shlex
 from typing import Any
 
-from cluster import expect, metrics
+from harness.cluster import expect, metrics
 
 from ..clients import R, ask, pipe, rate
 from ..loads import BILLION, Load

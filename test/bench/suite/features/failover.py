@@ -12,12 +12,12 @@ import time
 from functools import partial
 from typing import Any
 
-from cluster import expect, wait_for
-from load import Load, first_writes, key_in
-from network import Network, NetworkLoad
-from operations import get, id_of, wait_whole
-from run_client_libraries import CLIENTS, line_of, node_modules
-from run_failover import check_history
+from harness.client_programs import CLIENTS, line_of, node_modules
+from harness.cluster import expect, wait_for
+from harness.history import check_history
+from harness.load import Load, first_writes, key_in
+from harness.network import Network, NetworkLoad
+from harness.operations import get, id_of, wait_whole
 
 from ..results import ETCD, Figures
 from ..run import Run

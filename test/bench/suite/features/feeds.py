@@ -3,9 +3,9 @@ import functools
 import time
 from typing import Any
 
-from cluster import BINARY, Cluster, expect, metrics, wait_for
-from load import key_in
-from operations import call, create_keyspace, get, merge, order
+from harness.cluster import BINARY, Cluster, expect, metrics, wait_for
+from harness.load import key_in
+from harness.operations import call, create_keyspace, get, merge, order
 
 from ..clients import checked, highest_during, milliseconds, p99
 from ..processes import wait_quiet

@@ -9,9 +9,9 @@ import sys
 import time
 from statistics import median
 
-from cluster import Cluster, expect, metrics, wait_for
-from lasting_faults import DEAD, FAULTS, Fault, Ward, errors_of, names, status_of
-from paced_load import PATIENCE_S, PacedLoad
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.lasting_faults import DEAD, FAULTS, Fault, Ward, errors_of, names, status_of
+from harness.paced_load import PATIENCE_S, PacedLoad
 
 from ..results import BEFORE, CAIRN, Cell, Figures
 from ..run import Run

@@ -4,7 +4,7 @@ import os
 import time
 from typing import Any, Callable, Sequence
 
-from cluster import expect, wait_for
+from harness.cluster import expect, wait_for
 from connection_sections import LoadTool
 
 from ..clients import R, ask, pipe

@@ -7,8 +7,8 @@ import subprocess
 import time
 from typing import Callable
 
-from cluster import Cluster, expect, metrics, wait_for
-from run_libraries import MODULES, PROGRAMS, install_modules
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.job_queues import MODULES, PROGRAMS, install_modules
 
 from ..clients import checked
 from ..processes import processor_seconds

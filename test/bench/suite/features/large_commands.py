@@ -4,8 +4,8 @@ import subprocess
 from functools import partial
 from typing import Iterator
 
-from cluster import Node, expect
-from resp import Error, encode
+from harness.cluster import Node, expect
+from harness.resp import Error, encode
 
 from ..clients import ask, highest_during, milliseconds
 from ..loads import fill

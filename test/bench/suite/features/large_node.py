@@ -7,10 +7,10 @@ from functools import partial
 from statistics import median
 from typing import Callable, Mapping
 
-from cluster import Cluster, Node, expect, free_base, metrics, wait_for
-from command_line import cairnd
+from harness.cluster import Cluster, Node, expect, free_base, metrics, wait_for
+from harness.command_line import cairnd
+from harness.operations import call, get, id_of, join, post, rest
 from connection_sections import LoadTool
-from operations import call, get, id_of, join, post, rest
 
 from ..clients import R, ask, seconds
 from ..loads import BILLION

@@ -11,10 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Callable, Iterator, Sequence
 
-from cluster import Node, expect, metrics, wait_for
-from command_line import cairnd
+from harness.cluster import Node, expect, metrics, wait_for
+from harness.command_line import cairnd
+from harness.operations import compact_all
 from connection_sections import LoadTool
-from operations import compact_all
 
 from ..clients import CLIENTS, R, ask, seconds
 from ..processes import processor_seconds, status_mib, wait_quiet

@@ -4,8 +4,8 @@ import threading
 import time
 from functools import partial
 
-from cluster import Cluster, expect, metrics
-from operations import order
+from harness.cluster import Cluster, expect, metrics
+from harness.operations import order
 
 from ..clients import ask, checked, highest_during, milliseconds, pipe
 from ..processes import processor_seconds, wait_quiet

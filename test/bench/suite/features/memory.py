@@ -6,8 +6,8 @@ import subprocess
 import time
 from statistics import median
 
-from cluster import Cluster, expect, metrics
-from resp import Client, Error
+from harness.cluster import Cluster, expect, metrics
+from harness.resp import Client, Error
 
 from ..clients import ask
 from ..processes import status_mib, wait_quiet

@@ -4,8 +4,8 @@ import socket
 import subprocess
 import time
 
-from cluster import client_fields, expect, wait_for
-from resp import Client, encode
+from harness.cluster import client_fields, expect, wait_for
+from harness.resp import Client, encode
 
 from ..clients import ask
 from ..results import CAIRN, Figures

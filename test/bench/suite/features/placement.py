@@ -5,10 +5,10 @@ import time
 from statistics import median
 from typing import Callable
 
-from cluster import Cluster, Node, expect, metrics, wait_for
+from harness.cluster import Cluster, Node, expect, metrics, wait_for
+from harness.load import key_in
+from harness.operations import get, id_of, join, order, wait_whole
 from connection_sections import LoadTool
-from load import key_in
-from operations import get, id_of, join, order, wait_whole
 
 from ..clients import R, checked, highest_during, milliseconds, pipe
 from ..loads import SET

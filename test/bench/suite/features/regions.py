@@ -4,11 +4,11 @@ from functools import partial
 from statistics import median, quantiles
 from typing import Any
 
-from cluster import Node, expect, wait_for
-from operations import call
-from paced_load import KEYS, Outcome, PacedLoad
-from resp import Client, Error, encode
-from run_lab import Lab
+from harness.cluster import Node, expect, wait_for
+from harness.lab import Lab
+from harness.operations import call
+from harness.paced_load import KEYS, Outcome, PacedLoad
+from harness.resp import Client, Error, encode
 
 from ..clients import checked, milliseconds
 from ..results import Figures

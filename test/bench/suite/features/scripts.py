@@ -1,7 +1,7 @@
 """The speed of Lua scripts, and what a script without end does to other clients."""
 from functools import partial
 
-from cluster import expect
+from harness.cluster import expect
 
 from ..clients import R, ask, milliseconds, p99, rate
 from ..results import CAIRN, Figures

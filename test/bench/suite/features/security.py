@@ -2,8 +2,8 @@
 import itertools
 from dataclasses import replace
 
-from cluster import free_base
-from tls import Certs
+from harness.cluster import free_base
+from harness.tls import Certs
 
 from .. import loads
 from ..clients import ask

@@ -16,9 +16,9 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Callable, Iterator
 
-from cluster import expect, free_base, http_request, metrics, wait_for
-from remote_storage import HEADERS, Prometheus, labels_of, nested, sample_of, snappy
-from resp import Client
+from harness.cluster import expect, free_base, http_request, metrics, wait_for
+from harness.remote_storage import HEADERS, Prometheus, labels_of, nested, sample_of, snappy
+from harness.resp import Client
 
 from ..clients import R, milliseconds, pipe, seconds
 from ..loads import Load

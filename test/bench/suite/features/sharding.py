@@ -10,9 +10,9 @@ import random
 import urllib.parse
 from typing import Any
 
-from cluster import Cluster, expect, slot_of, wait_for
-from operations import call, create_keyspace, get, order, reads_of_ranges
-from resp import Client
+from harness.cluster import Cluster, expect, slot_of, wait_for
+from harness.operations import call, create_keyspace, get, order, reads_of_ranges
+from harness.resp import Client
 
 from ..results import Figures
 from ..run import Run

@@ -3,9 +3,9 @@ import functools
 import pathlib
 import shlex
 
-from cluster import expect, free_base
+from harness.cluster import expect, free_base
+from harness.tls import Certs
 from connection_sections import LoadTool
-from tls import Certs
 
 from .. import loads
 from ..clients import CLIENTS

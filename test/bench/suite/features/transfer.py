@@ -7,8 +7,8 @@ import subprocess
 import time
 from typing import Callable
 
-from cluster import BINARY, Node, expect, wait_for
-from command_line import cairnd
+from harness.cluster import BINARY, Node, expect, wait_for
+from harness.command_line import cairnd
 
 from ..clients import Commands, ask, checked, command_file, highest_during, milliseconds, pipe, pipe_file, seconds
 from ..processes import status_mib

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from typing import Iterator
 
-from cluster import expect
+from harness.cluster import expect
 
 from ..programs import TOOLS, TREE
 from ..results import Cell, Figures

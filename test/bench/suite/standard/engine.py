@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 import time
 
-from cluster import expect
+from harness.cluster import expect
 
 from ..programs import TOOLS
 from ..results import CAIRN, Cell

@@ -4,7 +4,7 @@ import os
 import pathlib
 import sys
 
-from cluster import Skipped, expect
+from harness.cluster import Skipped, expect
 
 from .. import loads
 from ..results import CAIRN, NO_URING

@@ -10,12 +10,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-import folders  # noqa: E402, F401
-from differential import Client  # noqa: E402
-from redis_server import RedisServer  # noqa: E402
+from harness.redis_server import RedisServer
+from harness.typed_resp import Client
 
+HERE = Path(__file__).resolve().parent
 INTERPRETERS = {".py": sys.executable, ".rb": "ruby", ".php": "php", ".js": "node"}
 DROPPED = r"EVAL.*|SCRIPT|PUBLISH|.*SUBSCRIBE|INFO|CLIENT|TIME|PING|HELLO|SELECT|QUIT|MULTI|EXEC"
 

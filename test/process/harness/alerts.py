@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from cluster import ROOT, Node, expect, metrics
+from harness.cluster import ROOT, Node, expect, metrics
 
 RULES = os.path.join(ROOT, "deploy", "prometheus-alerts.yaml")
 MINUTES = 50  # This is longer than any rule waits.

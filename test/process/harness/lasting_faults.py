@@ -16,9 +16,9 @@ import threading
 import time
 from typing import Any, Callable, ContextManager, Iterator
 
-from cluster import Node, Skipped, http_get, http_request, wait_for
-from network import Namespace, NamespaceNode, Network
-from paced_load import Outcome, PacedLoad
+from harness.cluster import Node, Skipped, http_get, http_request, wait_for
+from harness.network import Namespace, NamespaceNode, Network
+from harness.paced_load import Outcome, PacedLoad
 
 SECRET = "the-secret-of-this-cluster"
 LIFE_S = 1800  # No load and no fault lasts longer.
