@@ -5,6 +5,7 @@ set -euo pipefail
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 JOBS=${JOBS:-$(nproc)}
+source "$ROOT/scripts/build_progress.sh"
 
 # shellcheck disable=SC2034  # used by those that source this
 # What compiling and linking cairnd needs. docs/dependencies.md says why each library is here.
@@ -28,16 +29,19 @@ TEST_PACKAGES=(
 # What scripts/check needs. mypy reads the types of NumPy, which a benchmark imports.
 LINT_PACKAGES=(clang-format clang-tidy-19 mypy flake8 shellcheck git python3 python3-numpy)
 # shellcheck disable=SC2034
-# What only `scripts/test all` needs: the compiler with libFuzzer, a browser for the console, judges of units and manual
-# pages, bare systems to install the package on, the engines that cairn-bench compares ours with, and programs made for Redis.
-REST_PACKAGES=(
-  clang-19 libclang-rt-19-dev chromium systemd mandoc mmdebstrap librocksdb-dev libleveldb-dev
+# What .ci/run adds: a browser for the console, judges of units and manual pages, bare systems to install the package on,
+# and programs made for Redis.
+CI_PACKAGES=(
+  chromium systemd mandoc mmdebstrap
   libhiredis-dev prometheus-redis-exporter
   php-cli php-redis ruby-redis  # cluster clients that do not name their library
   php-predis libredis-perl  # Sentinel clients
   python3-celery python3-rq  # job queues that run on Cairn
   python3-botocore  # the judge of signatures for S3
 )
+# shellcheck disable=SC2034
+# What `scripts/test deep` adds: the compiler with libFuzzer, and the engines that cairn-bench compares ours with.
+DEEP_PACKAGES=(clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev)
 # shellcheck disable=SC2034
 # What scripts/bench compares with, and counts instructions with.
 BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools etcd-server etcd-client librocksdb-dev libleveldb-dev rocksdb-tools fio valgrind)
@@ -109,21 +113,7 @@ build_jobs() {
   echo $((fit < 1 ? 1 : fit < JOBS ? fit : JOBS))
 }
 
-# Reads Ninja's output, and says every half minute how far it is.
-print_progress() {
-  local line steps="no step" started=$SECONDS next=$((SECONDS + 30))
-  while IFS= read -r -t 1 line || [[ $? -gt 128 ]]; do
-    if [[ $line =~ ^\[([1-9][0-9]*)/([0-9]+)\] ]]; then
-      steps="${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} steps"
-    fi
-    if ((SECONDS >= next)); then
-      say "  $steps done after $((SECONDS - started)) s"
-      next=$((SECONDS + 30))
-    fi
-  done
-}
-
-# configure PRESET [option...], then build PRESET [target...]. Without a terminal, Ninja's output is shown only when it fails.
+# configure PRESET [option...], then build PRESET [target...]. Ninja's output is shown only when it fails.
 configure() {
   local log
   log=$(mktemp /tmp/cairn-configure.XXXXXX)
@@ -141,14 +131,12 @@ build() {
   local jobs started=$SECONDS
   jobs=$(build_jobs)
   say "building $preset${*:+: $*} (with $jobs jobs)"
-  if [[ -t 1 ]]; then
-    cmake --build "$ROOT/build/$preset" -j "$jobs" ${1:+--target "$@"} || die "building $preset failed"
-  else
-    local log=$ROOT/build/$preset/build-output.txt
-    if ! cmake --build "$ROOT/build/$preset" -j "$jobs" ${1:+--target "$@"} 2>&1 | tee "$log" | print_progress; then
-      grep -v '^\[[0-9]*/[0-9]*\] ' "$log" | head -n 100 >&2 || true
-      die "building $preset failed; the whole output is in $log"
-    fi
+  local folder=$ROOT/build/$preset
+  local log=$folder/build-output.txt
+  weigh_units "$folder" "$@" >"$folder/build-weights.txt" || true  # The build itself reports an unknown target.
+  if ! cmake --build "$folder" -j "$jobs" ${1:+--target "$@"} 2>&1 | tee "$log" | print_progress "$folder" "$jobs"; then
+    grep -v '^\[[0-9]*/[0-9]*\] ' "$log" | head -n 100 >&2 || true
+    die "building $preset failed; the whole output is in $log"
   fi
   say "built $preset in $((SECONDS - started)) s"
 }
