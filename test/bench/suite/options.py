@@ -46,7 +46,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser("scripts/bench", description=DESCRIPTION, epilog=sections_text(), formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sections", nargs="*", metavar="SECTION")
     parser.add_argument("--write", action="store_true", help="write the kept results of the sections of `all` into the documents; without a section, "
-                        "measure nothing. If `counts` is named, also write the table that `scripts/test all` compares with")
+                        "measure nothing. If `counts` is named, also write the table that `scripts/test deep` compares with")
     for name, (kind, meaning) in NUMBERS.items():
         parser.add_argument("--" + name, type=kind, help=meaning)
     parser.add_argument("--limit", type=float, help=f"seconds after which no turn begins; default: {STANDARD_LIMIT} for the sections of `all`, else a day")

@@ -3,20 +3,15 @@ import pathlib
 import time
 from typing import Sequence
 
-from harness.cluster import wait_for
-
-
-def processor_seconds(*pids: int) -> float:
-    """Returns the sum over all threads of these processes."""
-    return sum(time.clock_gettime((~pid << 3) | 2) for pid in pids)  # Linux derives the number of a process's clock from its pid.
+from harness.cluster import cpu_seconds, wait_for
 
 
 def wait_quiet(pids: Sequence[int], window: float = 0.3, share: float = 0.05, limit: float = 600) -> None:
     """Waits until these processes together use less than that share of a processor for `window` seconds: flushes and compactions are over."""
     def quiet() -> bool:
-        before = processor_seconds(*pids)
+        before = cpu_seconds(*pids)
         time.sleep(window)
-        return processor_seconds(*pids) - before < share * window
+        return cpu_seconds(*pids) - before < share * window
     wait_for(quiet, "a quiet node", limit, 0)
 
 

@@ -77,6 +77,7 @@ FEATURES = {
     "long-scripts": Section(long_scripts.long_scripts, rounds=3),
     "fresh-merges": Section(long_scripts.fresh_merges, rounds=20),
     "fanout": Section(messages.fanout, rounds=3),
+    "invalidation": Section(messages.invalidation, rounds=5),
     "feed": Section(feeds.feed, rounds=3, seconds=2, before=None),
     "kill": Section(failover.kill, rounds=50),
     "pause": Section(failover.pause, rounds=30),

@@ -7,12 +7,12 @@ import resource
 import shlex
 from typing import Callable, Iterator, Mapping, Sequence, TypeVar
 
-from harness.cluster import Failure, expect
+from harness.cluster import Failure, cpu_seconds, expect
 from connection_sections import LoadTool
 
 from .clients import CLIENTS
 from .loads import Load
-from .processes import processor_seconds, wait_quiet
+from .processes import wait_quiet
 from .results import REDIS_BENCHMARK, Cell, Figures
 from .servers import CustomTest, RedisTarget
 
@@ -63,10 +63,10 @@ def turn(side: Side, requests: int, number: int) -> Figures:
     """Adds microseconds of processor time for a command: of all servers until they rest, of the first, and of the load."""
     side.prepare(requests)
     rest(side)
-    before, load_before = [processor_seconds(pid) for pid in side.pids], children_seconds()
+    before, load_before = [cpu_seconds(pid) for pid in side.pids], children_seconds()
     figures = side.run(requests, number)
     rest(side)
-    spent = [processor_seconds(pid) - earlier for pid, earlier in zip(side.pids, before)]
+    spent = [cpu_seconds(pid) - earlier for pid, earlier in zip(side.pids, before)]
     seconds = {"cpu_us": sum(spent), "first_cpu_us": spent[0], "load_us": children_seconds() - load_before}
     side.check()
     return {**figures, "requests": requests, **{name: 1e6 * value / requests for name, value in seconds.items()}}

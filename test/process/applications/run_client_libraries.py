@@ -10,7 +10,7 @@ import time
 import urllib.request
 
 from harness.client_programs import CLIENTS, cli, line_of, node_modules, run
-from harness.cluster import Cluster, Demo, expect, free_base, wait_for
+from harness.cluster import Cluster, Demo, expect, expect_in_time, free_base, wait_for
 from harness.resp import Client
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -41,7 +41,7 @@ def survives(workspace, command, mode, environment=None):
         process.wait()
     print("  %s" % result)
     expect(result["writes"] > 100, "%d writes" % result["writes"])
-    expect(result["longest_ms"] <= RECOVERY_MS + 1000 * watch.stalled(), "a write took %d ms: %s" % (result["longest_ms"], result))
+    expect_in_time(result["longest_ms"] / 1000 - watch.stalled(), RECOVERY_MS / 1000, "the slowest write has ended")
 
 
 def library(name, mode):
@@ -133,7 +133,7 @@ def cli_modes(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for name in ("redis-py", "ioredis", "redis"):
         for mode in ("plain", "cluster"):
             runner.check("library_%s_%s" % (name, mode), library(name, mode))

@@ -101,7 +101,7 @@ def rolling_restart(workspace, mode, rounds):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for mode in ("cluster", "plain"):
         runner.check("rolling_restart_" + mode, lambda w, mode=mode: rolling_restart(w, mode, runner.rounds(1, 10)))
     runner.finish()

@@ -119,7 +119,7 @@ def check_name(layout, library):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     libraries = []
     install_modules()
     for library in LIBRARIES:

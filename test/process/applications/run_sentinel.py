@@ -12,7 +12,7 @@ import select
 import statistics
 import time
 
-from harness.cluster import Cluster, expect, wait_for
+from harness.cluster import Cluster, Timeout, expect, wait_for
 from harness.job_queues import MODULES, Application, Library, install_modules, node, worker_and_producer
 from harness.operations import id_of, order
 from harness.resp import Client
@@ -70,9 +70,10 @@ class Clients:
                 done = before.setdefault(name, application.done.copy())
                 names += [name for feature in application.library.features.split() if application.done[feature] < done[feature] + 3]
             return names
-        end = time.monotonic() + PATIENCE
-        wait_for(lambda: not idle() or time.monotonic() > end, "progress", 2 * PATIENCE)
-        expect(not idle(), "no progress of %s within %d s" % (idle(), PATIENCE))
+        try:
+            wait_for(lambda: not idle(), "progress", PATIENCE)
+        except Timeout:
+            raise Timeout("no progress of %s within %d s" % (idle(), PATIENCE)) from None
         return pauses
 
     def node_of(self, name):

@@ -25,7 +25,7 @@ from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGra
 from any_keys_load import Load
 from harness import beside_redis
 from harness.admin_api import ask, check_against
-from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.cluster import Cluster, expect, expect_in_time, info, metrics, wait_for
 from harness.command_line import run_cairnd
 from harness.operations import call, contend, create_keyspace, get, merge, order, post, reshape_at_random
 from harness.redis_server import redis_port
@@ -195,7 +195,7 @@ def locks(workspace, sharding, rounds):
         with Stopwatch() as watch:
             write_all(other.client, [key for client in clients for key in client.keys])
         waits.append(watch.seconds())
-        expect(waits[-1] <= LOCKS_GONE, "the keys were written %.1f s after the %s" % (waits[-1], "pause" if pauses else "kill"))
+        expect_in_time(waits[-1], LOCKS_GONE, "the keys of the %s node were written" % ("paused" if pauses else "killed"))
         for client in clients:
             client.ending = True
         if pauses:
@@ -341,7 +341,7 @@ def stay(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     full = runner.arguments.full
     sizes = SIZES if full else SIZES[:-1]
     runner.check("any_keys_range_equal", lambda w: equal(w, "range", 50_000 if full else 500, sizes))

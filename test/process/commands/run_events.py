@@ -10,7 +10,7 @@ import random
 import time
 
 from differential import Generator
-from harness.cluster import Cluster, expect, http_request, info, metrics, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, http_request, info, metrics, wait_for
 from harness.collection_comparison import SMALL_CACHES, ask, waits_long
 from harness.collection_grammar import TEMPLATES, Grammar
 from harness.redis_server import redis_port
@@ -122,7 +122,8 @@ class Pair:
 
 @contextlib.contextmanager
 def pair_of_servers(workspace):
-    cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
+    # An event may be late when its leader changes, and the comparison with Redis does not wait for that.
+    cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES, **FIXED_LEADERS}).start()
     with redis_port() as port:
         theirs = Server(port, port)
         theirs.writer("CONFIG", "SET", "hz", 500)  # timeouts are met to 2 ms
@@ -275,7 +276,7 @@ def expiry(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     runner.check("events_random", lambda w: random_commands(w, runner.rounds(1, 30)))
     runner.check("events_scenes", scenes)
     runner.check("events_fields", fields)

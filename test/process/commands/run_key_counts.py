@@ -74,7 +74,7 @@ def expiry(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     runner.check("key_counts", counts)
     runner.check("keys_expire", expiry)
     runner.finish()

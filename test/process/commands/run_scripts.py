@@ -163,7 +163,7 @@ def transfers(workspace, kills):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for check in (scenes, functions_last, without_end, limits, rows_on_disk):
         runner.check("scripts_" + check.__name__, check)
     runner.check("scripts_transfers", lambda workspace: transfers(workspace, runner.rounds(2, 30)))

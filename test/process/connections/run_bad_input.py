@@ -12,7 +12,7 @@ import subprocess
 import threading
 import time
 
-from harness.cluster import BINARY, Cluster, Demo, Node, expect, free_base, gone, http_get, http_request, info, metrics, need_root, wait_for, write_config
+from harness.cluster import BINARY, Cluster, Demo, Node, expect, expect_in_time, free_base, gone, http_get, http_request, info, metrics, need_root, wait_for, write_config
 from harness.history import check_history
 from harness.load import Load
 from harness.resp import Client, Error, Map, encode
@@ -327,14 +327,16 @@ def sigterm(workspace):
     busy = Client(cluster.nodes[2].client)  # an open connection holds nothing up
     code, took = cluster.nodes[2].terminate()
     print("  with a quorum: exit %d after %.2f s" % (code, took))
-    expect(code == 0 and took < 5, "SIGTERM with a quorum: exit %d after %.2f s" % (code, took))
+    expect(code == 0, "SIGTERM with a quorum: exit %d" % code)
+    expect_in_time(took, 5, "SIGTERM with a quorum has ended the node")
     busy.close()
     cluster.nodes[1].kill()
     pending = Client(cluster.nodes[0].client)
     pending.send("SET", "t0", "waits for a quorum")
     code, took = cluster.nodes[0].terminate()
     print("  without one: exit %d after %.2f s" % (code, took))
-    expect(code == 0 and took < 5, "SIGTERM without a quorum: exit %d after %.2f s" % (code, took))
+    expect(code == 0, "SIGTERM without a quorum: exit %d" % code)
+    expect_in_time(took, 5, "SIGTERM without a quorum has ended the node")
     pending.close()
     cluster.start()
     with Client(cluster.nodes[1].client) as client:
@@ -440,9 +442,10 @@ def full_disk(workspace, nodes=1):
             i = 0
             while refusals < 50 and time.monotonic() < end:
                 keys = ["full%d" % (i + j) for j in range(16)]
-                for key, reply in zip(keys, client.pipeline([("SET", k, (k + ".").encode() * 800) for k in keys])):
+                values = {key: random.Random(key).randbytes(8000) for key in keys}  # Values that compress would take minutes to fill the disk.
+                for key, reply in zip(keys, client.pipeline([("SET", *pair) for pair in values.items()])):
                     if reply == b"OK":
-                        acked[key] = (key + ".").encode() * 800
+                        acked[key] = values[key]
                     elif isinstance(reply, Error) and reply.startswith("MISCONF"):
                         refusals += 1
                     else:

@@ -7,7 +7,7 @@ import signal
 import socket
 import threading
 
-from harness.cluster import Cluster, expect, http_get, metrics, slot_of, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, expect_in_time, http_get, metrics, slot_of, wait_for
 from harness.resp import Client, Error
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -41,13 +41,14 @@ def majority_lost(workspace):
     for node in live:
         for command in commands:
             reply, took = answers.get((node.number, command[0]), (None, 0))
-            expect(isinstance(reply, Error) and reply.startswith(("CLUSTERDOWN", "INDETERMINATE")) and took < WAIT + 2,
+            expect(isinstance(reply, Error) and reply.startswith(("CLUSTERDOWN", "INDETERMINATE")),
                    "%s at node %d is answered with %r after %.1f s" % (command[0], node.number, reply, took))
+    expect_in_time(max(took for _, took in answers.values()), WAIT + 2, "the last error has come")
     cluster.kill()
 
 
 def long_replies(workspace):
-    cluster = Cluster(workspace.sub("long"), 3, {"cluster.redirect": "never"}).start()
+    cluster = Cluster(workspace.sub("long"), 3, {"cluster.redirect": "never", **FIXED_LEADERS}).start()
     value, copies = b"x" * (24 << 20), 4
     with Client(cluster.nodes[0].client, 60) as client:
         expect(client("SET", "big", value) == b"OK", "SET of 24 MiB")
@@ -110,7 +111,7 @@ def unknown_outcome(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     runner.check("majority-lost", majority_lost)
     runner.check("long-replies", long_replies)
     runner.check("every-key-once", every_key_once)

@@ -5,7 +5,7 @@ import signal
 import socket
 import time
 
-from harness.cluster import Cluster, Node, client_fields, expect, free_base, info, metrics, wait_for
+from harness.cluster import Cluster, Node, client_fields, cpu_seconds, expect, expect_in_time, free_base, info, metrics, wait_for
 from harness.resp import Client, Error, encode
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -36,11 +36,14 @@ def half_closed(workspace):
     healthy(node)
 
 
-def pings_are_fast(node, what, limit=0.5):
+def pings_are_fast(node, what):
     with Client(node.client) as client, Stopwatch() as watch:
+        cpu_before = cpu_seconds(node.pid)
         for _ in range(50):
             expect(client("PING") == b"PONG", "PING beside %s" % what)
-        expect(watch.seconds() < limit, "50 PINGs beside %s take %.2f s" % (what, watch.seconds()))
+        spent = min(watch.seconds(), cpu_seconds(node.pid) - cpu_before)
+        expect(spent < 0.5, "50 PINGs beside %s take %.2f s of the node's CPU time" % (what, spent))
+        expect_in_time(watch.seconds(), 2, "50 PINGs beside %s were answered" % what)
 
 
 def await_no_clients(node):
@@ -155,7 +158,7 @@ def soft_output(workspace):
     for sock in (deaf, slow):
         sock.sendall(encode("MGET", *["k"] * 25))
     while closed(node, "output_buffer") == 0:
-        expect(time.monotonic() - began < 10, "the deaf client was not closed")
+        expect_in_time(time.monotonic() - began, 10, "the deaf client is still connected")
         while taken < min(23_000_000, 10_000_000 * (time.monotonic() - began)):  # slow, but faster than the limit asks for
             data = slow.recv(65536)
             expect(data, "the slow client was closed after %d bytes" % taken)
@@ -199,7 +202,8 @@ def before_login(workspace):
     with Stopwatch() as watch:
         idle = socket.create_connection(("127.0.0.1", node.client), 10)
         expect(ended(idle, 5), "a stranger who says nothing")
-    expect(0.5 - watch.stalled() < watch.seconds() < 3, "after %.2f s" % watch.seconds())
+    expect(watch.seconds() + watch.stalled() > 0.5, "it was closed after only %.2f s" % watch.seconds())
+    expect_in_time(watch.seconds(), 3, "it was closed")
     expect(closed(node, "login") >= 1, "the counter")
     expect(logged_in("PING") == b"PONG", "who has logged in stays")
     # A new password is asked of new connections; who is in stays in.

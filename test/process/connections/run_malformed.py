@@ -8,6 +8,7 @@ import socket
 import subprocess
 
 from harness.cluster import expect, free_base, wait_for
+from harness.resp import Client
 from harness.runner import Runner
 from malformed import CORPUS
 from single_node import healthy, single_ready
@@ -27,8 +28,11 @@ def hidden_line_end(data, theirs):
     return b"\0" in data and theirs == (b"", False)
 
 
-def converse(port, data, piecewise=False):
-    """(bytes that came back, whether the connection was closed by the other side)."""
+def converse(port, data, expected=None, piecewise=False):
+    """(bytes that came back, whether the connection was closed by the other side).
+
+    Silence ends the conversation only when as much as `expected` has come, so a slow reply is not taken for a missing one.
+    Without `expected` the server is Redis, which has read the data when it has answered later connections."""
     with socket.create_connection(("127.0.0.1", port), 10) as s:
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         reply, closed = b"", False
@@ -40,10 +44,15 @@ def converse(port, data, piecewise=False):
                 s.sendall(data)
         except OSError:
             closed = True
+        if expected is None:
+            with Client(port) as later:
+                for _ in range(3 + len(data) // 16384):  # Redis reads 16 KiB of a connection at a time.
+                    later("PING")
+        least, ends = expected or (b"", False)
         try:
             # A reply to what is sent last, if the request before it left the connection in order; else nothing comes.
-            s.settimeout(0.08)
             while True:
+                s.settimeout(10 if len(reply) < len(least) or ends else 0.08)
                 got = s.recv(65536)
                 if not got:
                     return reply, True
@@ -64,7 +73,9 @@ def same_as_redis(workspace):
         wrong, zeros, answers = [], 0, {}
 
         def both(item):
-            answers[item[0]] = (converse(port, item[1]), converse(node.client, item[1]))
+            name, data = item
+            theirs = converse(port, data)
+            answers[name] = (theirs, converse(node.client, data, (DIFFERENT[name], False) if name in DIFFERENT else theirs))
         with concurrent.futures.ThreadPoolExecutor(12) as pool:
             list(pool.map(both, [item for item in CORPUS if not item[0].startswith("arguments")]))
         for item in CORPUS:  # these touch keys: one after the other
@@ -85,7 +96,7 @@ def same_as_redis(workspace):
         print("  %d requests answered as by Redis, %d otherwise on purpose" % (len(CORPUS) - on_purpose, on_purpose))
 
         def byte_by_byte(item):
-            expect(converse(node.client, item[1], True) == answers[item[0]][1], "%s, byte by byte" % item[0])
+            expect(converse(node.client, item[1], answers[item[0]][1], True) == answers[item[0]][1], "%s, byte by byte" % item[0])
         with concurrent.futures.ThreadPoolExecutor(12) as pool:
             list(pool.map(byte_by_byte, [i for i in CORPUS if len(i[1]) < 200 and not i[0].startswith("arguments")]))
         healthy(node)

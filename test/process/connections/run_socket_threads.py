@@ -5,7 +5,6 @@ If CAIRND names a build with ThreadSanitizer, each of its reports fails a check.
 import concurrent.futures
 import contextlib
 import glob
-import importlib.util
 import os
 import random
 import socket
@@ -14,7 +13,7 @@ import subprocess
 import sys
 import threading
 
-from harness.cluster import client_fields, expect, info, metrics, wait_for
+from harness.cluster import ROOT, client_fields, expect, info, metrics, wait_for
 from harness.resp import Client, encode
 from harness.runner import Runner
 from harness.tls import TlsClient, context_for
@@ -147,10 +146,10 @@ def stops_behind_tls_reply(workspace):
 
 
 def other_test(name, only):
-    script = importlib.util.find_spec("run_" + name).origin
+    script, = glob.glob(os.path.join(ROOT, "test", "process", "*", "run_%s.py" % name))
     # That check needs other people's programs.
     done = subprocess.run([sys.executable, script, "--only", only, "--without", "libraries"], capture_output=True, text=True, timeout=1800)
-    failures = [line for line in done.stdout.splitlines() if line.startswith("FAIL")]
+    failures = [line for line in done.stdout.splitlines() if line.startswith(("FAIL", "TIMEOUT"))]
     expect(done.returncode == 0, " | ".join(failures) or done.stderr[-500:])
 
 

@@ -9,7 +9,7 @@ import subprocess
 import threading
 import time
 
-from harness.cluster import BINARY, Node, expect, free_base, http_request, wait_for, write_config
+from harness.cluster import BINARY, Node, expect, expect_in_time, free_base, http_request, wait_for, write_config
 from harness.resp import Client, Error, encode
 from harness.runner import Runner
 
@@ -71,7 +71,8 @@ def loading(workspace):
     node.start()
     wait_for(lambda: http_request(node.admin, "GET", "/livez")[0] == 200, "it lives", 10, 0.001)
     code, took = node.terminate()
-    expect(code == 0 and took < 5, "SIGTERM while it loads: %d after %.1f s" % (code, took))
+    expect(code == 0, "SIGTERM while it loads: exit code %d" % code)
+    expect_in_time(took, 5, "SIGTERM has ended the loading node")
 
 
 class Counter(threading.Thread):
@@ -119,7 +120,8 @@ def stopping(workspace):
     expect(idle("PING") == b"PONG", "PING")
     wait_for(lambda: all(c.replies > 200 for c in counters), "they count")
     code, took = node.terminate()
-    expect(code == 0 and took < 5, "SIGTERM: %d after %.1f s" % (code, took))
+    expect(code == 0, "SIGTERM: exit code %d" % code)
+    expect_in_time(took, 5, "SIGTERM has ended the node")
     for counter in counters:
         counter.join(10)
         expect(counter.end == "orderly" and not counter.bad, "%s ended with %r %s" % (counter.key, counter.end, counter.bad[:2]))

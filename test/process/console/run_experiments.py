@@ -409,7 +409,7 @@ def experiments_beside_load(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, time_limit_s=600)  # One check does all twelve experiments.
     full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
     for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)

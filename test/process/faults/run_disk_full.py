@@ -188,7 +188,7 @@ def never_without_space(workspace, written):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for check in (full_disk, full_disk_and_a_node_down):
         runner.check(check.__name__, check)
     cases = itertools.product((1, 3), (128, 2048), (False, True)) if runner.arguments.full else [(1, 128, True), (3, 128, False)]

@@ -4,7 +4,7 @@
 Nothing acknowledged may be lost, and every range must take writes again, through every node, within 3 s of the start."""
 import time
 
-from harness.cluster import Cluster, expect, wait_for
+from harness.cluster import Cluster, expect, expect_in_time, wait_for
 from harness.history import check_history
 from harness.load import Load, first_writes, key_in
 from harness.runner import Runner
@@ -47,7 +47,7 @@ def rounds(workspace, count):
         load.resume()
     load.stop()
     print("serving_again_s worst=%.2f rounds=%d writes_per_s_min=%.0f" % (max(took), len(took), min(rates)), flush=True)
-    expect(max(took) <= LIMIT, "serving again only after %.2f s" % max(took))
+    expect_in_time(max(took), LIMIT, "the cluster has served again")
 
 
 def main():

@@ -42,7 +42,7 @@ def endure(workspace, fault, full):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for fault in FAULTS:
         if runner.arguments.full or not fault.is_slow_to_judge:
             runner.check("lasting_" + fault.name, lambda workspace: endure(workspace, fault, runner.arguments.full))

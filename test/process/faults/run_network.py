@@ -3,7 +3,7 @@
 No acknowledged write is lost, and no read is stale."""
 import time
 
-from harness.cluster import expect, wait_for
+from harness.cluster import expect_in_time, wait_for
 from harness.history import check_history
 from harness.load import key_in
 from harness.network import Network, NetworkLoad
@@ -46,7 +46,7 @@ def cut_for(network, pairs, seconds, what):
     end = time.monotonic() + seconds
     wait_for(lambda: time.monotonic() > end, "the end of the cut", seconds + 1, 0.1)
     took = heal_and_measure(network, what)
-    expect(took <= HEALED_S, "%s: %.2f s after the cut" % (what, took))
+    expect_in_time(took, HEALED_S, "%s: writes have resumed" % what)
 
 
 def cuts(workspace, seconds, rounds):

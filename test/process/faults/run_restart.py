@@ -34,7 +34,7 @@ def restarts(workspace, rounds):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     count = runner.rounds(3, 30)
     runner.check("restarts", lambda w: restarts(w, count))
     runner.finish()

@@ -22,6 +22,9 @@ class BusyClient(threading.Thread):
     def goes_on(self):
         return not self.ending and len(self.errors) < ERRORS_MAX
 
+    def wrong_results(self):
+        return self.errors
+
     def run(self):
         while self.goes_on():
             try:

@@ -17,7 +17,7 @@ import tempfile
 import time
 import urllib.parse
 
-from harness.resp import Client
+from harness.resp import Client, replies_read
 from harness.stopwatch import Stopwatch
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__)))))
@@ -26,6 +26,10 @@ BINARY = os.environ.get("CAIRND", os.path.join(ROOT, "build", "release", "cairnd
 
 class Failure(Exception):
     pass
+
+
+class Timeout(Failure):
+    """Something has come late, or has not come. No result was wrong."""
 
 
 class BadStatus(Failure, ValueError):
@@ -46,7 +50,20 @@ def expect(good, what):
         raise Failure(what)
 
 
+SHORTEST_BOUND_S = 2  # A busy machine misses shorter bounds. They belong in scripts/bench, or count cpu_seconds().
 SHORT_LIMIT_S = 10
+GRACE_S = 20
+
+
+def expect_in_time(seconds, bound, what):
+    assert bound >= SHORTEST_BOUND_S
+    if seconds > bound:
+        raise Timeout("%s after %.2f s, not within %g s" % (what, seconds, bound))
+
+
+def cpu_seconds(*pids):
+    """Returns the sum over all threads of these processes."""
+    return sum(time.clock_gettime((~pid << 3) | 2) for pid in pids)  # Linux derives the number of a process's clock from its pid.
 
 
 def wait_for(condition, what, limit=20.0, pause=0.01):
@@ -60,16 +77,24 @@ def wait_for(condition, what, limit=20.0, pause=0.01):
 
 
 def poll(condition, what, limit, pause, clock):
-    end, last = clock() + limit, None
+    """A lost write looks like a timeout to a condition that reads the key. So a condition that gets Redis replies is polled
+    beyond its limit: if it comes true then, it was late, and otherwise the replies are wrong."""
+    end, last, is_late = clock() + limit, None, False
     while True:
+        replies_before, value = replies_read.count, None
         try:
             value = condition()
-            if value:
-                return value
         except (OSError, http.client.HTTPException, ValueError) as error:
             last = error
-        if clock() > end:
-            raise Failure("not within %g s: %s%s" % (limit, what, " (%s)" % last if last else ""))
+        if value and not is_late:
+            return value
+        if value or clock() > end:
+            text = "not within %g s: %s%s" % (limit, what, " (%s)" % last if last else "")
+            if value or replies_read.count == replies_before:
+                raise Timeout(text)
+            if is_late:
+                raise Failure("%s; the replies are still wrong %d s later" % (text, GRACE_S))
+            end, is_late = clock() + GRACE_S, True
         time.sleep(pause)
 
 
@@ -191,6 +216,9 @@ def gone(pid):
 # Ranges whose number nobody has named merge when commands cross them, and a test would then silently stop testing
 # transactions. So nodes and demos name it. The setting "cluster.ranges": None gives a cluster the product's default.
 NAMED_RANGES = "--cluster.ranges=16"
+# After 20 s of load through one node, the leaders move to that node. These settings are for a check that needs commands
+# to be forwarded, or every node to lead, under such a load.
+FIXED_LEADERS = {"cluster.follow_clients": False}
 
 
 class Node:
@@ -211,6 +239,7 @@ class Node:
             write_config(self.file, values)
 
     def start(self, prefix=(), binary=None, cwd="/"):
+        _crashes.extend(self.crash())
         self.out = open(os.path.join(self.directory, "out"), "ab")
         names = self.names_ranges and "--bootstrap" in self.flags and not any("cluster.ranges" in flag for flag in self.flags)
         flags = self.flags + [NAMED_RANGES] * names
@@ -226,6 +255,11 @@ class Node:
 
     def running(self):
         return self.process is not None and self.process.poll() is None
+
+    def crash(self):
+        """Returns a list with the description of the crash, if the last process has ended in one."""
+        code = self.process and self.process.poll()
+        return ["node %d ended with %d: %s" % (self.number, code, self.tail())] if code and -code in CRASH_SIGNALS else []
 
     def inside(self):
         """Where its ports can be reached."""
@@ -257,7 +291,7 @@ class Node:
             code = self.process.wait(limit + 5)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise Failure("node %d did not end within %g s of SIGTERM" % (self.number, limit + 5))
+            raise Timeout("node %d did not end within %g s of SIGTERM" % (self.number, limit + 5))
         return code, time.monotonic() - began
 
     def tail(self, lines=6):
@@ -271,7 +305,15 @@ class Node:
         return " | ".join(text)
 
 
+CRASH_SIGNALS = (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP)
 _nodes = set()
+_crashes = []  # Of nodes that the current check has started again since.
+
+
+def crashes():
+    """Describes the nodes that have crashed in the current check, or that have ended with an error and are still down."""
+    errors = ["node %d ended with %d: %s" % (node.number, node.process.returncode, node.tail()) for node in _nodes if (node.process.poll() or 0) > 0]
+    return _crashes + errors + [text for owner in (*_nodes, *_demos) for text in owner.crash()]
 
 
 @atexit.register
@@ -408,7 +450,15 @@ class Demo:
                 self.lines += whole
                 if any(line.startswith(start) for line in whole):
                     return time.monotonic() - self.began
-        raise Failure("no line %s within %g s: %s" % (start, limit, " | ".join(self.lines)))
+        raise Timeout("no line %s within %g s: %s" % (start, limit, " | ".join(self.lines)))
+
+    def crash(self):
+        """Returns the lines in which the demo says that one of its nodes has crashed."""
+        os.set_blocking(self.process.stdout.fileno(), False)
+        with contextlib.suppress(BlockingIOError):
+            self.lines += os.read(self.process.stdout.fileno(), 1 << 20).decode(errors="replace").splitlines()
+        ending = r"ended: (exit code [1-9]\d*|signal (%s))$" % "|".join(str(int(number)) for number in CRASH_SIGNALS)
+        return [line for line in self.lines if re.search(ending, line)]
 
     def pids(self):
         return [int(m.group(1)) for m in (re.search(r"^node \d+ .*pid (\d+)$", l) for l in self.lines) if m]
@@ -427,7 +477,7 @@ class Demo:
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
-            raise Failure("the demo did not end within %g s of SIGTERM" % limit)
+            raise Timeout("the demo did not end within %g s of SIGTERM" % limit)
 
 
 _demos = set()
@@ -471,6 +521,7 @@ def client_fields(port, sock):
 
 def end_processes_of(workspace):
     """Ends the nodes that keep their files in the workspace, and all demos."""
+    _crashes.clear()
     for node in list(_nodes):
         if node.directory.startswith(workspace.path):
             if node.running() and process_state(node.pid) == "T":

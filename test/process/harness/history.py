@@ -1,5 +1,5 @@
 """Checks the history of a load for lost writes and stale reads."""
-from harness.cluster import expect
+from harness.cluster import Timeout, expect
 
 PROBE = "probe-key"
 
@@ -13,7 +13,8 @@ def report(load, lost, known):
 
 
 def check_history(load, cluster, limit=20.0):
-    expect(load.quiesce(limit), "commands without an answer after %g s" % limit)
+    if not load.quiesce(limit):
+        raise Timeout("commands without an answer after %g s" % limit)
     results = [load.verify(port) for port in cluster.ports()]
     lost, known = max((r[0] for r in results), key=len), results[0][1]
     report(load, lost, known)

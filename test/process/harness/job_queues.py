@@ -86,7 +86,7 @@ class Application:
     def spawn(self, command):
         with open(self.path + ".out", "a") as out, open(self.path + ".err", "a") as err:
             return subprocess.Popen(["timeout", "-s", "KILL", "800", *command], cwd=PROGRAMS, env=self.environment,
-                                    stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True)
+                                    stdin=subprocess.DEVNULL, stdout=out, stderr=err, preexec_fn=os.setpgrp)
 
     def stop(self):
         for process in self.processes:

@@ -72,6 +72,9 @@ class Load(threading.Thread):
         if self.failure:
             raise self.failure
 
+    def wrong_results(self):
+        return [*self.stale, *self.wrong, *self.unexpected]
+
     def quiesce(self, limit=20.0):
         """Issues nothing more and waits until every command has an outcome."""
         self.pausing.set()

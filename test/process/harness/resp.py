@@ -1,5 +1,6 @@
 """A small client of the Redis protocol: RESP2 and RESP3 replies, pipelines, nothing but the standard library."""
 import socket
+import threading
 
 
 class Error(str):
@@ -12,6 +13,14 @@ class Status(bytes):
 
 class Map(dict):
     """A map of RESP3."""
+
+
+class RepliesRead(threading.local):
+    """How many replies this thread has read from any Client, not counting errors."""
+    count = 0
+
+
+replies_read = RepliesRead()
 
 
 def encode(*argv):
@@ -55,6 +64,7 @@ class Client:
         if not line.endswith(b"\r\n"):
             raise ConnectionError("the connection to port %d ended" % self.port)
         kind, rest = line[:1], line[1:-2]
+        replies_read.count += kind != b"-"
         if kind == b"+":
             return Status(rest)
         if kind == b"-":

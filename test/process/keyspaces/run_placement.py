@@ -300,7 +300,7 @@ def floors(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     runner.check("reshapes", lambda w: reshapes(w, runner.rounds(8, 50)))
     runner.check("refusals", refusals)
     runner.check("grows", grows)

@@ -5,13 +5,13 @@ which a second one reads the same raw samples from Cairn alone. --full kills 20 
 import time
 
 from harness.admin_api import TOKEN, ask, single
-from harness.cluster import Cluster, Node, expect, free_base, metrics, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, Node, expect, free_base, metrics, wait_for
 from harness.remote_storage import HEADERS, VERSION_TWO, Prometheus, nested, read_request, snappy, varint, write_request, write_request_two
 from harness.resp import Error
 from harness.runner import Runner
 
 PATH = "/v1/keyspaces/default/prometheus/"
-RUNNER = Runner(__doc__, leaders_follow=False)
+RUNNER = Runner(__doc__)
 
 
 def requests(workspace):
@@ -100,7 +100,7 @@ def needs_the_token(workspace):
 
 
 def survives_kills(workspace):
-    cluster = Cluster(workspace.path).start()
+    cluster = Cluster(workspace.path, settings=FIXED_LEADERS).start()  # Each node must come to lead again.
     urls = ["http://127.0.0.1:%d%s" % (node.admin, PATH) for node in cluster.nodes]
     writing = {"global": {"scrape_interval": "500ms"},
                "scrape_configs": [{"job_name": "cairn", "static_configs": [{"targets": ["127.0.0.1:%d" % cluster.nodes[1].admin]}]}],

@@ -15,7 +15,7 @@ import time
 import yaml
 
 from harness.admin_api import ask
-from harness.cluster import BINARY, ROOT, Failure, expect, free_base, need_root, wait_for
+from harness.cluster import BINARY, ROOT, Failure, expect, expect_in_time, free_base, need_root, wait_for
 from harness.resp import Client
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -126,7 +126,8 @@ def service(workspace):
     status = [BINARY, "status", "--config", file]
     with Stopwatch() as watch:
         nobody = run(status, env={})
-    expect(nobody.returncode == 1 and "no answer" in nobody.stdout and watch.seconds() < 2, "status without a node: %s" % nobody)
+    expect(nobody.returncode == 1 and "no answer" in nobody.stdout, "status without a node: %s" % nobody)
+    expect_in_time(watch.seconds(), 2, "status without a node has ended")
     process = subprocess.Popen([BINARY, "start", "--config", file, "--bootstrap"], env=secrets, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_for(lambda: run([BINARY, "health", "--config", file], env={}).returncode == 0, "cairnd health in the operator's shell")
@@ -202,7 +203,8 @@ def notify(workspace):
         while heard[-1] != "STOPPING=1":
             heard.append(listener.recv(100).decode())
         out, log = process.communicate(timeout=10)
-        expect(process.returncode == 0 and time.monotonic() - began < 5, "SIGTERM: %d after %.1f s" % (process.returncode, time.monotonic() - began))
+        expect(process.returncode == 0, "SIGTERM: exit code %d" % process.returncode)
+        expect_in_time(time.monotonic() - began, 5, "SIGTERM has ended the node")
         expect("READY\n" in out and " ready\n" in log and " stopped\n" in log, "READY is neither printed nor logged: %s" % log)
     finally:
         if process.poll() is None:

@@ -202,7 +202,7 @@ def cmake_install(workspace):
 
 
 def main():
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, time_limit_s=800)  # It builds the last commit, which ccache may not have.
     for check in (cmake_install, package):
         runner.check("package_" + check.__name__, check)
     runner.finish()

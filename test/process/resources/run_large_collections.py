@@ -2,12 +2,12 @@
 """Collections that no log entry holds are copied, changed and restored whole or not at all, also across kill -9."""
 import os
 
-from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, metrics, wait_for
 from harness.runner import Runner
 
 
 def start(workspace):
-    cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole"}).start()
+    cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **FIXED_LEADERS}).start()  # Every command is forwarded.
     leader = cluster.leader_of("k")
     return cluster, next(node for node in cluster.nodes if node is not leader).client_connection(400)
 
@@ -58,7 +58,7 @@ def huge_elements(workspace):
 
 
 if __name__ == "__main__":
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     for test in (copies, huge_changes, huge_elements):
         runner.check("large_collections_" + test.__name__, test)
     runner.finish()

@@ -215,7 +215,7 @@ def every_command(workspace):
 
 
 def main():
-    runner = Runner(__doc__, leaders_follow=False)
+    runner = Runner(__doc__)
     items = runner.rounds(200_000, 1_000_000)
     for load in LOADS:
         runner.check("memory_" + load.__name__, lambda workspace, load=load: keeps_budget(workspace, [load], items))

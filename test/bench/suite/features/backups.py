@@ -6,12 +6,12 @@ import time
 from functools import partial
 from statistics import median
 
-from harness.cluster import BINARY, Cluster, expect, wait_for
+from harness.cluster import BINARY, Cluster, cpu_seconds, expect, wait_for
 from harness.command_line import cairnd
 from harness.operations import get
 
 from ..clients import ask, checked, command_file, p99, pipe, pipe_file, seconds
-from ..processes import processor_seconds, wait_quiet
+from ..processes import wait_quiet
 from ..results import BEFORE, CAIRN, Figures
 from ..run import Run
 from ..servers import Servers, pids_of
@@ -80,9 +80,9 @@ def backup(run: Run) -> None:
 def timed_job(cluster: Cluster, program: str, verb: str) -> Figures:
     pids = pids_of(cluster)
     wait_quiet(pids, share=0.2)
-    used = processor_seconds(*pids)
+    used = cpu_seconds(*pids)
     took = seconds(lambda: cairnd("backup", verb, address(cluster), binary=program))
-    return {f"seconds to {verb}": took, f"processor seconds to {verb}": processor_seconds(*pids) - used}
+    return {f"seconds to {verb}": took, f"processor seconds to {verb}": cpu_seconds(*pids) - used}
 
 
 def backup_times(run: Run) -> None:

@@ -4,11 +4,11 @@ from functools import partial
 from statistics import median
 from typing import Callable
 
-from harness.cluster import expect
+from harness.cluster import cpu_seconds, expect
 
 from ..clients import R, ask, checked, milliseconds, p99, rate
 from ..loads import BILLION, fill
-from ..processes import processor_seconds, wait_quiet
+from ..processes import wait_quiet
 from ..results import Cell, Figures, ratios
 from ..run import Run
 
@@ -22,10 +22,10 @@ def rank(run: Run) -> None:
     wait_quiet([node.pid])
 
     def microseconds(command: Callable[[int], object]) -> float:
-        before = processor_seconds(node.pid)
+        before = cpu_seconds(node.pid)
         for _ in range(20):
             client.pipeline([command(random.randrange(run.options.keys)) for _ in range(1000)])
-        return 1e6 * (processor_seconds(node.pid) - before) / 20_000
+        return 1e6 * (cpu_seconds(node.pid) - before) / 20_000
 
     def above_get(command: Callable[[int], object]) -> Figures:
         return {"us above GET": microseconds(command) - microseconds(lambda _: ("GET", "key"))}

@@ -4,12 +4,12 @@ import os
 import time
 from typing import Any, Callable, Sequence
 
-from harness.cluster import expect, wait_for
+from harness.cluster import cpu_seconds, expect, wait_for
 from connection_sections import LoadTool
 
 from ..clients import R, ask, pipe
 from ..loads import BILLION, Load
-from ..processes import processor_seconds, wait_quiet
+from ..processes import wait_quiet
 from ..results import Cell, Figures
 from ..run import Run
 
@@ -126,10 +126,10 @@ def vectors(run: Run) -> None:
         return [b"v:%d" % n for n in numpy.argsort(distances[metric]())[:HITS]]
 
     def processor_ms(pids: Sequence[int], query: Callable[[Any], object]) -> Figures:
-        before = processor_seconds(*pids)
+        before = cpu_seconds(*pids)
         for point in points:
             query(point)
-        return {"processor_ms": 1000 * (processor_seconds(*pids) - before) / len(points)}
+        return {"processor_ms": 1000 * (cpu_seconds(*pids) - before) / len(points)}
 
     def scan() -> Figures:
         """One product of the matrix is the least that any metric needs. Without a fast BLAS, einsum is the faster way."""
@@ -146,9 +146,9 @@ def vectors(run: Run) -> None:
         ask(port, "FT.CREATE", metric, "SCHEMA", "text", "TEXT", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", DIMENSIONS, "DISTANCE_METRIC", metric)
         await_index(port, metric)
         wait_quiet(target.pids)
-        before = processor_seconds(*target.pids)
+        before = cpu_seconds(*target.pids)
         nearest(metric, points[0])
-        run.record(f"{metric}: the first query", {"processor_ms": 1000 * (processor_seconds(*target.pids) - before)})
+        run.record(f"{metric}: the first query", {"processor_ms": 1000 * (cpu_seconds(*target.pids) - before)})
         equal = sum(nearest(metric, point) == nearest_by_numpy(metric, point) for point in points[:COMPARED_QUERIES])
         expect(equal == COMPARED_QUERIES, f"{metric}: only {equal} of {COMPARED_QUERIES} queries have the hits of NumPy")
         run.record(f"{metric}: hits beside NumPy's", {"equal_queries": equal, "queries": COMPARED_QUERIES})

@@ -7,11 +7,10 @@ import subprocess
 import time
 from typing import Callable
 
-from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.cluster import Cluster, cpu_seconds, expect, metrics, wait_for
 from harness.job_queues import MODULES, PROGRAMS, install_modules
 
 from ..clients import checked
-from ..processes import processor_seconds
 from ..results import BEFORE, CAIRN, Cell, Figures
 from ..run import Run
 from ..servers import DEFAULT_RANGES, DURABLE, FOLLOWING, follower_of, pids_of
@@ -73,9 +72,9 @@ def costs(run: Run) -> None:
     counted: Cell = {}
 
     def cost_of_job(port: int, pids: list[int]) -> tuple[float, Figures]:
-        before = processor_seconds(*pids)
+        before = cpu_seconds(*pids)
         jobs = outcome(start_queue(run, "BullMQ", port, run.options.seconds))["jobs"]
-        return jobs, {"us": 1e6 * (processor_seconds(*pids) - before) / jobs}
+        return jobs, {"us": 1e6 * (cpu_seconds(*pids) - before) / jobs}
 
     def forwarded(side: str, program: str) -> Callable[[], Figures]:
         cluster = run.servers.cluster(3, {**DEFAULT_RANGES, "cluster.sharding": "whole"}, program)

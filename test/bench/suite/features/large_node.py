@@ -7,14 +7,14 @@ from functools import partial
 from statistics import median
 from typing import Callable, Mapping
 
-from harness.cluster import Cluster, Node, expect, free_base, metrics, wait_for
+from harness.cluster import Cluster, Node, cpu_seconds, expect, free_base, metrics, wait_for
 from harness.command_line import cairnd
 from harness.operations import call, get, id_of, join, post, rest
 from connection_sections import LoadTool
 
 from ..clients import R, ask, seconds
 from ..loads import BILLION
-from ..processes import processor_seconds, status_mib, wait_quiet
+from ..processes import status_mib, wait_quiet
 from ..results import BEFORE, CAIRN, Cell, Figures
 from ..run import Run
 from ..servers import DEFAULT_RANGES, pids_of
@@ -41,7 +41,7 @@ def cold_start(node: Node, binary: str | None = None) -> Figures:
     node.terminate(60)
     drop_from_page_cache(tables_of(node))
     took = seconds(lambda: node.start(binary=binary).wait_ready(PATIENCE))
-    return {"seconds": took, "processor_seconds": processor_seconds(node.pid), "tables": len(list(tables_of(node).glob("*.sst")))}
+    return {"seconds": took, "cpu_seconds": cpu_seconds(node.pid), "tables": len(list(tables_of(node).glob("*.sst")))}
 
 
 def compare_starts(run: Run, node: Node) -> None:
@@ -67,9 +67,9 @@ def kept_node(run: Run, name: str, keys: int, more: Mapping[str, object]) -> Nod
 
 def peak_during(run: Run, node: Node, action: Callable[[], object]) -> Figures:
     pathlib.Path(f"/proc/{node.pid}/clear_refs").write_text("5")  # The kernel forgets the peak so far.
-    spent = processor_seconds(node.pid)
+    spent = cpu_seconds(node.pid)
     took = seconds(action)
-    return {"peak / budget": status_mib(node.pid, "VmHWM") / run.options.mib, "seconds": took, "processor_seconds": processor_seconds(node.pid) - spent}
+    return {"peak / budget": status_mib(node.pid, "VmHWM") / run.options.mib, "seconds": took, "cpu_seconds": cpu_seconds(node.pid) - spent}
 
 
 def cold_gets(node: Node, keys: int, length: float) -> Figures:
@@ -104,10 +104,10 @@ def inserts(node: Node, budget_mib: int, binary: str, lacks_filters: bool) -> Fi
     wait_quiet([node.pid], 2, limit=PATIENCE)
     expect(("filters of its SSTables on disk" in cairnd("status", address(node))) == lacks_filters, "status does not tell of the filters as expected")
     with out_of_page_cache(tables_of(node)):
-        spent, read, began = processor_seconds(node.pid), device_bytes(node.pid), time.monotonic()
+        spent, read, began = cpu_seconds(node.pid), device_bytes(node.pid), time.monotonic()
         got = finish(LoadTool(node.client, ["SET", f"new:{R}", "x" * 100], 8, 0, 64, keys=1000 * BILLION, requests=INSERTS))
         expect(ask(node.client, "DBSIZE") >= keys + INSERTS - 10, "keys are missing")
-        return {"rps": INSERTS / (time.monotonic() - began), "replies a second": got["rps"], "cpu_us": 1e6 * (processor_seconds(node.pid) - spent) / INSERTS,
+        return {"rps": INSERTS / (time.monotonic() - began), "replies a second": got["rps"], "cpu_us": 1e6 * (cpu_seconds(node.pid) - spent) / INSERTS,
                 "device_bytes": (device_bytes(node.pid) - read) / INSERTS}
 
 
@@ -146,11 +146,11 @@ def turn_counts(node: Node) -> dict[float, float]:
 
 def loop_turns(node: Node, keys: int, length: float) -> Figures:
     """The longest turn is the upper bound of its bucket, and a bucket is half as wide as its bound."""
-    before, spent = turn_counts(node), processor_seconds(node.pid)
+    before, spent = turn_counts(node), cpu_seconds(node.pid)
     got = finish(LoadTool(node.client, ["SET", f"key:{R}", "__value__"], 8, length, rate=STEADY_WRITES, keys=keys))
     turns = {bound: count - before[bound] for bound, count in turn_counts(node).items()}
     longest = min(bound for bound, count in turns.items() if count == max(turns.values()))
-    return {"longest turn, ms": 1000 * longest, "longest wait, ms": got["max_ms"], "% of a core": 100 * (processor_seconds(node.pid) - spent) / length}
+    return {"longest turn, ms": 1000 * longest, "longest wait, ms": got["max_ms"], "% of a core": 100 * (cpu_seconds(node.pid) - spent) / length}
 
 
 def many_tables(run: Run) -> None:

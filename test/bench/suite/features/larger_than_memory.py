@@ -11,13 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Callable, Iterator, Sequence
 
-from harness.cluster import Node, expect, metrics, wait_for
+from harness.cluster import Node, cpu_seconds, expect, metrics, wait_for
 from harness.command_line import cairnd
 from harness.operations import compact_all
 from connection_sections import LoadTool
 
 from ..clients import CLIENTS, R, ask, seconds
-from ..processes import processor_seconds, status_mib, wait_quiet
+from ..processes import status_mib, wait_quiet
 from ..results import CAIRN, NO_URING, Figures
 from ..run import Run
 from ..servers import Servers
@@ -87,9 +87,9 @@ def gets(node: Node, keys: int, length: float, pipeline: int = 1, rate: int = 0,
         if keys == WARM_KEYS:  # The block cache takes what is read twice.
             finish(LoadTool(node.client, ["GET", f"key:{R}"], CLIENTS, 0, PIPELINE, keys=keys, requests=10 * keys))
         writer = LoadTool(node.client, ["SET", f"key:{R}", "__value__"], 8, length, rate=writes, keys=keys) if writes else None
-        spent, read = processor_seconds(node.pid), device_bytes(node.pid)
+        spent, read = cpu_seconds(node.pid), device_bytes(node.pid)
         got = finish(LoadTool(node.client, [*options, "GET", f"key:{R}"], CLIENTS, length, pipeline, rate=rate, keys=keys))
-        costs = {"cpu_us": 1e6 * (processor_seconds(node.pid) - spent), "device_bytes": device_bytes(node.pid) - read}
+        costs = {"cpu_us": 1e6 * (cpu_seconds(node.pid) - spent), "device_bytes": device_bytes(node.pid) - read}
         if writer:
             finish(writer)
     return {name: got[name] for name in ("rps", "p99_ms", "p9999_ms")} | {name: cost / got["operations"] for name, cost in costs.items()}

@@ -4,11 +4,11 @@ import threading
 import time
 from functools import partial
 
-from harness.cluster import Cluster, expect, metrics
+from harness.cluster import Cluster, cpu_seconds, expect, metrics
 from harness.operations import order
 
 from ..clients import ask, checked, highest_during, milliseconds, pipe
-from ..processes import processor_seconds, wait_quiet
+from ..processes import wait_quiet
 from ..results import Figures
 from ..run import Run
 from ..servers import pids_of
@@ -48,9 +48,9 @@ def delete_by_pattern(cluster: Cluster, keys: int) -> Figures:
     port, pids = cluster.ports()[0], pids_of(cluster)
     pipe(port, (("SET", f"cache:{i}", 1) for i in range(keys)))
     wait_quiet(pids)
-    before = processor_seconds(*pids)
+    before = cpu_seconds(*pids)
     expect(ask(port, "EVAL", DELETE_BY_PATTERN, 0, "cache:*") == keys, "the script has missed keys")
-    return {"processor seconds": processor_seconds(*pids) - before}
+    return {"processor seconds": cpu_seconds(*pids) - before}
 
 
 def read_beside_scripts(cluster: Cluster) -> Figures:

@@ -1,11 +1,13 @@
-"""Deliveries of pub/sub to many subscribers."""
+"""Deliveries of pub/sub to many subscribers, and invalidations of client-side caches."""
 import select
 import socket
 import subprocess
 import time
 
+from harness.client_caches import oldest_cached_value
 from harness.cluster import client_fields, expect, wait_for
 from harness.resp import Client, encode
+from harness.stopwatch import Stopwatch
 
 from ..clients import ask
 from ..results import CAIRN, Figures
@@ -52,3 +54,10 @@ def fanout(run: Run) -> None:
             return deliveries(ports[0], ours)
     run.compare("all read", {CAIRN: lambda: deliveries(ports[0], ours), "Redis": lambda: deliveries(redis, theirs)})
     run.compare("one reads nothing", {"with it": beside_deaf, "without": lambda: deliveries(ports[0], ours)})
+
+
+def invalidation(run: Run) -> None:
+    """how long a client-side cache serves an outdated value when the leader is killed or paused; the promise is one second"""
+    cluster = run.servers.cluster()
+    with Stopwatch() as watch:
+        run.repeat("a kill and a pause", lambda: {"oldest value, ms": 1000 * oldest_cached_value(cluster, 2, watch)})

@@ -5,14 +5,14 @@ import time
 from statistics import median
 from typing import Callable
 
-from harness.cluster import Cluster, Node, expect, metrics, wait_for
+from harness.cluster import Cluster, Node, cpu_seconds, expect, metrics, wait_for
 from harness.load import key_in
 from harness.operations import get, id_of, join, order, wait_whole
 from connection_sections import LoadTool
 
 from ..clients import R, checked, highest_during, milliseconds, pipe
 from ..loads import SET
-from ..processes import processor_seconds, status_mib, wait_quiet
+from ..processes import status_mib, wait_quiet
 from ..results import Figures
 from ..run import Run
 from ..servers import DEFAULT_RANGES, FOLLOWING, Servers, pids_of
@@ -102,9 +102,9 @@ def join_fourth(run: Run) -> None:
 
 
 def busiest_percent(cluster: Cluster, seconds: float) -> float:
-    before = {pid: processor_seconds(pid) for pid in pids_of(cluster)}
+    before = {pid: cpu_seconds(pid) for pid in pids_of(cluster)}
     time.sleep(seconds)
-    return 100 * max(processor_seconds(pid) - used for pid, used in before.items()) / seconds
+    return 100 * max(cpu_seconds(pid) - used for pid, used in before.items()) / seconds
 
 
 def idle_ranges(run: Run) -> None:
@@ -156,7 +156,7 @@ def writes(run: Run) -> None:
         time.sleep(run.options.seconds)
 
     def cost(cluster: Cluster) -> Figures:
-        before = processor_seconds(*pids_of(cluster))
+        before = cpu_seconds(*pids_of(cluster))
         expect(all(load.wait() == 0 for load in start_benchmarks(run.servers, cluster, 64, WRITES_OF_TURN, SET.command)), "redis-benchmark has failed")
-        return {"cpu_us": 1e6 * (processor_seconds(*pids_of(cluster)) - before) / WRITES_OF_TURN, "ranges": len(cluster.ranges())}
+        return {"cpu_us": 1e6 * (cpu_seconds(*pids_of(cluster)) - before) / WRITES_OF_TURN, "ranges": len(cluster.ranges())}
     run.compare("SET", {"default": lambda: cost(default), "16 fixed ranges": lambda: cost(fixed)})

@@ -3,13 +3,13 @@ import functools
 import pathlib
 import shlex
 
-from harness.cluster import expect, free_base
+from harness.cluster import cpu_seconds, expect, free_base
 from harness.tls import Certs
 from connection_sections import LoadTool
 
 from .. import loads
 from ..clients import CLIENTS
-from ..processes import processor_seconds, wait_quiet
+from ..processes import wait_quiet
 from ..results import BEFORE, Figures
 from ..run import Run
 
@@ -31,7 +31,7 @@ def loop_times(pid: int) -> tuple[float, int, int]:
 def serving_seconds(pid: int) -> float:
     """Returns the processor time of the process, without that of the thread for TLS handshakes."""
     handshakes = (task for task in pathlib.Path(f"/proc/{pid}/task").iterdir() if (task / "comm").read_text() == "cairn-tls\n")
-    return processor_seconds(pid) - sum(thread_seconds(task) for task in handshakes)
+    return cpu_seconds(pid) - sum(thread_seconds(task) for task in handshakes)
 
 
 def measure(pid: int, port: int, command: str, seconds: float, clients: int, rate: int, tls: bool = False) -> Figures:

@@ -27,7 +27,7 @@ def table_of(cells: dict[str, Cell]) -> Table:
 
 
 def table_text(table: Table) -> str:
-    lines = ["# For one command at pipeline 16. `scripts/test all` compares with this; `scripts/bench counts --write` writes it.",
+    lines = ["# For one command at pipeline 16. `scripts/test deep` compares with this; `scripts/bench counts --write` writes it.",
              f"{'# command':10}{'way':10}{'allocations':>12}{'log bytes':>12}"]
     lines += [f"{command:10}{way:10}{row['allocations']:12.2f}{row['log_bytes']:12.1f}" for (command, way), row in table.items()]
     return "\n".join(lines) + "\n"
