@@ -1,17 +1,11 @@
 # Fuzz targets: every parser of bytes that come from a disk, a peer or a client. The presets fuzz and fuzz-fixed build
-# them, and scripts/fuzz runs one. Every other preset has a test for each, with so many fixed inputs.
-# The targets that need the server take most of the time to build, so their tests are LONG.
+# them, and scripts/fuzz runs one. Every other preset has a deep test for each, with so many fixed inputs.
 
 # cairn_fuzz(NAME RUNS library... [SOURCES file...])
 # SOURCES are named from server/, and are those that the libraries of these presets lack.
 function(cairn_fuzz name runs)
   if(NOT CAIRN_FUZZ)
-    set(tier REST)
-    if(cairn_server_core IN_LIST ARGN)
-      set(tier LONG)
-    endif()
-    set(${tier}_fuzzers ${${tier}_fuzzers} ${name} PARENT_SCOPE)
-    cairn_add_test(${name} fuzz 10 ${tier} AFTER ${tier}_fuzzers_built
+    cairn_add_test(${name} fuzz 10 DEEP AFTER fuzzers_built
       COMMAND env CAIRN_FUZZ_BUILT=1 ${CMAKE_SOURCE_DIR}/scripts/fuzz ${name} --runs ${runs})
     return()
   endif()
@@ -45,7 +39,34 @@ cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wi
 cairn_fuzz(http_fuzz 20000 cairn_server_core nlohmann_json::nlohmann_json
   SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc)
 
-if(NOT CAIRN_FUZZ)
-  cairn_add_build(build_fuzzers REST_fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed ${REST_fuzzers})
-  cairn_add_build(build_long_fuzzers LONG_fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed ${LONG_fuzzers})
+if(CAIRN_FUZZ)
+  return()
 endif()
+cairn_add_build(build_fuzzers fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed)
+
+# cairn_mutations(NAME RUNS library)
+# The parsers of bytes from the network also have a test that needs no fuzzing build: their fuzz target is linked with the
+# ordinary libraries, and gets so many seeded mutations of its seed inputs.
+add_library(cairn_mutations OBJECT mutations.cc)
+target_link_libraries(cairn_mutations PRIVATE cairn_base)
+cairn_cold(cairn_mutations)
+function(cairn_mutations name runs library)
+  add_executable(${name}_mutations ${name}_fuzz.cc)
+  target_link_libraries(${name}_mutations PRIVATE cairn_mutations ${library})
+  cairn_cold(${name}_mutations)
+  cairn_unity(${name}_mutations)
+  cairn_add_test(${name}_mutations fuzz 2 CI NEEDS ${name}_mutations
+    COMMAND ${CMAKE_SOURCE_DIR}/scripts/fuzz ${name}_fuzz --mutations ${runs} $<TARGET_FILE:${name}_mutations>)
+endfunction()
+
+cairn_mutations(resp 5000 cairn_server_core)
+cairn_mutations(peer 20000 cairn_server_shell)
+cairn_mutations(message 100000 cairn_consensus)
+cairn_mutations(http 20000 cairn_server_admin)
+cairn_mutations(rdb 2000 cairn_server_admin)
+cairn_mutations(collections 1000 cairn_server_core)
+cairn_mutations(lua 2000 cairn_server_core)
+cairn_mutations(json 5000 cairn_server_core)
+cairn_mutations(search 3000 cairn_server_core)
+cairn_mutations(acl 3000 cairn_server_core)
+cairn_mutations(series 3000 cairn_server_core)
