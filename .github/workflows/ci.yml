@@ -5,7 +5,7 @@ permissions:
 jobs:
   all:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 75
     container:
       image: debian:12
       options: --privileged --init  # Tests make network namespaces and small disks.

@@ -25,7 +25,7 @@ foreach(peer rocksdb leveldb)
 endforeach()
 cairn_unity(cairn-bench)
 set_source_files_properties(engine_cairn.cc engine_leveldb.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # private names collide
-cairn_add_test(growth growth 60 REST NEEDS cairn-bench COMMAND $<TARGET_FILE:cairn-bench> growth --items=1000 --forms=2)
+cairn_add_test(growth growth 60 DEEP NEEDS cairn-bench COMMAND $<TARGET_FILE:cairn-bench> growth --items=1000 --forms=2)
 add_executable(cairn-planner-bench planner.cc planner_steps.cc)
 cairn_link_node(cairn-planner-bench cairn_server_core)
 if(NOT CAIRN_SANITIZE)  # which has its own operator new
@@ -33,9 +33,9 @@ if(NOT CAIRN_SANITIZE)  # which has its own operator new
   cairn_link_node(cairn-counts cairn_server_core)
   cairn_unity(cairn-counts)
   set_source_files_properties(counts/meter.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # so that none of it is inlined
-  cairn_add_test(counts counts 3 REST NEEDS cairn-counts COMMAND ${CMAKE_SOURCE_DIR}/scripts/bench counts --no-build
+  cairn_add_test(counts counts 3 DEEP NEEDS cairn-counts COMMAND ${CMAKE_SOURCE_DIR}/scripts/bench counts --no-build
     --no-instructions --results ${CMAKE_BINARY_DIR}/Testing/bench)
 endif()
 add_executable(cairn-client-load client_load.cc)
 target_link_libraries(cairn-client-load PRIVATE cairn_server_core OpenSSL::SSL)
-add_dependencies(rest_tests cairn-planner-bench cairn-client-load)  # No test runs these, but they must compile.
+add_dependencies(deep_tests cairn-planner-bench cairn-client-load)  # No test runs these, but they must compile.

@@ -25,55 +25,55 @@ if(Catch2_FOUND)
   cairn_add_test(test_checker unit 2 QUICK NEEDS test_checker COMMAND $<TARGET_FILE:test_checker>)
 endif()
 
-# cairn_lives(MODE FIRST LAST SECONDS [QUICK|REST|LONG])
+# cairn_lives(MODE FIRST LAST SECONDS [QUICK|DEEP|DEEP])
 function(cairn_lives mode first last seconds)
   cairn_add_test(lives_${mode}_${first}_${last} sim ${seconds} ${ARGN} NEEDS cairn-sim
     COMMAND $<TARGET_FILE:cairn-sim> --mode ${mode} --seeds ${first}..${last})
 endfunction()
 
 cairn_lives(mix 1 10 10 QUICK)
-cairn_lives(mix 11 70 60 REST)
-cairn_lives(mix 11 210 200 LONG)  # 200 lives in one run must meet every kind of fault.
+cairn_lives(mix 11 70 60 DEEP)
+cairn_lives(mix 11 210 200 DEEP)  # 200 lives in one run must meet every kind of fault.
 cairn_lives(crossing 166 180 10 QUICK)
 cairn_lives(crossing 1 165 150)  # These must give every pair of values a verdict.
 cairn_lives(crossing 363100200 363100200 1)  # A move sends a FLUSHDB at the level LOCAL to another site.
 cairn_lives(directed 1 104 8 QUICK)
 cairn_lives(traces 1 20 2 QUICK)
 cairn_lives(backups 1 12 3 QUICK)
-cairn_lives(backups 13 100 20 REST)
-cairn_lives(steady 1 12 20 REST)
-cairn_lives(steady 25 25 3 REST)  # A split multiplies the looks of workers that wait at two queues.
+cairn_lives(backups 13 100 20 DEEP)
+cairn_lives(steady 1 12 20 DEEP)
+cairn_lives(steady 25 25 3 DEEP)  # A split multiplies the looks of workers that wait at two queues.
 cairn_lives(stays 1 6 3 QUICK)
-cairn_lives(stays 7 66 30 REST)
-cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.
-cairn_lives(stays 321400185 321400185 2 REST)  # A lossy node hears of only one of the blocked connections of another.
-cairn_lives(stays 321400719 321400719 2 REST)  # Each life of a node in a crash loop meets a node that is slow already.
-cairn_lives(transactions 341200155 341200155 4 REST)  # Only a learner has the newest entry of a range.
+cairn_lives(stays 7 66 30 DEEP)
+cairn_lives(stays 311400076 311400076 2 DEEP)  # A narrow link in `sites` looks well once a relay has its load.
+cairn_lives(stays 321400185 321400185 2 DEEP)  # A lossy node hears of only one of the blocked connections of another.
+cairn_lives(stays 321400719 321400719 2 DEEP)  # Each life of a node in a crash loop meets a node that is slow already.
+cairn_lives(transactions 341200155 341200155 4 DEEP)  # Only a learner has the newest entry of a range.
 cairn_lives(keyspaces 1 2 3 QUICK)
-cairn_lives(keyspaces 3 41 40 REST)
+cairn_lives(keyspaces 3 41 40 DEEP)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses feed)
   cairn_lives(${mode} 1 2 3 QUICK)
-  cairn_lives(${mode} 3 20 20 REST)
+  cairn_lives(${mode} 3 20 20 DEEP)
 endforeach()
 foreach(mode indexes cuts)
   cairn_lives(${mode} 1 1 3 QUICK)
-  cairn_lives(${mode} 2 8 20 REST)
+  cairn_lives(${mode} 2 8 20 DEEP)
 endforeach()
 
-cairn_add_test(lives_resting sim 10 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
-cairn_add_test(lives_stays_resting sim 6 REST NEEDS cairn-sim
+cairn_add_test(lives_resting sim 10 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
+cairn_add_test(lives_stays_resting sim 6 DEEP NEEDS cairn-sim
   COMMAND $<TARGET_FILE:cairn-sim> --mode stays --resting --seeds 67..76)
 # Each life of a node in a crash loop has to judge an ill node anew.
-cairn_add_test(lives_stays_new_life_clocks sim 2 REST NEEDS cairn-sim
+cairn_add_test(lives_stays_new_life_clocks sim 2 DEEP NEEDS cairn-sim
   COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,data-delay --seeds 19..19)
-cairn_add_test(lives_stays_new_life_blame sim 3 REST NEEDS cairn-sim
+cairn_add_test(lives_stays_new_life_blame sim 3 DEEP NEEDS cairn-sim
   COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,lossy --seeds 1042..1043)
-cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
+cairn_add_test(sizes sim 5 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
 set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)
-cairn_add_test(same_lives_twice determinism 60 LONG NEEDS cairn-sim
+cairn_add_test(same_lives_twice determinism 60 DEEP NEEDS cairn-sim
   COMMAND ${same_lives} 1..30 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim>)
-cairn_add_test(same_lives_in_zoo determinism 40 REST NEEDS cairn-sim cairn-sim-zoo
+cairn_add_test(same_lives_in_zoo determinism 40 DEEP NEEDS cairn-sim cairn-sim-zoo
   COMMAND ${same_lives} 1..20 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim-zoo>)
 
 # Each line of zoo.txt is a test, which passes if a life with that planted bug has a violation.
@@ -82,9 +82,9 @@ file(STRINGS zoo.txt plants REGEX "^[^# ]")
 foreach(line ${plants})
   separate_arguments(words UNIX_COMMAND "${line} mix")
   list(POP_FRONT words plant seeds mode)
-  cairn_add_test(plant_${plant} zoo 2 REST NEEDS cairn-sim-zoo
+  cairn_add_test(plant_${plant} zoo 2 DEEP NEEDS cairn-sim-zoo
     COMMAND $<TARGET_FILE:cairn-sim-zoo> --plant ${plant} --seeds ${seeds} --mode ${mode})
   set_tests_properties(plant_${plant} PROPERTIES PASS_REGULAR_EXPRESSION "(^|\n)violation seed=")
 endforeach()
-cairn_add_test(plants_have_seeds zoo 1 REST NEEDS cairn-sim-zoo COMMAND bash -c
+cairn_add_test(plants_have_seeds zoo 1 DEEP NEEDS cairn-sim-zoo COMMAND bash -c
   [[diff <("$0" --plant list | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt test/zoo/cases.txt | sort)]] $<TARGET_FILE:cairn-sim-zoo>)

@@ -14,4 +14,4 @@ if(Catch2_FOUND)
   endif()
   cairn_add_test(test_torture unit 20 QUICK NEEDS test_torture COMMAND $<TARGET_FILE:test_torture> ${cases})
 endif()
-add_dependencies(rest_tests cairn-torture)  # No test runs it, but it must compile.
+add_dependencies(deep_tests cairn-torture)  # No test runs it, but it must compile.
