@@ -7,17 +7,17 @@
 namespace cairn::sim {
 
 void AddressChanges::start() {
-  mean_gap_ = world_.random.between(1, 8) * kSecond;
+  mean_gap_ = world_.faults.between(1, 8) * kSecond;
   founders_ = machines_.size();
   watch();
-  world_.after(world_.random.between(0, 10'000) * kMillisecond, [this, running = running_] {
+  world_.after(world_.faults.between(0, 10'000) * kMillisecond, [this, running = running_] {
     if (*running) next();
   });
 }
 
 void AddressChanges::next() {
   change();
-  world_.after(world_.exponential(mean_gap_) + kMillisecond, [this, running = running_] {
+  world_.after(draw_exponential(world_.faults, mean_gap_) + kMillisecond, [this, running = running_] {
     if (*running) next();
   });
 }
@@ -32,7 +32,7 @@ void AddressChanges::watch() {
 // A node has to know one address that is right. So while the nodes may not know each other, the operator restarts all
 // of them with --join. Otherwise he does that only if no node keeps its address.
 void AddressChanges::change() {
-  Random& random = world_.random;
+  Random& random = world_.faults;
   const uint64_t share = random.below(3);  // all, some, one
   const size_t chosen = random.below(founders_);
   std::vector<SimMachine*> moving;
@@ -65,7 +65,7 @@ void AddressChanges::change() {
 // A founder may get back its former address, or take the one that another founder leaves. Other machines get only new
 // ones: a node that joins at the address of a member replaces it.
 void AddressChanges::give_addresses(const std::vector<SimMachine*>& moving) {
-  Random& random = world_.random;
+  Random& random = world_.faults;
   const auto is_founder = [&](const SimMachine* machine) {
     return std::ranges::count(machines_.begin(), machines_.begin() + static_cast<ptrdiff_t>(founders_), machine,
                               &std::unique_ptr<SimMachine>::get) > 0;
@@ -97,8 +97,8 @@ void AddressChanges::give_addresses(const std::vector<SimMachine*>& moving) {
 }
 
 void AddressChanges::start_soon(SimMachine& machine) {
-  const Duration mean = world_.random.chance(0.7) ? 100 * kMillisecond : 2 * kSecond;
-  world_.after(world_.exponential(mean), [running = running_, &machine] {
+  const Duration mean = world_.faults.chance(0.7) ? 100 * kMillisecond : 2 * kSecond;
+  world_.after(draw_exponential(world_.faults, mean), [running = running_, &machine] {
     if (*running && !machine.running()) (void)machine.start();  // after a failure the nemesis starts it
   });
 }

@@ -196,7 +196,7 @@ bool SimClient::ask(const std::vector<std::string>& argv, std::function<void(std
 void SimClient::send(std::string bytes, std::vector<Pending> pending) {
   for (Pending& p : pending) outstanding_.push_back(std::move(p));
   const uint64_t connection = connection_;
-  last_request_ = std::max(last_request_ + 1, world_.now() + world_.random.between(10, 200) * kMicrosecond);
+  last_request_ = std::max(last_request_ + 1, world_.now() + world_.network.between(10, 200) * kMicrosecond);
   world_.at(last_request_, [this, connection, bytes = std::move(bytes)] {
     if (connection != connection_ || !session_) return;
     machine_->run_on_loop([this, connection, bytes] {
@@ -223,7 +223,7 @@ void SimClient::take_replies() {
   std::string bytes = session_->output().take();
   session_->on_output_sent();
   const uint64_t connection = connection_;
-  last_chunk_ = std::max(last_chunk_ + 1, world_.now() + world_.random.between(10, 200) * kMicrosecond);
+  last_chunk_ = std::max(last_chunk_ + 1, world_.now() + world_.network.between(10, 200) * kMicrosecond);
   world_.at(last_chunk_, [this, connection, bytes = std::move(bytes)] {
     if (connection != connection_) return;
     received_ += bytes;

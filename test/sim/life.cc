@@ -73,7 +73,7 @@ class Life {
   }
 
   void build() {
-    Random& r = world_.random;
+    Random& r = world_.setup;
     const uint64_t nodes = r.between(3, 5);
     server::NodeOptions o;
     o.data_dir = "data";
@@ -177,7 +177,7 @@ class Life {
   }
 
   SimMachine& add_machine(const std::string& address, server::NodeOptions options) {
-    if (mixed_promises_ && world_.random.chance(0.5)) options.link.short_promise = 0;
+    if (mixed_promises_ && world_.setup.chance(0.5)) options.link.short_promise = 0;
     if (choice_ && choice_->sites != 0) options.zone = fmt::format("site{}", machines_.size() % choice_->sites);
     SimMachine& machine =
         *machines_.emplace_back(std::make_unique<SimMachine>(world_, network_, address, std::move(options)));
@@ -210,7 +210,7 @@ class Life {
     if (!flusher_aims_ || machine.node() == nullptr) return;
     const uint64_t fetches = machine.node()->data_plane().counters().replica.row_fetches.get();
     uint64_t& seen = fetches_seen_[&machine];
-    if (fetches > seen && world_.random.chance(0.3)) clients_.back()->flush_now();
+    if (fetches > seen && world_.faults.chance(0.3)) clients_.back()->flush_now();
     seen = fetches;
   }
 
@@ -231,7 +231,7 @@ class Life {
   bool start_cluster() {
     for (auto& machine : machines_) {
       SimMachine* m = machine.get();
-      world_.after(world_.random.between(0, 50) * kMillisecond, [this, m] {
+      world_.after(world_.setup.between(0, 50) * kMillisecond, [this, m] {
         if (!m->start()) violation("a fresh node did not start: " + to_string(m->error()));
       });
     }
@@ -301,13 +301,13 @@ class Life {
     clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
     clients_.back()->stop();  // does nothing of its own accord
     for (size_t i = 0; i + 1 < clients_.size(); ++i) clients_[i]->start();
-    const bool collections = workload_.flush_all == 0 && world_.random.chance(0.7);
+    const bool collections = workload_.flush_all == 0 && world_.setup.chance(0.7);
     const auto driven_client = [&]() -> SimClient& {
       clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
       clients_.back()->stop();
       return *clients_.back();
     };
-    if (workload_.flush_all == 0 && world_.random.chance(0.5)) {
+    if (workload_.flush_all == 0 && world_.setup.chance(0.5)) {
       scripts_.listen(driven_client());
       for (int i = 0; i < 4; ++i) scripts_.drive(driven_client());
     }
@@ -334,8 +334,8 @@ class Life {
       operator_.keep_members();
       address_changes_.start();
     }
-    if (world_.random.chance(0.85)) operator_.start(!choice_ || choice_->loses_disks);
-    const Instant end = world_.now() + world_.random.between(30, 40) * kSecond / (choice_ || with_addresses() ? 2 : 1);
+    if (world_.setup.chance(0.85)) operator_.start(!choice_ || choice_->loses_disks);
+    const Instant end = world_.now() + world_.setup.between(30, 40) * kSecond / (choice_ || with_addresses() ? 2 : 1);
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
     operator_.stop();

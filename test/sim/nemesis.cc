@@ -58,36 +58,40 @@ const std::vector<std::string>& fault_kinds() {
 
 Nemesis::Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines,
                  const std::string& mode, const std::vector<std::string>& spared)
-    : world_(world), network_(network), machines_(machines) {
+    : world_(world),
+      network_(network),
+      machines_(machines),
+      schedule_(world.generator("nemesis")),
+      random_(schedule_.next()) {
   std::vector<Kind> kinds = all_kinds();
   std::erase_if(kinds, [&](const Kind& kind) { return std::ranges::count(spared, kind.name) > 0; });
   const std::vector<Kind> allowed = kinds;
   std::vector<Kind> chosen;
   for (Kind& kind : kinds) {
     if (mode != "mix" && kind.group != mode) continue;
-    if (mode != "mix" || world_.random.chance(0.35)) chosen.push_back(std::move(kind));
+    if (mode != "mix" || random_.chance(0.35)) chosen.push_back(std::move(kind));
   }
   kinds = allowed;
   while (chosen.size() < 7) {
-    Kind& kind = kinds[world_.random.below(kinds.size())];
+    Kind& kind = kinds[random_.below(kinds.size())];
     if (std::none_of(chosen.begin(), chosen.end(), [&](const Kind& k) { return k.name == kind.name; })) {
       chosen.push_back(kind);
     }
   }
   kinds_ = std::move(chosen);
-  mean_gap_ = world_.random.between(300, 1200) * kMillisecond;
-  fragile_ = world_.random.below(machines_.size());
+  mean_gap_ = random_.between(300, 1200) * kMillisecond;
+  fragile_ = random_.below(machines_.size());
   machines_[fragile_]->fragile = true;
 }
 
-SimMachine& Nemesis::any() { return *machines_[world_.random.below(machines_.size())]; }
+SimMachine& Nemesis::any() { return *machines_[random_.below(machines_.size())]; }
 
 SimMachine* Nemesis::any_running() {
   std::vector<SimMachine*> running;
   for (const auto& m : machines_) {
     if (m->running()) running.push_back(m.get());
   }
-  return running.empty() ? nullptr : running[world_.random.below(running.size())];
+  return running.empty() ? nullptr : running[random_.below(running.size())];
 }
 
 SimMachine* Nemesis::leader_machine() {
@@ -101,19 +105,20 @@ SimMachine* Nemesis::leader_machine() {
       }
     }
   }
-  return leaders.empty() ? nullptr : leaders[world_.random.below(leaders.size())];
+  return leaders.empty() ? nullptr : leaders[random_.below(leaders.size())];
 }
 
 void Nemesis::start() { next(); }
 
 void Nemesis::next() {
-  world_.after(world_.exponential(mean_gap_) + kMillisecond, [this, running = running_] {
+  world_.after(draw_exponential(schedule_, mean_gap_) + kMillisecond, [this, running = running_] {
     if (!*running) return;
-    Kind& kind = kinds_[world_.random.below(kinds_.size())];
+    Kind& kind = kinds_[schedule_.below(kinds_.size())];
+    random_ = SeededRandom(schedule_.next());
     if (kind.inject()) hit(kind.name);
     // Whatever ended itself is started again sooner or later.
     for (const auto& m : machines_) {
-      if (!m->running() && world_.random.chance(0.3)) revive(*m, world_.exponential(500 * kMillisecond));
+      if (!m->running() && random_.chance(0.3)) revive(*m, draw_exponential(random_, 500 * kMillisecond));
     }
     next();
   });
@@ -127,15 +132,15 @@ void Nemesis::revive(SimMachine& machine, Duration after) {
 }
 
 void Nemesis::power_loss(SimMachine& machine) {
-  const bool tear = world_.random.chance(0.5);
+  const bool tear = random_.chance(0.5);
   machine.kill(true, {.keep_data = tear ? 0.5 : 0, .keep_directory = tear ? 0.5 : 0, .tear = tear, .reorder = tear});
-  revive(machine, world_.exponential(300 * kMillisecond));
+  revive(machine, draw_exponential(random_, 300 * kMillisecond));
 }
 
 void Nemesis::vote_left(SimMachine& machine) {
   if (dies_after_vote_ != &machine || !*running_) return;
   dies_after_vote_ = nullptr;
-  world_.after(world_.random.between(1, 50) * kMicrosecond, [this, running = running_, &machine] {
+  world_.after(random_.between(1, 50) * kMicrosecond, [this, running = running_, &machine] {
     if (!*running || !machine.running()) return;
     hit("31 lost write");
     power_loss(machine);
@@ -148,9 +153,10 @@ void Nemesis::cut_both(const std::string& a, const std::string& b) {
 }
 
 void Nemesis::for_a_while(Duration mean, Task undo) {
-  world_.after(world_.exponential(mean) + 10 * kMillisecond, [running = running_, undo = std::move(undo)]() mutable {
-    if (*running) undo();
-  });
+  world_.after(draw_exponential(random_, mean) + 10 * kMillisecond,
+               [running = running_, undo = std::move(undo)]() mutable {
+                 if (*running) undo();
+               });
 }
 
 std::vector<Nemesis::Kind> Nemesis::all_kinds() {
@@ -161,7 +167,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   const auto message = [&](const char* name, double NetworkFaults::*rate, double most) {
     add(name, "network", [this, rate, most] {
       if (network_.faults.*rate != 0) return false;
-      network_.faults.*rate = most * static_cast<double>(world_.random.between(1, 100)) / 100;
+      network_.faults.*rate = most * static_cast<double>(random_.between(1, 100)) / 100;
       for_a_while(2 * kSecond, [this, rate] { network_.faults.*rate = 0; });
       return true;
     });
@@ -172,7 +178,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   message("5 corrupt", &NetworkFaults::corrupt, 0.003);
   message("6 truncate", &NetworkFaults::truncate, 0.003);
   add("4 delay", "network", [this] {
-    network_.faults.delay_mean = world_.random.between(100, 100'000) * kMicrosecond;
+    network_.faults.delay_mean = random_.between(100, 100'000) * kMicrosecond;
     for_a_while(2 * kSecond, [this] { network_.faults.delay_mean = 200 * kMicrosecond; });
     return true;
   });
@@ -189,7 +195,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
   add("8 partition", "network", [this] {
     std::vector<bool> left;
-    for (size_t i = 0; i < machines_.size(); ++i) left.push_back(world_.random.chance(0.5));
+    for (size_t i = 0; i < machines_.size(); ++i) left.push_back(random_.chance(0.5));
     for (size_t i = 0; i < machines_.size(); ++i) {
       for (size_t k = 0; k < i; ++k) {
         if (left[i] != left[k]) cut_both(machines_[i]->address(), machines_[k]->address());
@@ -206,7 +212,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
     return true;
   });
   add("10 isolate", "network", [this] {
-    SimMachine* chosen = world_.random.chance(0.7) ? leader_machine() : &any();
+    SimMachine* chosen = random_.chance(0.7) ? leader_machine() : &any();
     if (chosen == nullptr) return false;
     for (const auto& m : machines_) {
       if (m.get() != chosen) cut_both(m->address(), chosen->address());
@@ -227,7 +233,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
     return true;
   });
   add("12 bridge", "network", [this] {  // two halves that only one node connects
-    const size_t bridge = world_.random.below(machines_.size());
+    const size_t bridge = random_.below(machines_.size());
     std::vector<size_t> others;
     for (size_t i = 0; i < machines_.size(); ++i) {
       if (i != bridge) others.push_back(i);
@@ -251,11 +257,11 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   add("14 swizzle-clog", "network", [this] {  // cut one after another, healed in another order
     std::vector<SimMachine*> order;
     for (const auto& m : machines_) order.push_back(m.get());
-    for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[world_.random.below(i)]);
+    for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[random_.below(i)]);
     Duration at = 0;
     for (SimMachine* m : order) {
-      at += world_.random.between(10, 200) * kMillisecond;
-      const Duration until = at + world_.random.between(100, 1500) * kMillisecond;
+      at += random_.between(10, 200) * kMillisecond;
+      const Duration until = at + random_.between(100, 1500) * kMillisecond;
       world_.after(at, [this, running = running_, m] {
         if (!*running) return;
         for (const auto& other : machines_) {
@@ -274,17 +280,17 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   add("15 slow link", "network", [this] {
     SimMachine &a = any(), &b = any();
     if (&a == &b) return false;
-    if (world_.random.chance(0.5)) {
-      network_.slow(a.address(), b.address(), world_.random.between(1, 100) * kMillisecond);
+    if (random_.chance(0.5)) {
+      network_.slow(a.address(), b.address(), random_.between(1, 100) * kMillisecond);
     } else {  // messages of the groups crawl while the heartbeats fly
-      network_.slow(a.address(), b.address(), world_.random.between(200, 3000) * kMillisecond, true);
+      network_.slow(a.address(), b.address(), random_.between(200, 3000) * kMillisecond, true);
     }
     for_a_while(3 * kSecond, [this] { network_.heal_all(); });
     return true;
   });
   add("16 reset storm", "network", [this] {
     for (int i = 0; i < 10; ++i) {
-      world_.after(world_.random.between(1, 500) * kMillisecond, [this, running = running_] {
+      world_.after(random_.between(1, 500) * kMillisecond, [this, running = running_] {
         if (*running) network_.reset(any().address(), any().address());
       });
     }
@@ -292,38 +298,37 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
 
   add("17 kill", "process", [this] {
-    SimMachine* m = world_.random.chance(0.6) ? leader_machine() : any_running();
+    SimMachine* m = random_.chance(0.6) ? leader_machine() : any_running();
     if (m == nullptr) return false;
     m->kill(false);
-    revive(*m, world_.exponential(kSecond));
+    revive(*m, draw_exponential(random_, kSecond));
     // Elections follow; now and then somebody loses power just after he has voted in one.
-    if (world_.random.chance(0.4)) dies_after_vote_ = any_running();
+    if (random_.chance(0.4)) dies_after_vote_ = any_running();
     return true;
   });
   add("18 kill all", "process", [this] {
     for (const auto& m : machines_) {
       m->kill(false);
-      revive(*m, world_.exponential(300 * kMillisecond));
+      revive(*m, draw_exponential(random_, 300 * kMillisecond));
     }
     return true;
   });
   add("19 pause", "process", [this] {
-    SimMachine* m = world_.random.chance(0.6) ? leader_machine() : any_running();
+    SimMachine* m = random_.chance(0.6) ? leader_machine() : any_running();
     if (m == nullptr) return false;
-    m->pause(world_.random.chance(0.1) ? world_.random.between(1, 10) * kSecond
-                                       : world_.random.between(1, 2000) * kMillisecond);
+    m->pause(random_.chance(0.1) ? random_.between(1, 10) * kSecond : random_.between(1, 2000) * kMillisecond);
     return true;
   });
   add("20 pause across lease end", "process", [this] {
     SimMachine* m = leader_machine();
     if (m == nullptr) return false;
-    m->pause(world_.random.between(80, 1300) * kMillisecond);
+    m->pause(random_.between(80, 1300) * kMillisecond);
     return true;
   });
   add("21 crash at operation", "process", [this] {
     SimMachine* m = any_running();
     if (m == nullptr) return false;
-    m->crash_at_operation(world_.random.between(1, 60));
+    m->crash_at_operation(random_.between(1, 60));
     return true;
   });
   add("23 slow cpu", "process", [this] {
@@ -341,12 +346,12 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
 
   add("25 clock jump", "clock", [this] {
-    any().clock().jump_wall(static_cast<int64_t>(world_.random.between(0, 7'200'000)) - 3'600'000);
+    any().clock().jump_wall(static_cast<int64_t>(random_.between(0, 7'200'000)) - 3'600'000);
     world_.clock_has_leapt = true;
     return true;
   });
   add("26 clock drift", "clock", [this] {
-    any().clock().set_drift(static_cast<int64_t>(world_.random.between(0, 1000)) - 500);
+    any().clock().set_drift(static_cast<int64_t>(random_.between(0, 1000)) - 500);
     return true;
   });
   add("27 clock freeze", "clock", [this] {
@@ -365,19 +370,19 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
   add("29 clocks differ", "clock", [this] {
     for (const auto& m : machines_)
-      m->clock().set_wall_offset(static_cast<int64_t>(world_.random.between(0, 600'000)) - 300'000);
+      m->clock().set_wall_offset(static_cast<int64_t>(random_.between(0, 600'000)) - 300'000);
     return true;
   });
 
   const auto power = [&](const char* name, storage::CrashOptions crash) {
     add(name, "power", [this, crash] {
-      const bool everything = world_.random.chance(0.4);  // all nodes at one instant
+      const bool everything = random_.chance(0.4);  // all nodes at one instant
       SimMachine* one = any_running();
       for (const auto& m : machines_) {
         if (!everything && m.get() != one) continue;
         if (everything) hit("18 kill all");
         m->kill(true, crash);
-        revive(*m, world_.exponential(500 * kMillisecond));
+        revive(*m, draw_exponential(random_, 500 * kMillisecond));
       }
       return true;
     });
@@ -410,7 +415,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
     add(name, "disk", [this, spoil] {
       SimMachine& m = *machines_[fragile_];
       if (m.running()) m.kill(false);
-      revive(m, world_.exponential(500 * kMillisecond));
+      revive(m, draw_exponential(random_, 500 * kMillisecond));
       return (m.*spoil)();
     });
   };
@@ -419,23 +424,23 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   rot("44 damaged manifest", &SimMachine::spoil_manifest);
   add("35 disk full", "disk", [this] {
     SimMachine& m = any();
-    m.set_capacity(m.used_bytes() + world_.random.below(64 << 10));
+    m.set_capacity(m.used_bytes() + random_.below(64 << 10));
     for_a_while(2 * kSecond, [&m] { m.set_capacity(~uint64_t{0}); });
     return true;
   });
   add("37 slow disk", "disk", [this] {
     SimMachine* m = any_running();
     if (m == nullptr) return false;
-    m->set_disk_slowness(world_.random.chance(0.3) ? 1000 : 50);
+    m->set_disk_slowness(random_.chance(0.3) ? 1000 : 50);
     for_a_while(kSecond, [m] { m->set_disk_slowness(1); });
     return true;
   });
   add("38 hung disk", "disk", [this] {
     SimMachine* m = any_running();
     if (m == nullptr) return false;
-    const Duration hang = world_.random.between(100, 5000) * kMillisecond;
+    const Duration hang = random_.between(100, 5000) * kMillisecond;
     m->hang_disk(hang);
-    if (world_.random.chance(0.4)) {  // somebody pulls the plug
+    if (random_.chance(0.4)) {  // somebody pulls the plug
       world_.after(hang * 9 / 10, [this, running = running_, m] {
         if (*running && m->running()) power_loss(*m);
       });

@@ -47,6 +47,9 @@ class Nemesis {
   World& world_;
   Network& network_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;
+  // How many numbers a fault draws depends on the state of the cluster. So the times and kinds come from `schedule_`,
+  // which also seeds `random_` anew for each fault. Otherwise one other leader would change all later faults.
+  SeededRandom schedule_, random_;
   std::vector<Kind> kinds_;
   std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
   Duration mean_gap_ = kSecond;

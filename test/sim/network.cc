@@ -113,28 +113,29 @@ void Network::hang_up(const SimTransport& from, NodeId to, const std::string& ad
 }
 
 Duration Network::delay(const std::string& from, const std::string& to, bool link) {
-  Duration d = distance + 20 * kMicrosecond + world_.exponential(faults.delay_mean);
-  if (const auto slow = slow_.find({from, to}); slow != slow_.end()) d += world_.exponential(slow->second);
+  Duration d = distance + 20 * kMicrosecond + draw_exponential(world_.network, faults.delay_mean);
+  if (const auto slow = slow_.find({from, to}); slow != slow_.end())
+    d += draw_exponential(world_.network, slow->second);
   if (const auto slow = slow_data_.find({from, to}); !link && slow != slow_data_.end())
-    d += world_.exponential(slow->second);
+    d += draw_exponential(world_.network, slow->second);
   return std::min(d, 5 * kSecond);
 }
 
 // A damaged frame goes through the real framing: it must be found out, and then the connection is closed.
 bool Network::survives_wire(const std::string& frame) {
-  const bool corrupt = world_.random.chance(faults.corrupt);
-  const bool cut = !corrupt && world_.random.chance(faults.truncate);
+  const bool corrupt = world_.network.chance(faults.corrupt);
+  const bool cut = !corrupt && world_.network.chance(faults.truncate);
   if (!corrupt && !cut) return true;
   std::string wire;
   server::append_frame(wire, frame);
   server::FrameReader reader;
   if (corrupt) {
     ++fired["corrupt"];
-    const uint64_t bit = world_.random.below(wire.size() * 8);
+    const uint64_t bit = world_.network.below(wire.size() * 8);
     wire[bit / 8] = static_cast<char>(wire[bit / 8] ^ (1 << (bit % 8)));
   } else {
     ++fired["truncate"];
-    wire.resize(world_.random.below(wire.size()));
+    wire.resize(world_.network.below(wire.size()));
   }
   reader.add(wire);
   const auto got = reader.next();
@@ -161,28 +162,28 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
     // Refused: reported, at most once per pause.
     if (connection.stuck_since == 0) {
       connection.stuck_since = world_.now();
-      world_.after(world_.random.between(1, 20) * kMillisecond, [this, key] { break_connection(key, true); });
+      world_.after(world_.network.between(1, 20) * kMillisecond, [this, key] { break_connection(key, true); });
     }
     return;
   }
   if (tolerates_loss(channel, frame)) {
     if (cuts_.count({key.from, key.to}) != 0) return;
     from.counted(to, channel).sent += frame.size();
-    if (world_.random.chance(faults.drop)) {
+    if (world_.network.chance(faults.drop)) {
       ++fired["drop"];
       return;
     }
     Instant at = world_.now() + delay(key.from, key.to, channel == Channel::kLink);
-    if (world_.random.chance(faults.reorder)) {
+    if (world_.network.chance(faults.reorder)) {
       ++fired["reorder"];
-      at += world_.exponential(20 * kMillisecond);
+      at += draw_exponential(world_.network, 20 * kMillisecond);
     } else {
       at = connection.last_delivery = std::max(connection.last_delivery + 1, at);
     }
-    if (world_.random.chance(faults.duplicate)) {
+    if (world_.network.chance(faults.duplicate)) {
       ++fired["duplicate"];
       deliver(connection, transport(host->second, channel), channel, from.self_, frame,
-              at + world_.exponential(5 * kMillisecond));
+              at + draw_exponential(world_.network, 5 * kMillisecond));
     }
     if (!survives_wire(frame)) {
       world_.after(1, [this, key] { break_connection(key, false); });

@@ -22,12 +22,12 @@ const auto& one_of(Random& random, const Range& range) {
 
 Operator::Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machines,
                    std::function<SimMachine&(const std::string&)> add)
-    : world_(world), machines_(machines), add_(std::move(add)) {}
+    : world_(world), machines_(machines), add_(std::move(add)), random_(world.generator("operator")) {}
 
 void Operator::start(bool may_lose_a_disk) {
-  mean_gap_ = world_.random.between(100, 1500) * kMillisecond;
-  joins_left_ = static_cast<uint32_t>(world_.random.below(7 - machines_.size()));
-  loses_a_disk_ = world_.random.chance(0.3) && may_lose_a_disk && !keeps_members_;
+  mean_gap_ = random_.between(100, 1500) * kMillisecond;
+  joins_left_ = static_cast<uint32_t>(random_.below(7 - machines_.size()));
+  loses_a_disk_ = random_.chance(0.3) && may_lose_a_disk && !keeps_members_;
   next();
 }
 
@@ -37,14 +37,14 @@ void Operator::stop() {
 }
 
 void Operator::next() {
-  world_.after(world_.exponential(mean_gap_) + kMillisecond, [this, running = running_] {
+  world_.after(draw_exponential(random_, mean_gap_) + kMillisecond, [this, running = running_] {
     if (!*running) return;
-    SimMachine& machine = *one_of(world_.random, machines_);
-    if (world_.random.chance(0.05) && joins_left_ > 0) {
+    SimMachine& machine = *one_of(random_, machines_);
+    if (random_.chance(0.05) && joins_left_ > 0) {
       --joins_left_;
       ++granted_["join"];
       (void)add_(fmt::format("n{}", machines_.size() + 1)).start();
-    } else if (world_.random.chance(0.05) && loses_a_disk_) {
+    } else if (random_.chance(0.05) && loses_a_disk_) {
       lose_disk();
     } else {
       machine.run_on_loop([this, running, &machine] {
@@ -69,7 +69,7 @@ void Operator::lose_disk() {
 }
 
 void Operator::act(server::Node& node) {
-  Random& random = world_.random;
+  Random& random = random_;
   const server::Directory& directory = node.directory();
   const sharding::RangeDescriptor& range = one_of(random, directory.ranges()).second;
   const NodeId member = one_of(random, range.members).first;

@@ -36,6 +36,7 @@ class Operator {
   World& world_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;
   std::function<SimMachine&(const std::string&)> add_;
+  SeededRandom random_;
   std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
   Duration mean_gap_ = kSecond;
   uint32_t joins_left_ = 0;

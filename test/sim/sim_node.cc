@@ -13,12 +13,13 @@ using storage::FileOp;
 void SimWriter::write(storage::File& file, uint64_t offset, std::string_view data, Done done) {
   ++writes;
   // A fast disk answers while the caller still waits for it.
-  if (world_.now() >= hung_until && world_.random.chance(0.1)) return done(file.write_durable(offset, data));
+  if (world_.now() >= hung_until && world_.scheduling.chance(0.1)) return done(file.write_durable(offset, data));
   auto shared = std::make_shared<Done>(std::move(done));
   // What has begun may reach the device in parts.
   const auto begun = storage::begin_durable(file, offset, data);
-  Duration time = (60 + world_.exponential(80 * kMicrosecond) / kMicrosecond) * kMicrosecond * slowness;
-  if (world_.random.chance(0.005)) time += world_.random.between(1, 5) * kMillisecond;
+  Duration time =
+      (60 + draw_exponential(world_.scheduling, 80 * kMicrosecond) / kMicrosecond) * kMicrosecond * slowness;
+  if (world_.scheduling.chance(0.005)) time += world_.scheduling.between(1, 5) * kMillisecond;
   const Instant at = std::max(world_.now() + time, hung_until);
   auto finish = std::make_shared<std::function<void()>>();
   *finish = [this, process = process_, shared, &file, offset, data, begun, finish] {
@@ -54,14 +55,16 @@ SimMachine::SimMachine(World& world, Network& network, std::string address, serv
       name_(address),
       address_(std::move(address)),
       options_(std::move(options)),
+      process_seeds_(world.machines.next()),
+      disk_random_(world.machines.next()),
       clock_(world),
       faulty_(fs_) {
   storage::FaultPolicy policy;
   policy.fail = [this](FileOp op, const std::string& path) { return fault(op, path); };
   policy.after_read = [this](const std::string&, uint64_t, std::span<char>, size_t& got) {
-    if (got > 1 && faults_.short_read > 0 && world_.random.chance(faults_.short_read)) {
+    if (got > 1 && faults_.short_read > 0 && disk_random_.chance(faults_.short_read)) {
       ++fired["short read"];
-      got = world_.random.below(got);
+      got = disk_random_.below(got);
     }
   };
   faulty_.set_policy(std::move(policy));
@@ -79,22 +82,22 @@ std::optional<Error> SimMachine::fault(FileOp op, const std::string& path) {
     ++fired["crash at operation"];
     dead_disk_ = true;
     world_.after(0, [this, process = life_->process] {
-      if (process->alive) kill(world_.random.chance(0.5));
+      if (process->alive) kill(disk_random_.chance(0.5));
     });
     return Error{ErrorCode::kIoError, "the process is gone"};
   }
   if (op == FileOp::kReadCached && cold_reads) return Error{ErrorCode::kUnavailable, "not in the page cache"};
-  if (op == FileOp::kRead && faults_.read_error > 0 && world_.random.chance(faults_.read_error)) {
+  if (op == FileOp::kRead && faults_.read_error > 0 && disk_random_.chance(faults_.read_error)) {
     ++fired["read error"];
     return Error{ErrorCode::kIoError, path + ": injected EIO"};
   }
   if ((op == FileOp::kWrite || op == FileOp::kWriteDurable) && faults_.write_error > 0 &&
-      world_.random.chance(faults_.write_error)) {
+      disk_random_.chance(faults_.write_error)) {
     ++fired["write error"];
     return Error{ErrorCode::kIoError, path + ": injected EIO"};
   }
   if ((op == FileOp::kSync || op == FileOp::kSyncDir) && faults_.sync_error > 0 &&
-      world_.random.chance(faults_.sync_error)) {
+      disk_random_.chance(faults_.sync_error)) {
     ++fired["sync error"];
     return Error{ErrorCode::kIoError, path + ": injected failed sync"};
   }
@@ -113,7 +116,7 @@ bool SimMachine::start() {
     // The end of a turn: what came together goes together.
     if (!life_ || life_->turn_scheduled || !life_->node) return;
     life_->turn_scheduled = true;
-    world_.after(world_.random.between(2, 30) * kMicrosecond, [this, process] {
+    world_.after(world_.scheduling.between(2, 30) * kMicrosecond, [this, process] {
       if (!process->alive) return;
       life_->turn_scheduled = false;
       if (process->paused_until > world_.now()) {
@@ -137,7 +140,7 @@ bool SimMachine::start() {
   life.writer = std::make_unique<SimWriter>(world_, process, *life.loop);
   life.data = std::make_unique<SimTransport>(network_, address_, *life.loop, process);
   life.link = std::make_unique<SimTransport>(network_, address_, *life.link_loop, process);
-  life.random = std::make_unique<SeededRandom>(world_.random.next());
+  life.random = std::make_unique<SeededRandom>(process_seeds_.next());
 
   server::DataPlaneEnvironment env;
   env.clock = &clock_;
@@ -214,7 +217,7 @@ void SimMachine::bury(bool power, const storage::CrashOptions& crash) {
   life_->node.reset();
   life_.reset();
   dead_disk_ = false;
-  if (power) fs_.crash(world_.random, crash);
+  if (power) fs_.crash(disk_random_, crash);
 }
 
 void SimMachine::kill(bool power, const storage::CrashOptions& crash) {
@@ -262,9 +265,9 @@ bool SimMachine::flip_bit_of_sstable() {
     for (storage::SstableInfo& info : replica->tablet().tables()) tables.push_back(std::move(info));
   }
   if (tables.empty()) return false;
-  const storage::SstableInfo& chosen = tables[world_.random.below(tables.size())];
+  const storage::SstableInfo& chosen = tables[disk_random_.below(tables.size())];
   const std::string path = storage::sstable_path(storage::join_path(options_.data_dir, "sst"), chosen.id);
-  return fs_.flip_bit(path, world_.random.below(chosen.bytes * 8)).has_value();
+  return fs_.flip_bit(path, disk_random_.below(chosen.bytes * 8)).has_value();
 }
 
 std::vector<SimMachine::LogBatch> SimMachine::vouched_batches() {
@@ -296,8 +299,8 @@ std::vector<SimMachine::LogBatch> SimMachine::vouched_batches() {
 bool SimMachine::flip_bit_of_log() {
   const auto batches = vouched_batches();
   if (life_ || batches.empty()) return false;
-  const LogBatch& chosen = batches[world_.random.below(batches.size())];
-  return fs_.flip_bit(chosen.path, (chosen.offset + world_.random.below(chosen.bytes)) * 8 + world_.random.below(8))
+  const LogBatch& chosen = batches[disk_random_.below(batches.size())];
+  return fs_.flip_bit(chosen.path, (chosen.offset + disk_random_.below(chosen.bytes)) * 8 + disk_random_.below(8))
       .has_value();
 }
 
@@ -309,7 +312,7 @@ bool SimMachine::cut_log() {
   const auto first =
       std::ranges::find_if(batches, [&](const LogBatch& batch) { return batch.path == last.path; })->offset;
   auto file = fs_.open(last.path, storage::OpenMode::kReadWrite);
-  return file && (*file)->truncate(first + world_.random.below(last.offset + last.bytes - first)) && (*file)->sync();
+  return file && (*file)->truncate(first + disk_random_.below(last.offset + last.bytes - first)) && (*file)->sync();
 }
 
 bool SimMachine::spoil_manifest() {
@@ -318,7 +321,7 @@ bool SimMachine::spoil_manifest() {
   if (life_ || !current || current->empty()) return false;
   const std::string path = storage::join_path(dir, current->substr(0, current->size() - 1));
   const auto status = fs_.status(path);
-  return status && status->bytes > 0 && fs_.flip_bit(path, world_.random.below(status->bytes * 8));
+  return status && status->bytes > 0 && fs_.flip_bit(path, disk_random_.below(status->bytes * 8));
 }
 
 void SimMachine::hang_disk(Duration d) {

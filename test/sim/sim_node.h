@@ -144,6 +144,8 @@ class SimMachine {
   std::string address_;
   bool moved_ = false;
   server::NodeOptions options_;
+  SeededRandom process_seeds_;  // Each process gets the seed of its own generator from it.
+  SeededRandom disk_random_;    // It decides which operations and bytes a disk fault hits.
   SimClock clock_;
   storage::MemoryFileSystem fs_;
   storage::FaultyFileSystem faulty_;

@@ -4,7 +4,7 @@ namespace cairn::sim {
 
 // Integer arithmetic only: the same seed gives the same run with every compiler. -ln(u) by the binary logarithm of a
 // random number: geometric over halvings, linear inside one.
-Duration World::exponential(Duration mean) {
+Duration draw_exponential(Random& random, Duration mean) {
   const uint64_t u = random.next() | 1;
   const auto halvings = static_cast<uint64_t>(__builtin_clzll(u));
   const uint64_t fraction = (u << halvings) >> 44;  // 20 bits, top one set

@@ -1,5 +1,5 @@
-// Virtual time: one queue of events, one source of chance, one trace hash. Everything of a simulated cluster hangs on
-// it.
+// Virtual time: one queue of events, the random generators, and one trace hash. Everything of a simulated cluster hangs
+// on it.
 #pragma once
 
 #include <cstdint>
@@ -22,9 +22,15 @@
 
 namespace cairn::sim {
 
+// Returns an exponentially distributed duration with this mean.
+Duration draw_exponential(Random& random, Duration mean);
+
 class World {
  public:
-  explicit World(uint64_t seed) : random(seed) {}
+  explicit World(uint64_t seed) : seed_(seed) {}
+
+  // Returns a generator that depends only on the seed and on `purpose`.
+  SeededRandom generator(std::string_view purpose) const { return SeededRandom(hash64(purpose, seed_)); }
 
   Instant now() const { return now_; }
   // Runs `task` at `at` (not before now). Events of one instant run in order of scheduling.
@@ -70,10 +76,22 @@ class World {
   uint64_t hash() const { return hash_; }
   bool clock_has_leapt = false;  // A wall clock has jumped by up to an hour, so tokens may have expired early.
 
-  SeededRandom random;
   bool verbose = false;
-  // Exponentially distributed with this mean.
-  Duration exponential(Duration mean);
+
+ private:
+  const uint64_t seed_;  // It is declared before the generators, which are made from it.
+
+ public:
+  // Each concern has its own generator. With a shared one, a new timer or message in the node would take numbers away
+  // from the others, and every seed would get another configuration and other faults.
+  SeededRandom setup = generator("setup");            // The configuration of a run.
+  SeededRandom random = generator("workload");        // What the clients send, and when.
+  SeededRandom faults = generator("faults");          // Which fault strikes where, and when.
+  SeededRandom network = generator("network");        // The delay and the fate of each message.
+  SeededRandom scheduling = generator("scheduling");  // How long tasks, timers and disk writes take.
+  SeededRandom machines = generator("machines");      // Each machine takes the seeds of its own generators from it.
+  // Draws a pause of the workload.
+  Duration exponential(Duration mean) { return draw_exponential(random, mean); }
 
  private:
   struct Event {
@@ -146,13 +164,13 @@ class SimExecutor final : public Executor {
  public:
   SimExecutor(World& world, SimClock& clock, std::shared_ptr<Process> process, Task after_task)
       : world_(world), clock_(clock), process_(std::move(process)), after_task_(std::move(after_task)) {}
-  void post(Task task) override { schedule(world_.now() + world_.random.between(500, 5000), std::move(task)); }
+  void post(Task task) override { schedule(world_.now() + world_.scheduling.between(500, 5000), std::move(task)); }
   TimerId run_after(Duration delay, Task task) override {
     const TimerId id = next_timer_++;
     auto live = std::make_shared<bool>(true);
     timers_[id] = live;
     // A late wake-up is normal.
-    const Duration real = clock_.real(delay) + world_.random.between(1000, 100'000);
+    const Duration real = clock_.real(delay) + world_.scheduling.between(1000, 100'000);
     world_.after(real, [this, process = process_, live, id, task = std::move(task)]() mutable {
       if (!process->alive || !*live) return;
       schedule(world_.now(), [this, live, id, task = std::move(task)]() mutable {
@@ -183,7 +201,7 @@ class SimExecutor final : public Executor {
         run_at(process->paused_until, std::move(task));
         return;
       }
-      const uint64_t cost = world_.random.between(1000, 10'000) * process->slowness;
+      const uint64_t cost = world_.scheduling.between(1000, 10'000) * process->slowness;
       last_ = std::max(last_, world_.now() + cost);
       task();
       if (process->alive && after_task_) after_task_();
@@ -213,7 +231,7 @@ class SimBackground final : public BackgroundExecutor {
   void wake() {
     if (running_ || (high_.empty() && low_.empty())) return;
     running_ = true;
-    world_.after(world_.random.between(20, 400) * kMicrosecond * slowness, [this, process = process_] {
+    world_.after(world_.scheduling.between(20, 400) * kMicrosecond * slowness, [this, process = process_] {
       if (!process->alive) return;
       running_ = false;
       if (process->paused_until > world_.now()) {

@@ -39,7 +39,7 @@ class BackupLife {
   void play() {
     make_keyspaces();
     fill_source();
-    if (random_.chance(0.5)) {
+    if (setup().chance(0.5)) {
       flush_behind_backup();
     } else {
       change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
@@ -62,6 +62,9 @@ class BackupLife {
     Census census;
   };
 
+  Random& setup() const { return cluster_.world().setup; }
+  Random& faults() const { return cluster_.world().faults; }
+
   // Runs `ask` on the loop of a machine. None: no answer has come in time.
   template <class T, class Ask>
   std::optional<T> answer_of(SimMachine& machine, Ask ask) {
@@ -74,7 +77,7 @@ class BackupLife {
 
   SimMachine& awake_machine() {
     for (;;) {
-      if (SimMachine& machine = cluster_.any_running(random_); &machine != paused_) return machine;
+      if (SimMachine& machine = cluster_.any_running(faults()); &machine != paused_) return machine;
     }
   }
 
@@ -121,9 +124,9 @@ class BackupLife {
     constexpr std::array kProtocols{Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab, Protocol::kQuorum};
     constexpr std::array kShardings{server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange};
     server::KeyspaceRecord target{.strategy = {}, .name = "target", .number = kTargetNumber};
-    target.replication.protocol = kProtocols.at(random_.below(kProtocols.size()));
+    target.replication.protocol = kProtocols.at(setup().below(kProtocols.size()));
     convergent_ = consensus::is_convergent(target.replication.protocol);
-    if (!convergent_) target.sharding = kShardings.at(random_.below(kShardings.size()));
+    if (!convergent_) target.sharding = kShardings.at(setup().below(kShardings.size()));
     target.ranges = target.sharding == server::Sharding::kHash ? 2 : 1;
     const server::KeyspaceRecord source{.strategy = {}, .name = "source", .number = kSourceNumber, .ranges = 4};
     cluster_.settle();
@@ -227,7 +230,7 @@ class BackupLife {
       for (const server::CutPart& part : cut.parts) parts.push_back({part.range.id, part.holders});
       change_job([id = cut.id, parts](BackupJob& job) { job.open(id, parts); });
       finish_measuring();
-      if (random_.chance(0.3) && catalog_.job->attempt == 1) {
+      if (faults().chance(0.3) && catalog_.job->attempt == 1) {
         ++report_.faults["a backup loses its cut"];
         cluster_.run_for(100 * kMillisecond);
         change_job([](BackupJob& job) { job.begin_again("the cut is lost"); });
@@ -235,7 +238,7 @@ class BackupLife {
       }
       change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
       write(kSourceNumber, {{"SET", key_number(0), "later"}, {"DEL", key_number(1)}});
-      if (random_.chance(0.5)) restart(awake_machine(), "kill in a backup");
+      if (faults().chance(0.5)) restart(awake_machine(), "kill in a backup");
       for (size_t at = 0; catalog_.job->stage == JobStage::kCopy; ++at) {
         const BackupJob::Share share = catalog_.job->shares.at(at);
         if (share.ranges.empty()) continue;
@@ -269,7 +272,7 @@ class BackupLife {
 
   // Sends FLUSHDB for the source, and returns when the book has the job of its backup. Another job may come first.
   std::unique_ptr<Connection> begin_flush() {
-    const bool queues = random_.chance(0.3);
+    const bool queues = setup().chance(0.3);
     if (queues) change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
     auto client = std::make_unique<Connection>(cluster_, awake_machine());
     client->require({"SELECT", std::to_string(kSourceNumber)});
@@ -285,7 +288,7 @@ class BackupLife {
   // A flush waits for a backup that fails, or its client or its node goes away. Nothing may be removed.
   void fail_flush() {
     const std::unique_ptr<Connection> client = begin_flush();
-    const uint64_t cause = random_.below(3);
+    const uint64_t cause = faults().below(3);
     ++report_.faults[std::array{"the backup of a flush fails", "a flushing client leaves", "a flushing node dies"}.at(
         cause)];
     if (cause == 1) client->close_sending_side();
@@ -301,11 +304,11 @@ class BackupLife {
   // The backup before a flush must have every key without an expiry, also if it takes a second cut or a leader dies.
   void flush_behind_backup() {
     change_book([](BackupCatalog& catalog) { (void)catalog.set_schedule("main", {.before_flush = true}, 0); });
-    if (random_.chance(0.5)) fail_flush();
+    if (faults().chance(0.5)) fail_flush();
     const std::unique_ptr<Connection> client = begin_flush();
     ++report_.faults["a flush waits"];
     SimMachine* leader = cluster_.leader_of(server::kSystemRange);
-    if (leader != nullptr && random_.chance(0.3)) restart(*leader, "kill of the leader before a flush");
+    if (leader != nullptr && faults().chance(0.3)) restart(*leader, "kill of the leader before a flush");
     back_up();
     std::set<std::string> lacking = lasting_keys_;
     lacking.erase(key_number(1));  // back_up() deletes it.
@@ -333,8 +336,8 @@ class BackupLife {
 
   void restart(SimMachine& machine, const std::string& fault) {
     ++report_.faults[fault];
-    machine.kill(random_.chance(0.5));
-    cluster_.run_for(random_.between(1, 500) * kMillisecond);
+    machine.kill(faults().chance(0.5));
+    cluster_.run_for(faults().between(1, 500) * kMillisecond);
     cluster_.start(machine);
   }
 
@@ -366,7 +369,7 @@ class BackupLife {
     Worker& deposed = start_emptying();
     deposed.stand_still_at(1);
     repeat_until("the first flush", [&] { return deposed.stands_still(); });
-    if (random_.chance(0.3)) split_target();
+    if (faults().chance(0.3)) split_target();
     const Worker& successor = start_emptying();
     repeat_until("the emptying", [&] {
       if (!successor.failure().empty()) throw Violation("a flush is answered: " + successor.failure());
@@ -384,7 +387,7 @@ class BackupLife {
   }
 
   void begin_restore() {
-    const bool replaces = random_.chance(0.5);
+    const bool replaces = setup().chance(0.5);
     if (replaces) write(kTargetNumber, {{"SET", "old", "1"}, {"SET", key_number(2), "old"}, {"SADD", "older", "m"}});
     change_book([replaces](BackupCatalog& catalog) {
       (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
@@ -424,7 +427,7 @@ class BackupLife {
       Worker& worker = workers_.emplace_back(cluster_, *machine, *catalog_.job, at, batches);
       started_.insert(at);
       if (late_ == nullptr && batches.size() > 1)
-        (late_ = &worker)->stand_still_at(random_.between(1, batches.size() - 1));
+        (late_ = &worker)->stand_still_at(faults().between(1, batches.size() - 1));
     }
   }
 
@@ -437,7 +440,7 @@ class BackupLife {
   // One worker stands still for longer than every lease. Either its whole node does, or another node dies meanwhile.
   void drop_late_worker() {
     const NodeId node = catalog_.job->shares.at(late_->share()).node;
-    if (random_.chance(0.5)) {
+    if (faults().chance(0.5)) {
       ++report_.faults["a node stands still"];
       paused_ = &late_->machine();
       keep_paused();
@@ -469,7 +472,7 @@ class BackupLife {
   }
 
   void copy() {
-    if (random_.chance(0.5)) split_target();
+    if (faults().chance(0.5)) split_target();
     repeat_until("the copying", [&] {
       start_workers();
       if (late_ != nullptr && late_->stands_still() && catalog_.waits_for(late_->job(), late_->share())) {
@@ -496,8 +499,8 @@ class BackupLife {
   }
 
   void prove() {
-    if (random_.chance(0.3)) wake_late_worker("before the proof");
-    if (random_.chance(0.5)) wake_late_flush("before the proof");
+    if (faults().chance(0.3)) wake_late_worker("before the proof");
+    if (faults().chance(0.5)) wake_late_flush("before the proof");
     Result<Census> found;
     repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
     if (found->keys() == 0 || !found->difference_from(catalog_.job->restored.census).empty())
@@ -526,9 +529,9 @@ class BackupLife {
   }
 
   Cluster& cluster_;
-  Random& random_;
+  Random& random_;  // The generator of the workload.
   LifeReport& report_;
-  const bool cancels_ = random_.chance(0.25);
+  const bool cancels_ = setup().chance(0.25);
   bool convergent_ = false;  // the target
   BackupCatalog catalog_;    // as of the last change
   uint64_t backup_ms_ = 0;

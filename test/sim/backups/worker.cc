@@ -60,7 +60,7 @@ void Worker::take_replies(std::string_view replies) {
     if (!is("TRYAGAIN") && !is("CLUSTERDOWN") && !is("INDETERMINATE") && !is("BUSY ")) failure_ = reply.text;
   }
   if (passed) batches_.pop_front();
-  const Duration pause = cluster_.world().random.between(1, 30) * kMillisecond;
+  const Duration pause = cluster_.world().scheduling.between(1, 30) * kMillisecond;
   cluster_.world().after(pause, [this, alive = std::weak_ptr(session_)] {
     if (!alive.expired()) post([this] { prepare_batch(); });
   });

@@ -23,6 +23,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
     for (const TrialPlan& planned : plan.trials) {
       choices = planned.choices;
       if (verbose) fmt::print("trial: {}\n", choices.text());
+      stage.begin_trial();
       stage.keep_sole_range();
       Trial trial(stage, planned, coverage);
       trial.run(plan.seed % 2 == 1);

@@ -19,12 +19,12 @@ sharding::RangeDescriptor row_of(const Scene& scene) {
 // Now and then it is the range that orders the messages.
 sharding::RangeDescriptor row_to_reshape(const Scene& scene) {
   const server::Directory& directory = scene.stage.subject().directory();
-  return scene.stage.random().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
+  return scene.stage.faults().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
 }
 
 SimMachine* machine_where(const Scene& scene, const std::function<bool(SimMachine&)>& fits) {
   const auto& machines = scene.stage.subject().machines();
-  const size_t first = scene.stage.random().below(machines.size());
+  const size_t first = scene.stage.faults().below(machines.size());
   for (size_t i = 0; i < machines.size(); ++i) {
     if (SimMachine& machine = *machines[(first + i) % machines.size()]; fits(machine)) return &machine;
   }
@@ -61,9 +61,9 @@ std::optional<server::Request> split_of(const Scene& scene, const sharding::Rang
   for (int i = 0; i < 20; ++i) {
     server::Request request{.kind = OperatorWish::kSplit, .range = row.id};
     if (is_ordered(row.keyspace_id)) {
-      request.text = i < 10 ? stage.commands().key_for("") : scene.key + std::to_string(stage.random().next());
+      request.text = i < 10 ? stage.commands().key_for("") : scene.key + std::to_string(stage.faults().next());
     } else {
-      request.slot = stage.random().between(row.first_slot, row.last_slot);
+      request.slot = stage.faults().between(row.first_slot, row.last_slot);
     }
     if (sharding::splits_at(row, static_cast<uint32_t>(request.slot), request.text)) return request;
   }
@@ -113,7 +113,7 @@ int worth_of_stopping(const Scene& scene, const TwoMachines& machines) {
 
 // The machine hears nobody, or nobody hears it, for so long that the others must go on without it.
 void cut_one_way_for_a_while(Cluster& cluster, const SimMachine& ill, const std::function<void()>& then) {
-  const bool deaf = cluster.world().random.chance(0.5);
+  const bool deaf = cluster.world().faults.chance(0.5);
   std::vector<std::pair<std::string, std::string>> cuts;
   for (const auto& other : cluster.machines()) {
     if (other.get() == &ill) continue;
@@ -146,7 +146,7 @@ std::optional<Happening> merge_ranges(const Scene& scene) {
   }
   const auto spans = cluster.directory().range_map().spans(row.keyspace_id);
   auto left = std::ranges::find(spans, row.id, &sharding::RangeMap::Span::range);
-  if (left + 1 == spans.end() || (left != spans.begin() && scene.stage.random().chance(0.5))) --left;
+  if (left + 1 == spans.end() || (left != spans.begin() && scene.stage.faults().chance(0.5))) --left;
   return order(scene, {.kind = OperatorWish::kMerge, .range = left->range});
 }
 
@@ -215,7 +215,7 @@ std::optional<Happening> take_cut(const Scene& scene) {
 
 std::optional<Happening> restart_nodes(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
-  Random& random = scene.stage.random();
+  Random& random = scene.stage.faults();
   SimMachine* leader = cluster.leader_of(row_of(scene).id);
   std::vector<SimMachine*> victims{scene.may_lose_writes                     ? dispensable_machine(scene)
                                    : leader != nullptr && random.chance(0.7) ? leader
@@ -252,14 +252,14 @@ std::optional<Happening> kill_other_node(const Scene& scene) {
     cluster.run_for(300 * kMillisecond);
   }
   const auto started = std::make_shared<bool>(false);
-  const auto die = [&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
+  const auto die = [&cluster, victim, started, power = scene.stage.faults().chance(0.5)] {
     victim->kill(power);
     cluster.world().after(kSecond, [victim, started] {
       victim->start();
       *started = true;
     });
   };
-  const bool falls_ill_first = !scene.stage.convergent() && cluster.world().random.chance(0.4);
+  const bool falls_ill_first = !scene.stage.convergent() && cluster.world().faults.chance(0.4);
   return Happening{[&cluster, victim, die, falls_ill_first] {
                      falls_ill_first ? cut_one_way_for_a_while(cluster, *victim, die) : die();
                    },
@@ -274,7 +274,7 @@ std::optional<Happening> stop_replica(const Scene& scene) {
   });
   if (victim == nullptr) return std::nullopt;
   victim->kill(false);
-  cluster.run_for(scene.stage.random().below(2) * 400 * kMillisecond);
+  cluster.run_for(scene.stage.faults().below(2) * 400 * kMillisecond);
   return Happening();
 }
 
@@ -297,7 +297,7 @@ std::optional<Happening> stop_majority(const Scene& scene) {
   cluster.run_for(kElections);
   cluster.set_wait_for_leader(kShortWait);
   const auto started = std::make_shared<bool>(false);
-  return Happening{[&cluster, victims, started, off = scene.stage.random().between(3, 10) * kShortWait] {
+  return Happening{[&cluster, victims, started, off = scene.stage.faults().between(3, 10) * kShortWait] {
                      cluster.world().after(off, [&cluster, victims, started] {
                        cluster.set_wait_for_leader();
                        for (SimMachine* victim : victims) victim->start();

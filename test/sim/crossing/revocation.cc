@@ -26,7 +26,7 @@ void isolate(Cluster& cluster, const SimMachine& machine) {
 
 void revoke_once(Stage& stage) {
   Cluster& cluster = stage.subject();
-  Random& random = stage.random();
+  Random& random = stage.faults();
   SimMachine& victim = cluster.any_running(random);
   stage.avoid(&victim);
   const auto admin = stage.connect(0);

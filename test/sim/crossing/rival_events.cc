@@ -87,9 +87,9 @@ std::optional<Happening> step_clock(const Scene& scene) {
   const std::string key = event_keys(scene, 1).front();
   stage.connect(stage.number())->require({"SET", key, "1", "EX", std::to_string(kLivesSeconds)});
   SimMachine* leader = cluster.leader_of(stage.range_of(key));
-  SimMachine* victim = leader != nullptr && stage.random().chance(0.6) ? leader : &cluster.any_running(stage.random());
-  const int64_t step = stage.random().chance(0.7) ? kHourMs : -kHourMs;
-  const Duration lasts = stage.random().between(20, stage.random().chance(0.2) ? 3000 : 200) * kMillisecond;
+  SimMachine* victim = leader != nullptr && stage.faults().chance(0.6) ? leader : &cluster.any_running(stage.faults());
+  const int64_t step = stage.faults().chance(0.7) ? kHourMs : -kHourMs;
+  const Duration lasts = stage.faults().between(20, stage.faults().chance(0.2) ? 3000 : 200) * kMillisecond;
   const auto back = std::make_shared<bool>(false);
   return Happening{[&cluster, victim, step, lasts, back] {
                      victim->clock().jump_wall(step);

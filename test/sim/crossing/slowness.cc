@@ -226,7 +226,7 @@ Happening block_until_transfer(const Scene& scene, const SlowKeys& keys) {
 std::optional<Happening> slow_down(const Scene& scene) {
   Stage& stage = scene.stage;
   Cluster& cluster = stage.subject();
-  const Duration distance = stage.random().between(10, 20) * kMillisecond;
+  const Duration distance = stage.faults().between(10, 20) * kMillisecond;
   const SlowKeys keys = draw_slow_keys(scene);
   std::vector<Happening> parts;
   if (!stage.convergent() && stage.random().chance(0.4)) {

@@ -20,7 +20,14 @@ class Stage {
   Stage(uint64_t seed, const Choices& life, bool verbose);
   void open();  // starts the nodes, and makes the keyspaces
 
-  Random& random() { return random_; }
+  // Seeds the generators of the workload and of the faults anew. How many numbers a trial draws depends on the timing
+  // of the nodes, and must not change the trials after it.
+  void begin_trial() {
+    random_ = SeededRandom(trial_seeds_.next());
+    subject_.world().faults = SeededRandom(trial_seeds_.next());
+  }
+  Random& random() { return random_; }  // The generator of the workload.
+  Random& faults() { return subject_.world().faults; }
   CommandDraw& commands() { return commands_; }
   Cluster& subject() { return subject_; }
   Cluster& plain();  // at the subject's time
@@ -71,6 +78,7 @@ class Stage {
   const uint32_t number_;
   CommandDraw commands_;
   Cluster subject_, plain_;
+  SeededRandom trial_seeds_ = subject_.world().generator("trials");
   KeyspaceId keyspace_;
   const SimMachine* avoided_ = nullptr;
   bool stranger_has_rule_ = false;

@@ -57,7 +57,7 @@ server::NodeOptions Cluster::draw_options() {
   options.log.segment_bytes = 256 << 10;
   options.store.memtable_bytes = 1 << 20;
   if (shape_.follows_clients()) options.follow_clients_time = kFollowTime;
-  if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.random.below(2));
+  if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.setup.below(2));
   return options;
 }
 
@@ -143,7 +143,7 @@ void Cluster::ask_for_keyspace() {
 void Cluster::form() {
   for (const auto& machine : machines_) {
     machine->start();
-    run_for(world_.random.between(1, 30) * kMillisecond);
+    run_for(world_.setup.between(1, 30) * kMillisecond);
   }
   await("the cluster", unrest_of);
   for (const auto& machine : machines_) ids_.push_back(machine->node()->identity().node);

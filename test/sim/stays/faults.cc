@@ -20,7 +20,7 @@ class Injector {
   Injector(Cluster& cluster, Fault& fault) : cluster_(cluster), fault_(fault) {}
 
   SimMachine& machine() const { return cluster_.machine(fault_.node); }
-  Random& random() const { return cluster_.world().random; }
+  Random& random() const { return cluster_.world().faults; }
   Duration draw_ms(uint64_t low, uint64_t high) const { return random().between(low, high) * kMillisecond; }
   void note(std::string_view detail) const { fault_.text += fmt::format(", {}", detail); }
 

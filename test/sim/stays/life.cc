@@ -78,7 +78,7 @@ struct Plan {
 
 class Life {
  public:
-  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(seed, world_.random, options) {
+  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(seed, world_.setup, options) {
     world_.verbose = options.verbose;
     report_.seed = seed;
   }
@@ -111,7 +111,7 @@ class Life {
     }
     if (!plan_.idle) load_.start();
     await_wanted_leaders();
-    const Window before = pass((plan_.idle ? kFallsIdle : kMeasured) + world_.random.below(kSecond));
+    const Window before = pass((plan_.idle ? kFallsIdle : kMeasured) + world_.faults.below(kSecond));
     demands_.always_ok(before);
     plan_.faults.begin(cluster_);
     began_ = world_.now();

@@ -54,7 +54,8 @@ void Wires::later(Connection& connection, Duration delay, Step step) {
 }
 
 Duration Wires::delay_of(const Connection& connection) {
-  return network_.distance + connection.path.delay + 20 * kMicrosecond + world_.exponential(network_.faults.delay_mean);
+  return network_.distance + connection.path.delay + 20 * kMicrosecond +
+         draw_exponential(world_.network, network_.faults.delay_mean);
 }
 
 // ---- Connections come and go. ----
@@ -236,18 +237,18 @@ void Wires::launch_first(Connection& c) {
   c.head_sent -= counted;
   network_.listener(c.from, c.channel)->counted(c.receiver, c.channel).sent += uncounted;
   const auto hits = [&](double chance) {
-    return chance > 0 && tolerates_loss(c.channel, frame) && world_.random.chance(chance);
+    return chance > 0 && tolerates_loss(c.channel, frame) && world_.network.chance(chance);
   };
   if (hits(c.path.drop)) return;
   Instant at = world_.now() + delay_of(c) + repeats_of(c.path);
   if (hits(c.path.reorder)) {
-    at += world_.exponential(20 * kMillisecond);
+    at += draw_exponential(world_.network, 20 * kMillisecond);
   } else {
     at = c.last_arrival = std::max(c.last_arrival + 1, at);
   }
   const Duration flight = at - world_.now();
   if (hits(c.path.duplicate))
-    later(c, flight + world_.exponential(5 * kMillisecond), [this, &c, frame] { arrive(c, frame, 0); });
+    later(c, flight + draw_exponential(world_.network, 5 * kMillisecond), [this, &c, frame] { arrive(c, frame, 0); });
   later(c, flight,
         [this, &c, frame = std::move(frame), uncounted]() mutable { arrive(c, std::move(frame), uncounted); });
 }
@@ -255,7 +256,7 @@ void Wires::launch_first(Connection& c) {
 // Returns for how long TCP repeats a frame until it gets through.
 Duration Wires::repeats_of(const Path& path) {
   Duration sum = 0;
-  for (Duration wait = kRepeatFirst; path.loss > 0 && wait <= kRepeatMax && world_.random.chance(path.loss); wait *= 2)
+  for (Duration wait = kRepeatFirst; path.loss > 0 && wait <= kRepeatMax && world_.network.chance(path.loss); wait *= 2)
     sum += wait;
   return sum;
 }
@@ -263,7 +264,7 @@ Duration Wires::repeats_of(const Path& path) {
 void Wires::arrive(Connection& c, std::string frame, uint64_t uncounted) {
   SimTransport* receiver = network_.listener(c.to, c.channel);
   if (receiver == nullptr) return;
-  if (c.path.damage > 0 && world_.random.chance(c.path.damage)) return close(c);
+  if (c.path.damage > 0 && world_.network.chance(c.path.damage)) return close(c);
   world_.trace("frame", hash64(frame), frame.size());
   receiver->counted(c.sender.node, c.channel).received += uncounted;
   receiver->tell([from = c.sender, channel = c.channel, bytes = SharedBytes(std::move(frame))](

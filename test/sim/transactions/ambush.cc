@@ -10,8 +10,8 @@ constexpr uint64_t kAmbushRanges = 5;  // splits get rarer on the way to it
 
 void Ambush::lay() {
   World& world = stage_.world;
-  const auto soon = [&] { return world.random.between(100, world.random.chance(0.5) ? 3000 : 12'000) * kMicrosecond; };
-  const uint64_t dice = world.random.below(100);
+  const auto soon = [&] { return world.faults.between(100, world.faults.chance(0.5) ? 3000 : 12'000) * kMicrosecond; };
+  const uint64_t dice = world.faults.below(100);
   if (dice < 60) {
     world.after(soon(), [this] {
       if (SimMachine* leader = stopped_ ? nullptr : draw_leader()) strike(*leader, "leader");
@@ -34,7 +34,7 @@ void Ambush::reshape() {
 
 void Ambush::ask_for_change(server::Node& node) {
   using Kind = server::Request::Kind;
-  Random& random = stage_.world.random;
+  Random& random = stage_.world.faults;
   const server::Directory& directory = node.directory();
   std::vector<const sharding::RangeDescriptor*> ranges;
   for (const auto& [id, range] : directory.ranges()) {
@@ -81,7 +81,7 @@ SimMachine* Ambush::draw_coordinator() const {
         busy.push_back(machine.get());
     }
   }
-  return busy.empty() ? nullptr : busy[stage_.world.random.below(busy.size())];
+  return busy.empty() ? nullptr : busy[stage_.world.faults.below(busy.size())];
 }
 
 SimMachine* Ambush::draw_leader() const {
@@ -93,11 +93,11 @@ SimMachine* Ambush::draw_leader() const {
         leaders.push_back(machine.get());
     }
   }
-  return leaders.empty() ? nullptr : leaders[stage_.world.random.below(leaders.size())];
+  return leaders.empty() ? nullptr : leaders[stage_.world.faults.below(leaders.size())];
 }
 
 void Ambush::strike(SimMachine& victim, const std::string& role) {
-  Random& random = stage_.world.random;
+  Random& random = stage_.world.faults;
   const uint64_t dice = random.below(100);
   const Duration time = random.between(20, 600) * kMillisecond;
   if (dice < 22) {

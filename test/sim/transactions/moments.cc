@@ -123,19 +123,19 @@ class MomentWorkload final : public ProtocolWorkload {
       export_later();
       if (session_) return;
       rush();
-      if (world.random.chance(0.4)) ambush_.reshape();
+      if (world.faults.chance(0.4)) ambush_.reshape();
       world.after(world.random.below(8 * kMillisecond), [this, &world] {
         if (!stopped_ && !session_) begin_export();
         if (!session_ || stopped_) return;
-        world.random.chance(0.4) ? spread_marks() : world.random.chance(0.4) ? ambush_.lay() : void();
+        world.faults.chance(0.4) ? spread_marks() : world.faults.chance(0.4) ? ambush_.lay() : void();
       });
     });
   }
 
   // The marks reach one node late, and another one loses its connection to the origin, and with that its locks.
   void spread_marks() {
-    SimMachine& late = *stage_.machines[stage_.world.random.below(stage_.machines.size())];
-    stage_.network.slow(origin_->address(), late.address(), stage_.world.random.between(5, 20) * kMillisecond, true);
+    SimMachine& late = *stage_.machines[stage_.world.faults.below(stage_.machines.size())];
+    stage_.network.slow(origin_->address(), late.address(), stage_.world.faults.between(5, 20) * kMillisecond, true);
     await_mark(origin_->address(), late, now() + 300 * kMillisecond);
   }
 

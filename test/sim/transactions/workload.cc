@@ -15,8 +15,8 @@ constexpr Duration kConnectLimit = 60 * kSecond;
 class TransactionWorkload final : public ProtocolWorkload {
  public:
   explicit TransactionWorkload(Stage stage) : stage_(std::move(stage)) {
-    Random& random = stage_.world.random;
-    const Activity::Tools tools{random, stage_.world, keys_, requests_};
+    Random& random = stage_.world.setup;
+    const Activity::Tools tools{stage_.world.random, stage_.world, keys_, requests_};
     // The fewer activities a life has, the more clients meet in each. The lists get two shares of them.
     const bool indexes = stage_.choice.keyspace.name == "indexes";
     const ListType type = stage_.seed % 5 == 1 ? ListType::kString : ListType::kList;
@@ -94,9 +94,9 @@ class TransactionWorkload final : public ProtocolWorkload {
   // All clients send at once, a few times. Mostly a fault strikes meanwhile, or a range changes.
   void rush(Duration mean_gap) {
     World& world = stage_.world;
-    world.after(world.exponential(mean_gap), [this, &world, mean_gap] {
+    world.after(draw_exponential(world.faults, mean_gap), [this, &world, mean_gap] {
       if (stopped_) return;
-      const bool reshapes = world.random.chance(0.5);
+      const bool reshapes = world.faults.chance(0.5);
       if (reshapes) ambush_.reshape();
       const Duration length = (reshapes ? 20 : 3) * kMillisecond;  // an order takes some rounds to reach its range
       for (size_t turn = 0; turn < 3 * clients_.size(); ++turn) {
@@ -104,14 +104,14 @@ class TransactionWorkload final : public ProtocolWorkload {
           if (!stopped_) act(turn % clients_.size());
         });
       }
-      if (world.random.chance(reshapes ? 0.4 : 0.9)) ambush_.lay();
+      if (world.faults.chance(reshapes ? 0.4 : 0.9)) ambush_.lay();
       rush(mean_gap);
     });
   }
 
   void keep_reshaping(Duration mean_gap) {
     ambush_.reshape();
-    stage_.world.after(stage_.world.exponential(mean_gap), [this, mean_gap] {
+    stage_.world.after(draw_exponential(stage_.world.faults, mean_gap), [this, mean_gap] {
       if (!stopped_) keep_reshaping(mean_gap);
     });
   }
