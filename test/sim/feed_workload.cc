@@ -21,6 +21,7 @@
 #include "sharding/token_keys.h"
 #include "storage/tablet.h"
 #include "test/sim/keyspace_workload.h"
+#include "test/sim/modes.h"
 #include "test/sim/protocol_workload.h"
 
 namespace cairn::sim {
@@ -44,9 +45,11 @@ class FeedWorkload final : public ProtocolWorkload {
   std::map<std::string, uint64_t> counts() const override { return counts_; }
 
   std::vector<std::string> judge(SimClient& client) override {
-    if (stage_.seed % 8 == 0) lose_leader_with_overdue_keys(client);
+    const uint64_t seed = stage_.seed;
+    const auto ending = static_cast<Ending>(stage_.aim.choose(dimensions::kFeedEnding, seed % 8 == 0 ? 2 : seed % 2));
+    if (ending == Ending::kOverdueKeys) lose_leader_with_overdue_keys(client);
     (void)require(client, {{"SELECT", "0"}, {"EVAL", kMendStream, "2", kStream, kSavedStream}, select_source()});
-    if (stage_.seed % 2 == 1) lose_write(client);
+    if (ending == Ending::kLostWrite) lose_write(client);
     wait(5 * kSecond);  // The last keys expire.
     if (!stage_.run_until(stage_.world.now() + 60 * kSecond, [this] { return are_queues_empty(); }))
       problems_.emplace_back("the queues of the feed do not become empty");
@@ -61,6 +64,7 @@ class FeedWorkload final : public ProtocolWorkload {
 
  private:
   using Words = std::vector<std::string>;
+  enum class Ending : uint8_t { kPlain, kLostWrite, kOverdueKeys };  // The order is that of dimensions::kFeedEnding.
   static constexpr uint64_t kLists = 12;
   static constexpr size_t kWordsOfEntry = 5;  // They are its id, and two fields with their values.
   static constexpr const char *kStream = "{f}", *kSavedStream = "{f}saved", *kJobs = "jobs";

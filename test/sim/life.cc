@@ -17,6 +17,7 @@
 #include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
 #include "test/sim/keyspace_workload.h"
+#include "test/sim/modes.h"
 #include "test/sim/nemesis.h"
 #include "test/sim/operator.h"
 #include "test/sim/protocol_workload.h"
@@ -53,6 +54,10 @@ class Life {
   }
 
  private:
+  // The order is that of dimensions::kWorkload. The clients of registers always run. With an emphasis, the named part
+  // of the workload gets more clients, and the other parts get none.
+  enum class Emphasis : uint8_t { kUsual, kRegisters, kCollections, kScripts };
+
   void violation(std::string text) {
     if (report_.violations.size() < 20) report_.violations.push_back(std::move(text));
   }
@@ -74,14 +79,16 @@ class Life {
 
   void build() {
     Random& r = world_.setup;
-    const uint64_t nodes = r.between(3, 5);
+    const Aim& aim = options_.aim;
+    const uint64_t nodes = 3 + aim.choose(dimensions::kNodes, r.below(3));
     server::NodeOptions o;
     o.data_dir = "data";
     o.ranges = static_cast<uint32_t>(r.between(1, 4));
     o.whole = r.chance(0.1);
     o.redirect = server::RedirectMode::kNever;  // READONLY would make its connection a cluster client
     o.log.first_segment_bytes = 64 << 10;
-    o.log.segment_bytes = r.chance(0.5) ? 64 << 10 : 1 << 20;  // tiny segments: recycled often
+    o.log.segment_bytes =
+        aim.choose("tiny-segments", r.chance(0.5)) ? 64 << 10 : 1 << 20;  // tiny segments: recycled often
     o.store.memtable_bytes = r.chance(0.5) ? 4 << 10 : 64 << 10;
     o.store.memtable_budget_bytes = 4 * o.store.memtable_bytes;  // flushes lag now and then: writes have to wait
     o.store.block_bytes = 512;
@@ -99,13 +106,14 @@ class Life {
     if (r.chance(0.25)) o.raft.inflight_messages_max = 1;
     if (r.chance(0.25)) o.raft.message_bytes_max = 1;
     if (r.chance(0.5)) o.raft.held_bytes_max = r.between(0, 4096);
-    if (r.chance(0.3)) o.replica.arguments_here_max = r.below(4);  // nearly every write is evaluated in the background
+    // Nearly every write is evaluated in the background.
+    if (aim.choose("long-commands", r.chance(0.3))) o.replica.arguments_here_max = r.below(4);
     if (r.chance(0.3)) {
       o.replica.applied_whole_max = r.below(200);
       o.replica.applied_at_once_max = o.replica.applied_whole_max / 3;
       o.replica.operations_at_once = r.between(1, 3);
     }
-    if (r.chance(0.6)) {  // commands on collections leave the loop, and write bulk rows
+    if (aim.choose("bulk", r.chance(0.6))) {  // commands on collections leave the loop, and write bulk rows
       o.replica.work_here_max = r.between(1, 250);
       o.replica.bulk_piece_bytes = r.between(200, 2000);
     }
@@ -130,8 +138,8 @@ class Life {
       // In most lives the links rest soon after their use, and in some even while they are used.
       if (r.chance(0.8)) o.link.awake_for = r.below(4) * 100 * kMillisecond;
     }
-    mixed_promises_ = r.chance(0.3);
-    choice_ = ProtocolChoice::draw(options_.mode, nodes, r);
+    mixed_promises_ = aim.choose("mixed-promises", r.chance(0.3));
+    choice_ = ProtocolChoice::draw(options_.mode, nodes, r, aim);
     if (choice_) {
       workload_.keyspace = ProtocolChoice::kNumber;
       o.ranges = 1;
@@ -157,13 +165,15 @@ class Life {
     workload_.counters = static_cast<uint32_t>(r.between(1, 3));
     workload_.hashes = static_cast<uint32_t>(r.between(0, 2));
     workload_.exploded = r.chance(0.5);
-    workload_.flush_all = r.chance(0.4) && !with_keyspaces() ? 0.02 : 0;
+    emphasis_ = static_cast<Emphasis>(aim.choose(dimensions::kWorkload, 0));
+    workload_.flush_all = r.chance(0.4) && !with_keyspaces() && emphasis_ == Emphasis::kUsual ? 0.02 : 0;
+    if (aim.choose("eager-clients", false)) workload_.think_mean = 8 * kMillisecond;
     if (workload_.flush_all == 0) workload_.stable = static_cast<uint32_t>(r.between(3, 8));
     workload_.pairs = static_cast<uint32_t>(r.between(1, 2));
     workload_.watched = static_cast<uint32_t>(r.between(1, 2));
     workload_.expiring = static_cast<uint32_t>(r.between(0, 1));
-    workload_.read_only = r.chance(0.6) ? 0.4 : 0;
-    cold_ = r.chance(0.3);
+    workload_.read_only = aim.choose("follower-reads", r.chance(0.6)) ? 0.4 : 0;
+    cold_ = aim.choose("cold-rows", r.chance(0.3));
     workload_.large_value = r.chance(0.15) && !chunks ? 0.01 : 0;
     uint64_t clients = r.between(3, 6);
     if (with_transactions()) {
@@ -282,7 +292,8 @@ class Life {
         machines_,
         *choice_,
         [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); },
-        report_.seed};
+        report_.seed,
+        options_.aim};
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
     const auto make = options_.mode == "series" ? &make_series_workload
                       : options_.mode == "cuts" ? &make_moment_workload
@@ -301,17 +312,22 @@ class Life {
     clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
     clients_.back()->stop();  // does nothing of its own accord
     for (size_t i = 0; i + 1 < clients_.size(); ++i) clients_[i]->start();
-    const bool collections = workload_.flush_all == 0 && world_.setup.chance(0.7);
+    const auto has = [&](Emphasis part, double chance) {
+      const bool drawn = workload_.flush_all == 0 && world_.setup.chance(chance);
+      return emphasis_ == Emphasis::kUsual ? drawn : emphasis_ == part;
+    };
+    const bool collections = has(Emphasis::kCollections, 0.7);
+    const int driven = emphasis_ == Emphasis::kUsual ? 4 : 16;
     const auto driven_client = [&]() -> SimClient& {
       clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
       clients_.back()->stop();
       return *clients_.back();
     };
-    if (workload_.flush_all == 0 && world_.setup.chance(0.5)) {
+    if (has(Emphasis::kScripts, 0.5)) {
       scripts_.listen(driven_client());
-      for (int i = 0; i < 4; ++i) scripts_.drive(driven_client());
+      for (int i = 0; i < driven; ++i) scripts_.drive(driven_client());
     }
-    for (int i = 0; collections && i < 4; ++i) collections_.drive(driven_client());
+    for (int i = 0; collections && i < driven; ++i) collections_.drive(driven_client());
     if (with_keyspaces()) keyspaces_.manage();
     for (int i = 0; with_keyspaces() && i < 3; ++i) keyspaces_.drive(driven_client());
     flusher_aims_ = cold_ && workload_.flush_all > 0;
@@ -326,15 +342,17 @@ class Life {
       }
     }
     const std::string faults = with_keyspaces() || with_addresses() ? "mix" : options_.mode;
-    nemesis_ = choice_ ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared)
-                       : std::make_unique<Nemesis>(world_, network_, machines_, faults);
+    nemesis_ =
+        choice_ ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared, options_)
+                : std::make_unique<Nemesis>(world_, network_, machines_, faults, std::vector<std::string>(), options_);
     Nemesis& nemesis = *nemesis_;
     nemesis.start();
     if (with_addresses()) {
       operator_.keep_members();
       address_changes_.start();
     }
-    if (world_.setup.chance(0.85)) operator_.start(!choice_ || choice_->loses_disks);
+    const size_t style = options_.aim.choose(dimensions::kOperator, world_.setup.chance(0.85) ? 1 : 0);
+    operator_.start(static_cast<Operator::Style>(style), !choice_ || choice_->loses_disks);
     const Instant end = world_.now() + world_.setup.between(30, 40) * kSecond / (choice_ || with_addresses() ? 2 : 1);
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
@@ -558,6 +576,7 @@ class Life {
   std::unique_ptr<ProtocolWorkload> protocol_;  // null: the history is linearizable
   server::NodeOptions node_options_;            // of those that join later
   bool mixed_promises_ = false;                 // some nodes name no lengths, like the first version
+  Emphasis emphasis_ = Emphasis::kUsual;
   bool cold_ = false;
   bool flusher_aims_ = false;
   std::map<const SimMachine*, uint64_t> fetches_seen_;

@@ -4,9 +4,11 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/types.h"
+#include "test/sim/aim.h"
 
 namespace cairn::sim {
 
@@ -16,7 +18,8 @@ struct LifeOptions {
   std::string mode = "mix";
   bool verbose = false;
   bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.
-  std::string fault;     // In the mode `stays`, every fault is of this kind. Empty: the kinds are drawn.
+  std::string fault;     // Only these kinds of faults strike. Commas separate them. Empty: the kinds are drawn.
+  Aim aim;
 };
 
 struct LifeReport {
@@ -34,5 +37,7 @@ LifeReport run_life(uint64_t seed, const LifeOptions& options);
 
 // All fault kinds a long run has to have fired at least once.
 const std::vector<std::string>& fault_kinds();
+// Returns the name that `--fault` has for a kind: "lost-write" for "31 lost write".
+std::string fault_argument(std::string_view kind);
 
 }  // namespace cairn::sim

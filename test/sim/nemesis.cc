@@ -6,7 +6,6 @@
 
 #include "server/replica/replica.h"
 #include "test/sim/client.h"
-#include "test/sim/life.h"
 
 namespace cairn::sim {
 
@@ -56,8 +55,10 @@ const std::vector<std::string>& fault_kinds() {
   return kKinds;
 }
 
+std::string fault_argument(std::string_view kind) { return as_argument(kind.substr(kind.find(' ') + 1)); }
+
 Nemesis::Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines,
-                 const std::string& mode, const std::vector<std::string>& spared)
+                 const std::string& mode, const std::vector<std::string>& spared, const LifeOptions& options)
     : world_(world),
       network_(network),
       machines_(machines),
@@ -78,8 +79,17 @@ Nemesis::Nemesis(World& world, Network& network, std::vector<std::unique_ptr<Sim
       chosen.push_back(kind);
     }
   }
+  if (!options.fault.empty()) {
+    // The checks of a run may count on its group and on what it spares, so a named fault cannot override those.
+    chosen = allowed;
+    std::erase_if(chosen, [&](const Kind& kind) {
+      return (mode != "mix" && kind.group != mode) ||
+             !("," + options.fault + ",").contains("," + fault_argument(kind.name) + ",");
+    });
+  }
   kinds_ = std::move(chosen);
   mean_gap_ = random_.between(300, 1200) * kMillisecond;
+  if (options.aim.choose("frequent-faults", false)) mean_gap_ = 200 * kMillisecond;
   fragile_ = random_.below(machines_.size());
   machines_[fragile_]->fragile = true;
 }
@@ -108,7 +118,9 @@ SimMachine* Nemesis::leader_machine() {
   return leaders.empty() ? nullptr : leaders[random_.below(leaders.size())];
 }
 
-void Nemesis::start() { next(); }
+void Nemesis::start() {
+  if (!kinds_.empty()) next();
+}
 
 void Nemesis::next() {
   world_.after(draw_exponential(schedule_, mean_gap_) + kMillisecond, [this, running = running_] {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "test/sim/life.h"
 #include "test/sim/sim_node.h"
 
 namespace cairn::sim {
@@ -15,7 +16,8 @@ namespace cairn::sim {
 class Nemesis {
  public:
   Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines, const std::string& mode,
-          const std::vector<std::string>& spared = {});  // names of faults that never fire
+          const std::vector<std::string>& spared,  // names of faults that never fire
+          const LifeOptions& options);
   void start();
   void stop() { *running_ = false; }
   void vote_left(SimMachine& machine);  // a vote has left it

@@ -24,8 +24,11 @@ Operator::Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machi
                    std::function<SimMachine&(const std::string&)> add)
     : world_(world), machines_(machines), add_(std::move(add)), random_(world.generator("operator")) {}
 
-void Operator::start(bool may_lose_a_disk) {
+void Operator::start(Style style, bool may_lose_a_disk) {
+  style_ = style;
+  if (style == Style::kNone) return;
   mean_gap_ = random_.between(100, 1500) * kMillisecond;
+  if (style != Style::kUsual) mean_gap_ = 100 * kMillisecond;
   joins_left_ = static_cast<uint32_t>(random_.below(7 - machines_.size()));
   loses_a_disk_ = random_.chance(0.3) && may_lose_a_disk && !keeps_members_;
   next();
@@ -74,7 +77,9 @@ void Operator::act(server::Node& node) {
   const sharding::RangeDescriptor& range = one_of(random, directory.ranges()).second;
   const NodeId member = one_of(random, range.members).first;
   const server::NodeRecord& any = one_of(random, directory.nodes()).second;
-  const uint64_t choice = random.below(100);
+  const uint64_t choice = style_ == Style::kSplits  ? random.below(50)
+                          : style_ == Style::kMoves ? random.between(50, 84)
+                                                    : random.below(100);
   if (choice % 4 == 0 && !directory.with_orders().empty()) {
     const sharding::RangeDescriptor& busy = *directory.find_range(one_of(random, directory.with_orders()));
     ask(node, "cancel", {.kind = RequestKind::kMove, .range = busy.id, .serial = busy.serial});

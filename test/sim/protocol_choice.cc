@@ -1,16 +1,21 @@
 #include "test/sim/protocol_choice.h"
 
+#include <utility>
+
 #include "storage/compaction/options.h"
+#include "test/sim/modes.h"
 
 namespace cairn::sim {
 namespace {
 using consensus::Protocol;
 using server::Durability;
 
-void draw_durability(ProtocolChoice& choice, Random& random) {
+void draw_durability(ProtocolChoice& choice, Random& random, const Aim& aim) {
   server::Replication& chosen = choice.keyspace.replication;
   chosen.protocol = static_cast<Protocol>(random.below(3));
-  const auto mode = static_cast<Durability>(random.below(server::kDurabilityNames.size()));
+  const auto& names = server::kDurabilityNames;
+  const auto mode =
+      static_cast<Durability>(aim.choose({"durability", {names.begin(), names.end()}}, random.below(names.size())));
   chosen.gate = {mode, static_cast<uint32_t>(random.between(1, 2)), 0};
   // What a follower has in memory survives all that leaves its process alive.
   if (mode == Durability::kSemiSync && random.chance(0.7)) choice.faults = "network";
@@ -18,7 +23,14 @@ void draw_durability(ProtocolChoice& choice, Random& random) {
   choice.keeps_writes = !is_weak(mode) || choice.faults == "network";
 }
 
-void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, Random& random) {
+enum class Quorums : uint8_t { kSingle, kSloppy, kMajorities };  // The order is that of dimensions::kQuorums.
+
+Quorums draw_quorums(Random& random, const Aim& aim) {
+  const uint64_t dice = random.below(100);
+  return static_cast<Quorums>(aim.choose(dimensions::kQuorums, dice < 15 ? 0 : dice < 35 ? 1 : 2));
+}
+
+void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, Random& random, const Aim& aim) {
   server::Replication& chosen = choice.keyspace.replication;
   chosen.protocol = protocol;
   chosen.siblings = random.chance(0.15);
@@ -27,9 +39,9 @@ void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, 
   if (protocol == Protocol::kSites) {
     choice.sites = random.between(2, 3);
     choice.keyspace.replication_factor = static_cast<uint32_t>(random.between(3, nodes));
-  } else if (const uint64_t dice = random.below(100); dice < 15) {
+  } else if (const Quorums quorums = draw_quorums(random, aim); quorums == Quorums::kSingle) {
     chosen.read_quorum = chosen.write_quorum = 1;
-  } else if (dice < 35 && nodes > 3) {
+  } else if (quorums == Quorums::kSloppy && nodes > 3) {
     chosen.sloppy = true;
   } else {
     choice.quorums_meet = true;
@@ -59,7 +71,8 @@ void draw_transactions(ProtocolChoice& choice, bool together, Random& random) {
 }
 }  // namespace
 
-std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint64_t nodes, Random& random) {
+std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint64_t nodes, Random& random,
+                                                   const Aim& aim) {
   ProtocolChoice choice;
   server::Replication& chosen = choice.keyspace.replication;
   if (mode == "multipaxos" || mode == "zab") {
@@ -70,9 +83,9 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
       chosen.write_quorum = static_cast<uint32_t>(random.between(2, nodes - 1));
     }
   } else if (mode == "durability") {
-    draw_durability(choice, random);
+    draw_durability(choice, random, aim);
   } else if (mode == "quorum" || mode == "sites") {
-    draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random);
+    draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random, aim);
   } else if (mode == "series") {
     chosen.protocol = static_cast<Protocol>(random.below(3));
     if (random.chance(0.5)) {
@@ -85,10 +98,10 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     draw_transactions(choice, false, random);
     if (choice.keyspace.sharding == server::Sharding::kRange) choice.keyspace.sharding = server::Sharding::kCompound;
   } else if (mode == "cuts") {
-    if (random.chance(0.4)) draw_durability(choice, random);
+    if (random.chance(0.4)) draw_durability(choice, random, aim);
     draw_transactions(choice, false, random);
   } else if (mode == "feed") {
-    if (random.chance(0.25)) draw_durability(choice, random);
+    if (random.chance(0.25)) draw_durability(choice, random, aim);
     draw_transactions(choice, random.chance(0.05), random);
     if (choice.keyspace.sharding == server::Sharding::kHash && random.chance(0.2))
       choice.keyspace.sharding = server::Sharding::kCompound;
@@ -96,6 +109,9 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
   } else {
     return std::nullopt;
   }
+  if (aim.restricts("protocol"))
+    chosen.protocol =
+        static_cast<Protocol>(aim.choose(dimensions::kLeaderProtocol, std::to_underlying(chosen.protocol)));
   choice.keyspace.name = mode;
   choice.keyspace.number = kNumber;
   if (choice.keyspace.ranges == 0) choice.keyspace.ranges = static_cast<uint32_t>(random.between(1, 3));

@@ -9,6 +9,7 @@
 
 #include "base/random.h"
 #include "server/cluster/state/keyspace_record.h"
+#include "test/sim/aim.h"
 
 namespace cairn::sim {
 
@@ -25,7 +26,7 @@ struct ProtocolChoice {
   bool quorums_meet = false;  // a read sees every write that was acknowledged before it
   bool tagged = false;        // the keys of one request share a tag
 
-  static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random);
+  static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random, const Aim& aim);
 };
 
 }  // namespace cairn::sim

@@ -21,6 +21,7 @@ class ProtocolWorkload {
     ProtocolChoice choice;
     std::function<bool(Instant limit, const std::function<bool()>& done)> run_until;
     uint64_t seed = 0;
+    Aim aim;
   };
 
   virtual ~ProtocolWorkload() = default;

@@ -106,6 +106,23 @@ void Coverage::count_trial(uint64_t commands_sent, uint64_t commands_judged) {
 
 void Coverage::count(GiveUp reason) { ++counts_->give_ups.at(std::to_underlying(reason)); }
 
+std::vector<Aim> Coverage::missing_pairs() const {
+  std::vector<Aim> aims;
+  for_each_two(kDimensions, [&](Dimension one, Dimension other) {
+    const Axis &first = space_.axis(one), &second = space_.axis(other);
+    for (size_t a = 0; a < first.values.size(); ++a) {
+      for (size_t b = 0; b < second.values.size(); ++b) {
+        if (pairs_[space_.pair(one, a, other, b)].best != Verdict::kNone || !space_.refusal(one, a, other, b).empty())
+          continue;
+        Aim& aim = aims.emplace_back();
+        aim.add(fmt::format("{}={}", first.name, first.values[a].name));
+        aim.add(fmt::format("{}={}", second.name, second.values[b].name));
+      }
+    }
+  });
+  return aims;
+}
+
 void Coverage::print_give_ups(FILE* out) const {
   uint64_t all = 0;
   for (uint8_t reason = 0; reason < std::to_underlying(GiveUp::kReasons); ++reason) {

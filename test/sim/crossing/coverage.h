@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <cstdio>
 #include <string>
+#include <vector>
 
+#include "test/sim/aim.h"
 #include "test/sim/crossing/choices.h"
 
 namespace cairn::sim::crossing {
@@ -56,6 +58,8 @@ class Coverage {
   void count_trial(uint64_t commands_sent, uint64_t commands_judged);
   void count(GiveUp reason);
 
+  // Returns an aim for each pair that has no verdict though it can meet.
+  std::vector<Aim> missing_pairs() const;
   void print_give_ups(FILE* out) const;
   // Prints a line for each two dimensions, and with `each_pair` for each two values. Returns how many pairs have no
   // verdict though they can meet.

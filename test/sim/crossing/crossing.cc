@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/wire/frame_sender.h"
 #include "test/sim/crossing/deleted_keyspace.h"
 #include "test/sim/crossing/followed_clients.h"
 #include "test/sim/crossing/planned_reshapes.h"
@@ -11,6 +12,29 @@
 #include "test/sim/crossing/trial.h"
 
 namespace cairn::sim::crossing {
+namespace {
+bool has_local_flush(std::string_view frame) {
+  const auto kind = static_cast<server::FrameKind>(server::frame_kind(frame));
+  if (kind == server::FrameKind::kCommandBundle) {
+    bool found = false;
+    server::for_each_bundled(frame, [&](std::string_view one) { found = found || has_local_flush(one); });
+    return found;
+  }
+  const auto forward = kind == server::FrameKind::kForward ? server::ForwardFrame::decode(frame) : std::nullopt;
+  return forward && forward->consistency == server::Consistency::kLocal && frame.contains("FLUSH");
+}
+
+// Right after a move, a flush at the level LOCAL may reach a node of another site, which has to hand it back. An aimed
+// test expects this counter, so that it cannot pass without that situation.
+void count_flushes_across_sites(Cluster& cluster, LifeReport& report) {
+  cluster.network().on_data = [&cluster, &report](NodeId from, NodeId to, std::string_view frame) {
+    if (!frame.contains("FLUSH") || !has_local_flush(frame)) return;
+    const SimMachine *sender = cluster.machine_of(from), *receiver = cluster.machine_of(to);
+    if (sender != nullptr && receiver != nullptr && sender->options().zone != receiver->options().zone)
+      ++report.faults["(local flush in another site)"];
+  };
+}
+}  // namespace
 
 LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
   LifeReport report;
@@ -20,6 +44,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
   Stage stage(plan.stage_seed, choices, verbose);
   try {
     stage.open();
+    if (choices.is(kProtocol, "sites")) count_flushes_across_sites(stage.subject(), report);
     for (const TrialPlan& planned : plan.trials) {
       choices = planned.choices;
       if (verbose) fmt::print("trial: {}\n", choices.text());

@@ -7,7 +7,8 @@
 
 namespace cairn::sim::crossing {
 
-// The seeds from 1 up to this one must give every pair of values a verdict.
+// The seeds from 1 up to this one must give every pair of values a verdict, together with the runs that are then aimed
+// at the few pairs whose trials happened to give up.
 inline constexpr uint64_t kLivesToCoverAll = 165;
 // Other seeds must do so too, if there are many more of them.
 constexpr bool must_cover_all(uint64_t first_seed, uint64_t lives) {

@@ -62,6 +62,52 @@ size_t index_in_command_table(const server::CommandSpec& spec) {
 }
 }  // namespace
 
+bool Schedule::is_possible() const { return !aimed_values(Choices(space_), kPlace, 1).empty(); }
+
+// Returns up to `enough` values that fit the earlier dimensions and the aim. A value may rule out an aimed one only
+// through the dimensions between them, so this searches for a whole combination.
+std::vector<size_t> Schedule::aimed_values(Choices choices, Dimension dimension, size_t enough) const {
+  if (aim_.empty()) return choices.fitting(dimension);
+  const auto is_allowed = [&](Dimension of, size_t value) {
+    return aim_.allows(space_.axis(of).name, space_.axis(of).values[value].name);
+  };
+  const auto rules_out = [&](size_t value, Dimension later) {
+    for (size_t other = 0; other < space_.axis(later).values.size(); ++other) {
+      if (is_allowed(later, other) && space_.refusal(dimension, value, later, other).empty()) return false;
+    }
+    return true;
+  };
+  const Dimension next{static_cast<uint8_t>(dimension + 1)};
+  std::vector<size_t> values;
+  for (const size_t value : choices.fitting(dimension)) {
+    bool fits = is_allowed(dimension, value), has_later_aim = false;
+    for (uint8_t later = next; fits && later < kCommand; ++later) {
+      if (!aim_.restricts(space_.axis(Dimension{later}).name)) continue;
+      has_later_aim = true;
+      fits = !rules_out(value, Dimension{later});
+    }
+    choices.set_index(dimension, value);
+    if (fits && (!has_later_aim || !aimed_values(choices, next, 1).empty())) values.push_back(value);
+    if (values.size() == enough) break;
+  }
+  return values;
+}
+
+// The aimed command joins those that were dealt, which give it keys to work on.
+void Schedule::add_aimed_command(TrialPlan& trial, Random& random) const {
+  Specs aimed;
+  for (const server::CommandSpec& spec : server::command_table()) {
+    if (aim_.names(space_.axis(kCommand).name, spec.name)) aimed.push_back(&spec);
+  }
+  if (aimed.empty()) return;
+  const server::CommandSpec* spec = aimed[random.below(aimed.size())];
+  if (Command({std::string(spec->name)}).of_node()) {
+    trial.last = spec;
+  } else {
+    trial.specs.insert(trial.specs.begin() + static_cast<ptrdiff_t>(random.below(trial.specs.size() + 1)), spec);
+  }
+}
+
 LifePlan Schedule::plan(uint64_t seed) {
   const uint64_t first = seed == 0 ? 0 : seed - (seed - 1) % kSeedsOfSchedule;
   if (next_seed_ <= first || next_seed_ > seed) {
@@ -85,6 +131,7 @@ LifePlan Schedule::plan_next() {
   }
   for (CommandDeck deck(random); !deck.empty();) {
     TrialPlan trial{life.choices, deck.deal(has_databases(life.choices)), deck.deal_of_node()};
+    add_aimed_command(trial, random);
     std::vector<Partner> commands;
     for (const server::CommandSpec* spec : trial.specs) commands.push_back({kCommand, index_in_command_table(*spec)});
     if (trial.last != nullptr) commands.push_back({kCommand, index_in_command_table(*trial.last)});
@@ -98,7 +145,7 @@ LifePlan Schedule::plan_next() {
 // is furthest in arrears pays a whole one. The fourth power lets one pair that is far behind outweigh several others.
 void Schedule::choose(Choices& choices, Dimension dimension, const std::vector<Partner>& partners, Random& random) {
   const std::vector<Value>& values = space_.axis(dimension).values;
-  const std::vector<size_t> fitting = choices.fitting(dimension);
+  const std::vector<size_t> fitting = aimed_values(choices, dimension);
   const auto account = [&](const Partner& partner, size_t value) -> Account& {
     return accounts_[space_.pair(partner.dimension, partner.value, dimension, value)];
   };

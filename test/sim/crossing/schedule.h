@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/commands/command.h"
+#include "test/sim/aim.h"
 #include "test/sim/crossing/choices.h"
 
 namespace cairn::sim::crossing {
@@ -30,8 +31,9 @@ struct LifePlan {
 // seeds before. No plan depends on what has happened in a life, so a seed alone repeats its life.
 class Schedule {
  public:
-  explicit Schedule(const Space& space) : space_(space) {}
+  Schedule(const Space& space, const Aim& aim) : space_(space), aim_(aim) {}
 
+  bool is_possible() const;      // False: the values of the aim exclude each other. plan() requires true.
   LifePlan plan(uint64_t seed);  // It is fastest for rising seeds.
 
  private:
@@ -44,9 +46,12 @@ class Schedule {
     bool planned = false;
   };
   LifePlan plan_next();
+  std::vector<size_t> aimed_values(Choices choices, Dimension dimension, size_t enough = SIZE_MAX) const;
+  void add_aimed_command(TrialPlan& trial, Random& random) const;
   void choose(Choices& choices, Dimension dimension, const std::vector<Partner>& partners, Random& random);
 
   const Space& space_;
+  const Aim& aim_;
   uint64_t next_seed_ = 0;
   std::vector<Account> accounts_;  // by Space::pair()
 };

@@ -8,6 +8,7 @@
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 #include "storage/tablet/background_jobs.h"
+#include "test/sim/modes.h"
 
 namespace cairn::sim::stays {
 
@@ -218,15 +219,13 @@ constexpr FaultKind kKinds[] = {
     {"corruption", kEither, kMild | kBreaks, [](Injector& in) { in.set(&Path::damage, 0.003); }},
     {"resets", kEither, kMild | kBreaks, reset_again_and_again},
 
-    {kStalledCompactions, kNode, kNamed | kMild | kNeedsLoad | kNeedsBytes, stall_compactions},
+    {"stalled-compactions", kNode, kNamed | kMild | kNeedsLoad | kNeedsBytes, stall_compactions},
 };
-// The last kind is never drawn, so that the seeds of known bugs keep their faults. The seed itself chooses it.
-constexpr size_t kDrawnKinds = std::size(kKinds) - 1;
 }  // namespace
 
 std::span<const FaultKind> all_fault_kinds() { return kKinds; }
 
-Faults::Faults(Random& random, size_t nodes, std::string_view pinned) {
+Faults::Faults(Random& random, size_t nodes, std::string_view pinned, const Aim& aim) {
   std::vector<size_t> untouched(nodes);
   std::iota(untouched.begin(), untouched.end(), 0);
   const auto take_node = [&] {
@@ -237,14 +236,15 @@ Faults::Faults(Random& random, size_t nodes, std::string_view pinned) {
   };
   while (faults_.size() < nodes / 2) {
     Fault& fault = faults_.emplace_back();
-    fault.kind = &kKinds[random.below(kDrawnKinds)];
+    fault.kind = &kKinds[random.below(std::size(kKinds))];
     if (!pinned.empty()) {
       const size_t comma = pinned.find(',');
       fault.kind = std::ranges::find(kKinds, pinned.substr(0, comma), &FaultKind::name);
       if (comma != std::string_view::npos) pinned.remove_prefix(comma + 1);
     }
     fault.node = take_node();
-    if (fault.kind->scope == kLink || (fault.kind->scope == kEither && random.chance(0.5)))
+    if (fault.kind->scope == kLink ||
+        (fault.kind->scope == kEither && aim.choose(dimensions::kScope, random.below(2)) == 1))
       fault.other_end = take_node();
   }
 }

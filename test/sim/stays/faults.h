@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "test/sim/aim.h"
 #include "test/sim/stays/cluster.h"
 
 namespace cairn::sim::stays {
@@ -31,8 +32,6 @@ struct FaultKind {
   void (*begin)(Injector&);
 };
 
-inline constexpr std::string_view kStalledCompactions = "stalled-compactions";
-
 std::span<const FaultKind> all_fault_kinds();
 
 struct Fault {
@@ -52,7 +51,7 @@ class Faults {
   Faults() = default;
   // Draws one fault for three nodes, and two for five. If `pinned` is not empty, it names their kind, or two kinds
   // with a comma between them.
-  Faults(Random& random, size_t nodes, std::string_view pinned);
+  Faults(Random& random, size_t nodes, std::string_view pinned, const Aim& aim);
 
   void begin(Cluster& cluster);
   void kill_ill_nodes(Cluster& cluster);

@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "test/sim/checker_adapter.h"
+#include "test/sim/modes.h"
 #include "test/sim/stays/demands.h"
 
 namespace cairn::sim::stays {
@@ -31,24 +32,24 @@ struct Plan {
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
 
-  Plan(uint64_t seed, Random& random, const LifeOptions& options) {
-    shape.nodes = random.chance(0.3) ? 5 : 3;
+  Plan(uint64_t seed, World& world, const LifeOptions& options) {
+    Random& random = world.setup;
+    const Aim& aim = options.aim;
+    shape.nodes = aim.choose(dimensions::kOddNodes, random.chance(0.3) ? 1 : 0) == 1 ? 5 : 3;
     if (options.fault.contains(',')) shape.nodes = 5;  // Only five nodes can bear two faults.
     shape.ranges = static_cast<uint32_t>(random.between(shape.nodes, shape.nodes + 1));
-    shape.protocol = kProtocols[random.below(std::size(kProtocols))];
+    shape.protocol = kProtocols[aim.choose(dimensions::kAnyProtocol, random.below(std::size(kProtocols)))];
     shape.resting = options.resting;
     shape.has_feed = seed % 4 == 0 && !is_convergent(shape.protocol);
     if (options.fault.empty() ? !random.chance(0.125) : options.fault != kNoFault) {
-      const bool stalls = options.fault.empty() && seed % 37 == 9;
-      faults = Faults(random, shape.nodes, stalls ? kStalledCompactions : std::string_view(options.fault));
+      faults = Faults(world.faults, shape.nodes, options.fault, aim);
     } else if (const uint64_t dice = random.below(3); dice == 0) {
       distance = random.between(1, 100) * kMillisecond;
     } else if (dice == 1) {
       slowness = random.between(5, 50);
     }
-    idle = random.chance(0.2) && !faults.any(FaultKind::kNeedsLoad);
-    // The seed decides this, so that the other lives draw what they drew when their faults were found.
-    if (!is_convergent(shape.protocol) && (seed % 8 == 5 || seed % 8 == 6)) want_leaders(random, idle || seed % 8 == 5);
+    idle = aim.choose("idle", random.chance(0.2)) && !faults.any(FaultKind::kNeedsLoad);
+    if (!is_convergent(shape.protocol) && random.chance(0.25)) want_leaders(random, idle || random.chance(0.5));
   }
 
   // In half of these lives a fault hits the node on which the leaders are wanted first.
@@ -78,7 +79,7 @@ struct Plan {
 
 class Life {
  public:
-  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(seed, world_.setup, options) {
+  Life(uint64_t seed, const LifeOptions& options) : world_(seed), plan_(seed, world_, options) {
     world_.verbose = options.verbose;
     report_.seed = seed;
   }
@@ -127,7 +128,18 @@ class Life {
     if (plan_.idle) load_.start();
     const Window served = plan_.idle ? pass(kMeasured) : judged;
     await_replies(served);
+    count_situations(judged);
     judge(before, judged, served);
+  }
+
+  // An aimed test names these counters with --expect, so that it cannot pass without having reached its situation.
+  void count_situations(Window judged) {
+    if (cluster_.wires().first_backlog() != 0) ++report_.faults["(backlog on a narrow link)"];
+    for (const Fault& fault : plan_.faults.all()) {
+      const auto is_of_fault = [&](const Sample& sample) { return sample.node == fault.node && judged.has(sample.at); };
+      if (!fault.other_end && std::ranges::any_of(watch_.samples(), is_of_fault))
+        ++report_.faults[fmt::format("(own status under {})", fault.kind->name)];
+    }
   }
 
   void await_wanted_leaders() {

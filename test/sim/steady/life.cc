@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 
+#include "test/sim/modes.h"
 #include "test/sim/steady/paced_clients.h"
 
 namespace cairn::sim::steady {
@@ -20,10 +21,11 @@ constexpr Duration kSteadyPatience = 400 * kSecond;
 constexpr uint32_t kSteadyKeyspaceNumber = 20;
 constexpr size_t kSteadyZones = 3;
 
-// The seeds take these in turn.
+// The seeds take these in turn. The order is that of dimensions::kSteadyClients.
 enum class Clients : uint8_t { kOneNode, kTwoNodes, kOneZone, kClusterClients, kNamedZones, kFullLoop };
-constexpr std::array<std::string_view, 6> kClientsNames{"one node",        "two nodes",   "one zone",
-                                                        "cluster clients", "named zones", "a full loop"};
+std::string_view name_of_clients(Clients clients) {
+  return dimensions::kSteadyClients.values.at(static_cast<size_t>(clients));
+}
 
 struct SteadyPlan {
   Clients clients;
@@ -35,7 +37,9 @@ struct SteadyPlan {
   bool splits = false;  // The load is above cluster.split_load.
   LoadShape load;
 
-  explicit SteadyPlan(uint64_t seed) : clients(static_cast<Clients>(seed % kClientsNames.size())) {
+  SteadyPlan(uint64_t seed, const Aim& aim)
+      : clients(static_cast<Clients>(
+            aim.choose(dimensions::kSteadyClients, seed % dimensions::kSteadyClients.values.size()))) {
     SeededRandom random(seed);
     const size_t nodes = clients == Clients::kOneZone ? 6 : random.between(3, 5);
     const bool has_zones = clients == Clients::kOneZone || clients == Clients::kNamedZones || random.chance(0.5);
@@ -45,13 +49,14 @@ struct SteadyPlan {
     later = (first + random.between(1, 2)) % nodes;
     if (clients != Clients::kClusterClients && random.chance(0.25))
       protocol = random.chance(0.5) ? consensus::Protocol::kMultiPaxos : consensus::Protocol::kZab;
+    protocol = static_cast<consensus::Protocol>(aim.choose(dimensions::kLeaderProtocol, static_cast<size_t>(protocol)));
     ranges = random.chance(0.3) ? 1 : 4;
-    splits = random.chance(0.5);
+    splits = aim.choose("splits", random.chance(0.5));
     load.commands_per_s = splits ? 400 : 100;
     draw_weights(random);
     if (clients == Clients::kClusterClients) return;
     if (random.chance(0.4)) load.crossing = std::array{0.02, 0.1, 0.3}.at(random.below(3));
-    if (random.chance(0.25)) load.workers = 10;
+    if (aim.choose("workers", random.chance(0.25))) load.workers = 10;
   }
 
   void draw_weights(Random& random) {
@@ -78,14 +83,15 @@ struct SteadyPlan {
   std::string text() const {
     return fmt::format(
         "{}: {} nodes{}, {} with {} ranges, {} commands a second by the weights {}, {} cross, {} workers",
-        kClientsNames.at(static_cast<size_t>(clients)), zones.size(), zones[0].empty() ? "" : " in zones",
-        to_string(protocol), ranges, load.commands_per_s, fmt::join(load.weights, ":"), load.crossing, load.workers);
+        name_of_clients(clients), zones.size(), zones[0].empty() ? "" : " in zones", to_string(protocol), ranges,
+        load.commands_per_s, fmt::join(load.weights, ":"), load.crossing, load.workers);
   }
 };
 
 class SteadyLife {
  public:
-  SteadyLife(uint64_t seed, bool verbose) : plan_(seed), cluster_(seed, plan_.options(), plan_.zones, verbose) {
+  SteadyLife(uint64_t seed, const LifeOptions& options)
+      : plan_(seed, options.aim), cluster_(seed, plan_.options(), plan_.zones, options.verbose) {
     report_.seed = seed;
   }
 
@@ -97,7 +103,8 @@ class SteadyLife {
     } catch (const Violation& violation) {
       report_.violations = {violation.what(), plan_.text()};
     }
-    ++report_.faults[fmt::format("({})", kClientsNames.at(static_cast<size_t>(plan_.clients)))];
+    ++report_.faults[fmt::format("({})", name_of_clients(plan_.clients))];
+    if (has_split_ && plan_.load.workers != 0) ++report_.faults["(split beside blocked workers)"];
     report_.acknowledged = report_.operations;
     report_.trace_hash = cluster_.world().hash();
     report_.simulated = cluster_.world().now();
@@ -240,6 +247,6 @@ class SteadyLife {
 };
 }  // namespace
 
-LifeReport run_life(uint64_t seed, bool verbose) { return SteadyLife(seed, verbose).run(); }
+LifeReport run_life(uint64_t seed, const LifeOptions& options) { return SteadyLife(seed, options).run(); }
 
 }  // namespace cairn::sim::steady

@@ -6,6 +6,6 @@
 
 namespace cairn::sim::steady {
 
-LifeReport run_life(uint64_t seed, bool verbose);
+LifeReport run_life(uint64_t seed, const LifeOptions& options);
 
 }  // namespace cairn::sim::steady
