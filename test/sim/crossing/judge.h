@@ -63,6 +63,7 @@ class Judge {
   bool saw_failure() const { return failed_; }
   bool saw_transfer() const { return stage_.subject().has_transferred_since(began_); }
   bool saw_write_not_applied() const { return !last_not_applied_.empty(); }
+  bool saw_not_applied() const { return not_applied_ != 0; }
   bool knows_contents() const { return !failed_ && !unsure_ && !allowance_.anything; }
   const std::vector<Finding>& findings() const { return findings_; }
   // Requires: the subject is at rest. Afterwards both clusters hold the same.

@@ -111,8 +111,53 @@ int worth_of_stopping(const Scene& scene, const TwoMachines& machines) {
   return lost == 0 ? 0 : 1 + (lost < std::ssize(spans) ? 2 : 0) + (is_lost(server::kSystemRange) ? 0 : 1);
 }
 
+bool is_unreachable_for_others(Cluster& cluster, const SimMachine& gone) {
+  return std::ranges::all_of(cluster.machines(), [&](const auto& other) {
+    if (other.get() == &gone || !other->running()) return true;
+    return std::ranges::none_of(other->node()->peers(), [&](const server::PeerView& peer) {
+      return peer.reachable && peer.record.addresses.peer == gone.address();
+    });
+  });
+}
+
+// Whether the cluster has adapted to the loss of these machines: all others count them as unreachable, each range that
+// still has a majority has another leader, and no other range has one.
+bool has_adapted_to_loss(Cluster& cluster, const std::vector<SimMachine*>& gone) {
+  const auto is_left = [&](const SimMachine* machine) { return std::ranges::count(gone, machine) == 0; };
+  for (const auto& machine : cluster.machines()) {
+    if (!is_left(machine.get()) || !machine->running()) continue;
+    for (const auto& [range, replica] : machine->node()->replicas()) {
+      if (replica->convergent()) continue;
+      const auto& members = replica->core().configuration();
+      const auto voters = std::ranges::count_if(cluster.machines(), [&](const auto& one) {
+        return is_left(one.get()) && one->running() && members.is_voter(one->node()->identity().node);
+      });
+      const SimMachine* leader = cluster.leader_of(range);
+      if (2 * voters > std::ssize(members.voters) ? leader == nullptr || !is_left(leader) : leader != nullptr)
+        return false;
+    }
+  }
+  return std::ranges::all_of(gone, [&](const SimMachine* one) { return is_unreachable_for_others(cluster, *one); });
+}
+
+void call_when_adapted(Cluster& cluster, SimMachine* gone, Duration linger, Instant deadline,
+                       const std::function<void()>& then) {
+  World& world = cluster.world();
+  if (world.now() >= deadline || has_adapted_to_loss(cluster, {gone}))
+    return world.at(std::min(world.now() + linger, deadline), then);
+  world.after(10 * kMillisecond, [=, &cluster] { call_when_adapted(cluster, gone, linger, deadline, then); });
+}
+
+// Calls `then` soon after the cluster has adapted to the loss of the machine, because a longer outage mostly simulates
+// heartbeats. One outage in five lasts until `limit`, for the timeouts that only a long one reaches.
+void end_outage_later(Cluster& cluster, SimMachine* gone, Duration limit, const std::function<void()>& then) {
+  Random& random = cluster.world().faults;
+  const Duration linger = random.chance(0.2) ? limit : random.between(20, 200) * kMillisecond;
+  call_when_adapted(cluster, gone, linger, cluster.world().now() + limit, then);
+}
+
 // The machine hears nobody, or nobody hears it, for so long that the others must go on without it.
-void cut_one_way_for_a_while(Cluster& cluster, const SimMachine& ill, const std::function<void()>& then) {
+void cut_one_way_for_a_while(Cluster& cluster, SimMachine& ill, const std::function<void()>& then) {
   const bool deaf = cluster.world().faults.chance(0.5);
   std::vector<std::pair<std::string, std::string>> cuts;
   for (const auto& other : cluster.machines()) {
@@ -120,7 +165,7 @@ void cut_one_way_for_a_while(Cluster& cluster, const SimMachine& ill, const std:
     cuts.emplace_back(deaf ? other->address() : ill.address(), deaf ? ill.address() : other->address());
     cluster.network().cut(cuts.back().first, cuts.back().second);
   }
-  cluster.world().after(3 * kSecond, [&cluster, cuts, then] {
+  end_outage_later(cluster, &ill, 3 * kSecond, [&cluster, cuts, then] {
     then();
     for (const auto& [from, to] : cuts) cluster.network().heal(from, to);
   });
@@ -254,7 +299,7 @@ std::optional<Happening> kill_other_node(const Scene& scene) {
   const auto started = std::make_shared<bool>(false);
   const auto die = [&cluster, victim, started, power = scene.stage.faults().chance(0.5)] {
     victim->kill(power);
-    cluster.world().after(kSecond, [victim, started] {
+    end_outage_later(cluster, victim, kSecond, [victim, started] {
       victim->start();
       *started = true;
     });
@@ -294,7 +339,7 @@ std::optional<Happening> stop_majority(const Scene& scene) {
   if (best == 0) return std::nullopt;
   cluster.settle();
   for (SimMachine* victim : victims) victim->kill(false);
-  cluster.run_for(kElections);
+  cluster.poll_until([&] { return has_adapted_to_loss(cluster, {victims.begin(), victims.end()}); }, kElections);
   cluster.set_wait_for_leader(kShortWait);
   const auto started = std::make_shared<bool>(false);
   return Happening{[&cluster, victims, started, off = scene.stage.faults().between(3, 10) * kShortWait] {

@@ -13,6 +13,8 @@
 namespace cairn::sim::crossing {
 namespace {
 constexpr uint64_t kRoundsMax = 12;
+// An outage and the recovery from it cost as many events as dozens of commands, so its trial sends more rounds.
+constexpr uint64_t kRoundsOfOutageMin = 8, kRoundsOfOutageMax = 30;
 
 Command bare(const server::CommandSpec& spec) { return Command({std::string(spec.name)}); }
 
@@ -39,6 +41,18 @@ void put_on_disk(Cluster& cluster) {
     });
   }
   cluster.run_for(10 * kMillisecond);
+}
+
+// Whether each node sends the commands of its clients to a coordinator in its own site.
+bool all_keep_to_their_site(Stage& stage) {
+  Cluster& cluster = stage.subject();
+  for (const auto& span : cluster.directory().range_map().spans(stage.keyspace())) {
+    for (const auto& machine : cluster.machines()) {
+      const SimMachine* origin = cluster.machine_of(machine->node()->data_plane().convergent().origin(span.range));
+      if (origin == nullptr || origin->options().zone != machine->options().zone) return false;
+    }
+  }
+  return true;
 }
 }  // namespace
 
@@ -306,12 +320,16 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
     *begun = true;
   });
   const auto over = [&] { return *begun && happening.over(); };
+  const bool has_outage = meanwhile_->has(Meanwhile::kKills);
+  const uint64_t rounds_max = has_outage ? kRoundsOfOutageMax : kRoundsMax;
   const uint64_t fed_after = random.below(4);
   for (uint64_t round = 0; goes_on; ++round) {
     goes_on = run_round(line, round == 0 ? first : draw_round(), round == 0);
+    // Each command that is turned away has first waited for a leader, which takes long and shows nothing new.
+    const uint64_t rounds_min = has_outage && !judge_.saw_not_applied() ? kRoundsOfOutageMin : 2;
     // Another round might do what a write that "was not applied" has done in part, and so hide it.
-    const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over()) ||
-                      judge_.saw_write_not_applied();
+    const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == rounds_max ||
+                      (round + 1 >= rounds_min && over()) || judge_.saw_write_not_applied();
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
     for (const Reply& push : last&& round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
@@ -328,7 +346,7 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
       goes_on = blocked.feed(feeder, allowance().no_ok);
     }
     if (last || !goes_on) break;
-    cluster.run_for(random.below(1 + round * round * 200) * kMicrosecond);
+    cluster.run_for(random.below(1 + round * std::min(round, kRoundsMax) * 200) * kMicrosecond);
     goes_on = enter(line, selected_);
   }
   if (!goes_on && form_.blocks) judge_.excuse_contents(GiveUp::kBlockedInDoubt);
@@ -421,7 +439,7 @@ void Trial::run(bool with_feed) {
   if (killed) cluster.run_for(200 * kMillisecond);  // the others learn who has lost its subscribers
   // A node that was refused in its own site keeps to the other one for a second.
   if (choices_.is(kProtocol, "sites") && (killed || meanwhile_->has(Meanwhile::kReshapes)))
-    cluster.run_for(2 * kSecond);
+    cluster.poll_until([&] { return all_keep_to_their_site(stage_); }, 2 * kSecond);
   cluster.settle();
   cluster.audit_files();
   const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
