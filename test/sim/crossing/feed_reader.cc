@@ -7,6 +7,23 @@
 #include "test/sim/crossing/meanwhile.h"
 
 namespace cairn::sim::crossing {
+namespace {
+// A TS.DEL notifies also if it deletes nothing. It then writes nothing, so the feed has its event only if another
+// command of its transaction writes. The event of every other TS.DEL must be there.
+bool feed_has_events(const Words& got, const Words& expected, size_t empty_deletions) {
+  size_t matched = 0;
+  for (const std::string& event : expected) {
+    if (matched < got.size() && got[matched] == event) {
+      ++matched;
+    } else if (event == "ts.del" && empty_deletions > 0) {
+      --empty_deletions;
+    } else {
+      return false;
+    }
+  }
+  return matched == got.size();
+}
+}  // namespace
 
 bool FeedReader::fits(const Stage& stage) {
   return !stage.convergent() && !stage.has_retention() && (!is_default(stage.keyspace()) || stage.stranger_has_rule());
@@ -36,7 +53,6 @@ void FeedReader::set_feed(const std::string& stream) {
 void FeedReader::note(Events& events, const std::string& database, const std::string& key,
                       const std::string& event) const {
   if (!stage_.is_own(key) || key.contains(kEventKey)) return;
-  if (event == "ts.del") return;  // TS.DEL notifies also if it deletes nothing, and then the feed has nothing to tell.
   const std::string name = (stage_.has_databases() ? database : "") + " " + key;
   Words& words = events[name];
   words.push_back(event);
@@ -46,7 +62,7 @@ void FeedReader::note(Events& events, const std::string& database, const std::st
     words.resize(words.size() - void_set.size());
 }
 
-std::string FeedReader::difference() {
+std::string FeedReader::difference(const std::map<std::string, size_t>& empty_deletions) {
   for (const Reply& entry : stage_.connect(0)->require({"XRANGE", stream_, "(" + last_id_, "+"}).items) {
     last_id_ = entry.items.front().text;
     const std::vector<Reply>& fields = entry.items.back().items;
@@ -61,17 +77,18 @@ std::string FeedReader::difference() {
   }
   for (const auto& [key, events] : got_) expected_[key];
   for (const auto& [key, events] : expected_) {
-    if (got_[key] != events)
+    const auto empty = empty_deletions.find(key.substr(key.find(' ') + 1));
+    if (!feed_has_events(got_[key], events, empty == empty_deletions.end() ? 0 : empty->second))
       return fmt::format("the feed has for{}: {}; on the plain path: {}", key, to_text(got_[key]), to_text(events));
   }
   return {};
 }
 
-void FeedReader::finish(bool is_excused) {
+void FeedReader::finish(bool is_excused, const std::map<std::string, size_t>& empty_deletions) {
   std::string left = "not looked at";
   for (int looks = 0; looks < (is_excused ? 1 : 20) && !left.empty(); ++looks) {
     stage_.subject().run_for(150 * kMillisecond);
-    left = difference();
+    left = difference(empty_deletions);
   }
   if (!left.empty() && !is_excused) throw Violation(left);
   set_feed("");

@@ -17,13 +17,14 @@ class FeedReader {
   explicit FeedReader(Stage& stage);     // Begins the feed.
 
   // Ends the feed. Unless `is_excused`, a difference is a violation. Requires: the subject is at rest.
-  void finish(bool is_excused);
+  // `empty_deletions` counts for each key the TS.DEL commands that have deleted nothing.
+  void finish(bool is_excused, const std::map<std::string, size_t>& empty_deletions);
 
  private:
   using Events = std::map<std::string, Words>;  // The names are those of keys, each behind its database.
   void set_feed(const std::string& stream);
   void note(Events& events, const std::string& database, const std::string& key, const std::string& event) const;
-  std::string difference();
+  std::string difference(const std::map<std::string, size_t>& empty_deletions);
 
   Stage& stage_;
   const std::string stream_;

@@ -163,6 +163,11 @@ Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit,
   manner.number = stage_.plain_number();
   Outcome outcome = perform(plain, form, unit, manner);
   wrote = writes.get() != before;
+  for (size_t i = 0; i < outcome.each.size(); ++i) {
+    const Reply& reply = outcome.each[i];
+    if (unit[i].spec().name == "TS.DEL" && reply.type == ':' && reply.number == 0)
+      ++empty_deletions_[unit[i].words()[1]];
+  }
   return outcome;
 }
 

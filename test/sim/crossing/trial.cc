@@ -409,6 +409,7 @@ void Trial::run(bool with_feed) {
   had_feed_ = with_feed && allows_feed();
   std::optional<FeedReader> feed;
   if (had_feed_) feed.emplace(stage_);
+  judge_.take_empty_deletions();  // Those came before the feed.
   std::optional<Listeners> listeners;
   std::optional<Happening> happening;
   {
@@ -444,7 +445,7 @@ void Trial::run(bool with_feed) {
   cluster.audit_files();
   const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
   listeners.reset();
-  if (feed) feed->finish(judge_.saw_failure() || allowance().anything);
+  if (feed) feed->finish(judge_.saw_failure() || allowance().anything, judge_.take_empty_deletions());
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   write_to_moved_keys();
