@@ -48,12 +48,10 @@ class Page:
     def nodes(self):
         return len(ask(self.lab.page, "GET", "/v1/lab").json()["nodes"])
 
-    def expect_of_copies(self, keyspace, holds, text):
-        """For a claim about what the copies of a keyspace keep in memory or in their runs. When an experiment has ended, the planner may
-        move those copies at once, but only in a lab of more than three nodes."""
-        ids = [one["id"] for one in self.admin("/v1/ranges?keyspace=" + keyspace)]
-        moved = any(one["range"] in ids and one["by"] != "operator" and " moves " in one["text"] for one in self.admin("/v1/balancer/decisions"))
-        expect(holds or moved, text)
+    def set_planner(self, on):
+        for node in range(self.nodes()):
+            answer = ask(self.lab.admin(node), "PATCH", "/v1/config", json.dumps({"cluster.balance": on}), {"Content-Type": "application/json"})
+            expect(answer.status == 200, "node %d does not set cluster.balance" % (node + 1))
 
     def events(self, range_id):
         """Of all replicas, each with its `node`."""
@@ -210,7 +208,7 @@ def minority(page):
     node, index = map(int, re.search(r"Node (\d) dropped its log from entry (\d+)", finding).groups())
     events = page.events(page.admin("/v1/ranges?keyspace=lab-minority")[0]["id"])
     dropped = any((event["node"], event["kind"], event["index"]) == (node, "truncated", index) for event in events)
-    page.expect_of_copies("lab-minority", dropped, "node %d has dropped nothing" % node)
+    expect(dropped, "node %d has dropped nothing" % node)
     expect(page.client("lab-minority", "GET", "k", node=node) == b"majority" and "minority → OK" not in page.browser.text("#scenes"), finding)
     page.scene(5, "truncated")
     expect(page.texts("#spot-%d .entry.dropped" % node), "no entry is struck out")
@@ -257,11 +255,11 @@ def failover(page):
         events = page.events(page.admin("/v1/ranges?keyspace=" + keyspace)[0]["id"])
         expect(page.client(keyspace, "GET", "k") == b"half-sent", "%s has lost the write" % protocol)
         has_led = any(event["kind"] == "leader" and event["node"] == int(winner) for event in events)
-        page.expect_of_copies(keyspace, has_led, "node %s has not led %s" % (winner, protocol))
+        expect(has_led, "node %s has not led %s" % (winner, protocol))
         for kind in kinds:
             shown = page.texts("#election-%s [data-kind=%s] span" % (protocol, kind))
             expect(shown, "%s shows no %s" % (protocol, kind))
-            page.expect_of_copies(keyspace, set(shown) <= {event["text"] for event in events}, "%s shows %s" % (protocol, shown))
+            expect(set(shown) <= {event["text"] for event in events}, "%s shows %s" % (protocol, shown))
         expect(len(page.texts("#election-%s .half-sent" % protocol)) == 4, "two logs have the entry before, and two afterwards")
     expect(len(winners) == 3, finding)
     page.scene(2, "promise")
@@ -275,7 +273,7 @@ def multi_raft(page):
     expect(1 < led == len(elected) < len(rows), "the rows: %s" % rows)
     for range_id, term in elected:
         has_elected = any(e["kind"] == "leader" and e["term"] == term and e["node"] != dead for e in page.events(range_id))
-        page.expect_of_copies("lab-multi-raft", has_elected, "no election in " + range_id)
+        expect(has_elected, "no election in " + range_id)
     expect(page.client("lab-multi-raft", "DBSIZE") == 40, "the keys")
     page.scene(1, "vote-granted")
     page.look("multi-raft", ".groups .elected small", ".groups .heads")
@@ -317,7 +315,7 @@ def compaction(page):
         counts = [len(tree["runs"]) for tree in trees if tree["strategy"] == strategy]
         # The end of a time window makes a flush or a merge, also after the page has looked.
         agrees = shown in counts or (strategy == "twcs" and min(shown, max(counts)) > 3)
-        page.expect_of_copies(keyspace, agrees, "%s shows %d runs, and has %s" % (strategy, shown, counts))
+        expect(agrees, "%s shows %d runs, and has %s" % (strategy, shown, counts))
         contents.add((page.client(keyspace, "DBSIZE"), *page.client(keyspace, "MGET", *("key%d" % i for i in range(50)))))
         costs[strategy] = [float(text.split()[0]) for text in page.texts("#tree-%s dd" % strategy)]
     expect(len(contents) == 1, "the keyspaces differ")
@@ -367,14 +365,20 @@ def growth(page):
 
 
 EXPERIMENTS = (minority, failover, multi_raft, lost_tail, stale_read, conflicts, shardings, growth, ring, compaction, gorilla, indexes)
+# These compare the page with what the replicas keep in memory or in their runs. The page sets the planner back when an experiment
+# ends, and a move would then destroy that evidence. So the test keeps the planner off until it has compared.
+NEED_THEIR_REPLICAS = (minority, failover, multi_raft, compaction)
 
 
 def run_all(page, experiments):
     offered = wait_for(lambda: page.browser.value("[...document.querySelectorAll('#experiments button')].map((e) => e.id)"), "the experiments")
     expect(offered == ["try-" + one.__name__.replace("_", "-") for one in EXPERIMENTS], "the page offers %s" % offered)
     for experiment in experiments:
+        has_planner = experiment not in NEED_THEIR_REPLICAS
+        page.set_planner(has_planner)
         experiment(page)
-        expect(page.admin("/v1/config/cluster.balance")["value"] is True, "%s leaves the planner off" % experiment.__name__)
+        expect(page.admin("/v1/config/cluster.balance")["value"] is has_planner, "%s does not set the planner back" % experiment.__name__)
+    page.set_planner(True)
     page.lab.wait_well()
     wait_for(lambda: page.admin("/v1/cluster")["can_lose_one_more_node"], "a cluster in which any node may fail")
 
