@@ -17,6 +17,7 @@ struct LifeOptions {
   bool verbose = false;
   bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.
   std::string fault;     // In the mode `stays`, every fault is of this kind. Empty: the kinds are drawn.
+  std::string scenario;  // In the mode `directed`, every run plays this scenario. Empty: the seed chooses it.
 };
 
 struct LifeReport {

@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -41,7 +42,7 @@ int usage(const char* name) {
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|feed|crossing"
                "|addresses|directed|traces|backups|stays|steady] [--fault list|NAME[,NAME]] [--resting] [--pairs] "
-               "[--trace-hash] [--verbose]%s\n"
+               "[--scenario list|NAME] [--trace-hash] [--verbose]%s\n"
                "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "", name);
   return 2;
@@ -88,6 +89,9 @@ bool parse(int argc, char** argv, Arguments& a) {
     } else if (arg == "--fault") {
       a.life.fault = value;
       ++i;
+    } else if (arg == "--scenario") {
+      a.life.scenario = value;
+      ++i;
     } else if (arg == "--plant" && sim::kHasPlants) {
       a.plant = value;
       ++i;
@@ -100,6 +104,7 @@ bool parse(int argc, char** argv, Arguments& a) {
       mode == "crossing" || mode == "directed" || mode == "traces" || mode == "backups" || mode == "steady";
   if (a.life.resting && has_own_cluster) return false;
   if (!a.life.fault.empty() && mode != "stays") return false;
+  if (!a.life.scenario.empty() && a.life.scenario != "list" && mode != "directed") return false;
   return a.sizes.nodes.empty() ? a.first <= a.last && !a.sizes.all_to_all : a.first == a.last;
 }
 
@@ -114,9 +119,10 @@ struct Totals {
 void print_violation(const char* name, const sim::LifeReport& report, const Arguments& a, FILE* out) {
   std::fprintf(out, "violation seed=%llu\n", static_cast<unsigned long long>(report.seed));
   for (const std::string& text : report.violations) std::fprintf(out, "  %s\n", text.c_str());
-  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s%s%s --verbose%s%s\n", name,
+  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s%s%s%s%s --verbose%s%s\n", name,
                static_cast<unsigned long long>(report.seed), static_cast<unsigned long long>(report.seed),
                a.life.mode.c_str(), a.life.fault.empty() ? "" : " --fault ", a.life.fault.c_str(),
+               a.life.scenario.empty() ? "" : " --scenario ", a.life.scenario.c_str(),
                a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ", a.plant.c_str());
   std::fflush(out);
 }
@@ -152,7 +158,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
     }
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
     const sim::LifeReport report = plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing)
-                                   : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
                                    : a.life.mode == "steady"   ? sim::steady::run_life(seed, a.life.verbose)
@@ -192,6 +198,14 @@ int main(int argc, char** argv) {
   if (!a.life.fault.empty() && !sim::stays::is_fault_name(a.life.fault)) {
     std::puts(sim::stays::fault_names().c_str());
     return a.life.fault == "list" ? 0 : 2;
+  }
+  if (a.life.scenario == "list") {
+    for (std::string_view name : sim::directed::scenario_names()) std::puts(std::string(name).c_str());
+    return 0;
+  }
+  if (!a.life.scenario.empty() && std::ranges::count(sim::directed::scenario_names(), a.life.scenario) == 0) {
+    std::fprintf(stderr, "there is no scenario named '%s'; see --scenario list\n", a.life.scenario.c_str());
+    return 2;
   }
   if (!a.sizes.nodes.empty()) return sim::sizes::run(a.first, a.sizes, a.life.verbose);
   std::optional<sim::crossing::Coverage> coverage;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/assert.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/replica.h"
 #include "server/routing/range_router.h"
@@ -359,51 +360,64 @@ struct DirectedScenario {
   void (*play)(SpreadCluster& nodes);
   bool needs_usual_log = false;  // A tiny segment keeps no room for the election that a full disk brings.
 };
-// test/sim/zoo.txt names the scenarios by their seeds, so a new one goes to the end.
+// test/zoo/cases.txt refers to these names.
 constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
-    {"a follower's read behind a split", &read_on_follower_behind_split},
-    {"a flush between intent and decision", &flush_between_intent_and_decision},
-    {"a query while terms are unpublished", &query_while_terms_are_unpublished},
-    {"a flush while a range is lost", &flush_while_a_range_is_lost},
-    {"concurrent SETs with and without expiry", &concurrent_sets_with_and_without_expiry},
-    {"a script without keys behind SELECT", &script_without_keys_behind_select},
-    {"a worker outlives a failover and a merge", &worker_outlives_failover_and_merge},
-    {"flushes and closed clients beside merges", &flushes_and_closed_clients_beside_merges},
-    {"a merge is interrupted at each stage", &merge_is_interrupted_at_each_stage},
-    {"a script across ranges is killed", &script_across_ranges_is_killed},
-    {"scripts wait for a thread", &scripts_wait_for_a_thread},
-    {"commands during a write hold", &commands_during_a_write_hold},
-    {"workers close during a long write hold", &workers_close_during_a_long_write_hold},
-    {"all disks stay full", &all_disks_stay_full, true},
-    {"a script across ranges expires at once", &script_across_ranges_expires_at_once},
-    {"a blocking pop demands all copies", &blocking_pop_demands_all_copies},
-    {"a script overtakes staged chunks", &script_overtakes_staged_chunks},
-    {"a script overtakes staged bulk rows", &script_overtakes_staged_bulk_rows},
-    {"eviction during a write hold", &eviction_during_a_write_hold},
-    {"a pop times out behind a script", &pop_times_out_behind_a_script},
-    {"a pipeline waits through a failed transfer", &pipeline_waits_through_a_failed_transfer},
-    {"a pop times out at a deposed leader", &pop_times_out_at_a_deposed_leader},
-    {"a follower reads what a transaction has seen", &follower_reads_what_a_transaction_has_seen},
-    {"a follower reads what a weak read has shown", &follower_reads_what_a_weak_read_has_shown},
-    {"a decision dies with its leader", &decision_dies_with_its_leader},
-    {"a reader loses its first lock", &reader_loses_its_first_lock},
+    {"read-on-follower-behind-split", &read_on_follower_behind_split},
+    {"flush-between-intent-and-decision", &flush_between_intent_and_decision},
+    {"query-while-terms-are-unpublished", &query_while_terms_are_unpublished},
+    {"flush-while-a-range-is-lost", &flush_while_a_range_is_lost},
+    {"concurrent-sets-with-and-without-expiry", &concurrent_sets_with_and_without_expiry},
+    {"script-without-keys-behind-select", &script_without_keys_behind_select},
+    {"worker-outlives-failover-and-merge", &worker_outlives_failover_and_merge},
+    {"flushes-and-closed-clients-beside-merges", &flushes_and_closed_clients_beside_merges},
+    {"merge-is-interrupted-at-each-stage", &merge_is_interrupted_at_each_stage},
+    {"script-across-ranges-is-killed", &script_across_ranges_is_killed},
+    {"scripts-wait-for-a-thread", &scripts_wait_for_a_thread},
+    {"commands-during-a-write-hold", &commands_during_a_write_hold},
+    {"workers-close-during-a-long-write-hold", &workers_close_during_a_long_write_hold},
+    {"all-disks-stay-full", &all_disks_stay_full, true},
+    {"script-across-ranges-expires-at-once", &script_across_ranges_expires_at_once},
+    {"blocking-pop-demands-all-copies", &blocking_pop_demands_all_copies},
+    {"script-overtakes-staged-chunks", &script_overtakes_staged_chunks},
+    {"script-overtakes-staged-bulk-rows", &script_overtakes_staged_bulk_rows},
+    {"eviction-during-a-write-hold", &eviction_during_a_write_hold},
+    {"pop-times-out-behind-a-script", &pop_times_out_behind_a_script},
+    {"pipeline-waits-through-a-failed-transfer", &pipeline_waits_through_a_failed_transfer},
+    {"pop-times-out-at-a-deposed-leader", &pop_times_out_at_a_deposed_leader},
+    {"follower-reads-what-a-transaction-has-seen", &follower_reads_what_a_transaction_has_seen},
+    {"follower-reads-what-a-weak-read-has-shown", &follower_reads_what_a_weak_read_has_shown},
+    {"decision-dies-with-its-leader", &decision_dies_with_its_leader},
+    {"reader-loses-its-first-lock", &reader_loses_its_first_lock},
 });
+
+const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {
+  if (name.empty()) return kDirectedScenarios.at((seed - 1) % kDirectedScenarios.size());
+  const auto named = std::ranges::find(kDirectedScenarios, name, &DirectedScenario::name);
+  CAIRN_ASSERT(named != kDirectedScenarios.end());
+  return *named;
+}
 }  // namespace
 
-LifeReport run_life(uint64_t seed, bool verbose) {
-  const DirectedScenario& scenario = kDirectedScenarios.at((seed - 1) % kDirectedScenarios.size());
+std::vector<std::string_view> scenario_names() {
+  std::vector<std::string_view> names;
+  for (const DirectedScenario& scenario : kDirectedScenarios) names.push_back(scenario.name);
+  return names;
+}
+
+LifeReport run_life(uint64_t seed, const LifeOptions& life) {
+  const DirectedScenario& scenario = choose_scenario(seed, life.scenario);
   LifeReport report;
   report.seed = seed;
   server::NodeOptions options = Cluster::quiet_options();
   if (scenario.needs_usual_log) options.log.first_segment_bytes = options.log.segment_bytes;
-  Cluster cluster(seed, options, {"", "", "", ""}, verbose);
+  Cluster cluster(seed, options, {"", "", "", ""}, life.verbose);
   try {
     SpreadCluster nodes(cluster);
     scenario.play(nodes);
     cluster.settle();
     cluster.audit_rows();
   } catch (const Violation& violation) {
-    report.violations = {violation.what(), std::string(scenario.name)};
+    report.violations = {violation.what(), fmt::format("in the scenario {}", scenario.name)};
   }
   ++report.faults[fmt::format("({})", scenario.name)];
   report.trace_hash = cluster.world().hash();
