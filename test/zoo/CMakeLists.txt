@@ -16,6 +16,10 @@ file(STRINGS cases.txt plants REGEX "^[^# ]")
 foreach(line ${plants})
   separate_arguments(words UNIX_COMMAND "${line}")
   list(POP_FRONT words plant program)
-  cairn_add_test(plant_${plant} zoo 1 REST NEEDS ${program}_zoo
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/finds_plant $<TARGET_FILE:${program}_zoo> ${plant})
+  set(target ${program}_zoo)
+  if(program STREQUAL "directed")
+    set(target cairn-sim-zoo)
+  endif()
+  cairn_add_test(plant_${plant} zoo 1 DEEP NEEDS ${target}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/finds_plant $<TARGET_FILE:${target}> ${plant} ${words})
 endforeach()
