@@ -19,6 +19,7 @@ struct LifeOptions {
   bool verbose = false;
   bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.
   std::string fault;     // Only these kinds of faults strike. Commas separate them. Empty: the kinds are drawn.
+  std::string scenario;  // In the mode `directed`, every run plays this scenario. Empty: the seed chooses it.
   Aim aim;
 };
 

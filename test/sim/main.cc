@@ -46,7 +46,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode %s] "
                "[--only DIMENSION=VALUE]... [--expect COUNTER]... [--fault list|NAME[,NAME]] [--resting] [--pairs] "
-               "[--trace-hash] [--verbose]%s\n"
+               "[--scenario list|NAME] [--trace-hash] [--verbose]%s\n"
                "%s --sizes NODES,... [--ranges-per-node N] [--all-to-all] [--seeds A] [--verbose]\n",
                name, modes.c_str(), sim::kHasPlants ? " [--plant list|NAME]" : "", name);
   return 2;
@@ -93,6 +93,9 @@ bool parse(int argc, char** argv, Arguments& a) {
     } else if (arg == "--fault") {
       a.life.fault = value;
       ++i;
+    } else if (arg == "--scenario") {
+      a.life.scenario = value;
+      ++i;
     } else if (arg == "--only") {
       a.life.aim.add(value);
       ++i;
@@ -109,6 +112,7 @@ bool parse(int argc, char** argv, Arguments& a) {
   const std::string& mode = a.life.mode;
   if (std::ranges::count(sim::mode_names(), mode) == 0) return false;
   if ((a.life.resting || !a.life.fault.empty()) && !sim::has_nemesis(mode) && mode != "stays") return false;
+  if (!a.life.scenario.empty() && a.life.scenario != "list" && mode != "directed") return false;
   if (!a.sizes.nodes.empty() && !(a.life.aim.empty() && a.expected.empty())) return false;
   return a.sizes.nodes.empty() ? a.first <= a.last && !a.sizes.all_to_all : a.first == a.last;
 }
@@ -125,11 +129,11 @@ void print_violation(const char* name, const sim::LifeReport& report, const Argu
                      const char* verdict = "violation") {
   std::fprintf(out, "%s seed=%llu\n", verdict, static_cast<unsigned long long>(report.seed));
   for (const std::string& text : report.violations) std::fprintf(out, "  %s\n", text.c_str());
-  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s%s%s%s --verbose%s%s\n", name,
+  std::fprintf(out, "  replay: %s --seeds %llu..%llu --mode %s%s%s%s%s%s%s --verbose%s%s\n", name,
                static_cast<unsigned long long>(report.seed), static_cast<unsigned long long>(report.seed),
                a.life.mode.c_str(), a.life.fault.empty() ? "" : " --fault ", a.life.fault.c_str(),
-               a.life.aim.flags().c_str(), a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ",
-               a.plant.c_str());
+               a.life.scenario.empty() ? "" : " --scenario ", a.life.scenario.c_str(), a.life.aim.flags().c_str(),
+               a.life.resting ? " --resting" : "", a.plant.empty() ? "" : " --plant ", a.plant.c_str());
   std::fflush(out);
 }
 
@@ -169,7 +173,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
     }
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
     const sim::LifeReport report = plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing)
-                                   : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
                                    : a.life.mode == "steady"   ? sim::steady::run_life(seed, a.life)
@@ -305,6 +309,14 @@ int main(int argc, char** argv) {
   }
   if (const std::string error = check_aim(a.life); !error.empty()) {
     std::fprintf(stderr, "--only: %s\n", error.c_str());
+    return 2;
+  }
+  if (a.life.scenario == "list") {
+    for (std::string_view name : sim::directed::scenario_names()) std::puts(std::string(name).c_str());
+    return 0;
+  }
+  if (!a.life.scenario.empty() && std::ranges::count(sim::directed::scenario_names(), a.life.scenario) == 0) {
+    std::fprintf(stderr, "there is no scenario named '%s'; see --scenario list\n", a.life.scenario.c_str());
     return 2;
   }
   if (!a.sizes.nodes.empty()) return sim::sizes::run(a.first, a.sizes, a.life.verbose);
