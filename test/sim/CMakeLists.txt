@@ -5,7 +5,7 @@ add_library(cairn_sim_parts OBJECT ${parts} ${CMAKE_SOURCE_DIR}/server/net/peer_
 target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
 target_compile_options(cairn_sim_parts PRIVATE -O1)  # most of its time goes into the nodes
 target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
-cairn_unity(cairn_sim_parts crossing stays)
+cairn_unity(cairn_sim_parts crossing "stays steady" "directed backups traces sizes")
 add_executable(cairn-sim main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
 cairn_link_node(cairn-sim cairn_server_core OpenSSL::Crypto)
 add_executable(cairn-sim-zoo main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
@@ -25,66 +25,91 @@ if(Catch2_FOUND)
   cairn_add_test(test_checker unit 2 QUICK NEEDS test_checker COMMAND $<TARGET_FILE:test_checker>)
 endif()
 
-# cairn_lives(MODE FIRST LAST SECONDS [QUICK|REST|LONG])
-function(cairn_lives mode first last seconds)
-  cairn_add_test(lives_${mode}_${first}_${last} sim ${seconds} ${ARGN} NEEDS cairn-sim
-    COMMAND $<TARGET_FILE:cairn-sim> --mode ${mode} --seeds ${first}..${last})
+# cairn_lives(NAME SECONDS [QUICK|DEEP] FLAGS flag...)
+function(cairn_lives name seconds)
+  cmake_parse_arguments(PARSE_ARGV 2 ARG "" "" FLAGS)
+  cairn_add_test(lives_${name} sim ${seconds} ${ARG_UNPARSED_ARGUMENTS} NEEDS cairn-sim
+    COMMAND $<TARGET_FILE:cairn-sim> ${ARG_FLAGS})
 endfunction()
 
-cairn_lives(mix 1 10 10 QUICK)
-cairn_lives(mix 11 70 60 REST)
-cairn_lives(mix 11 210 200 LONG)  # 200 lives in one run must meet every kind of fault.
-cairn_lives(crossing 166 180 10 QUICK)
-cairn_lives(crossing 1 165 150)  # These must give every pair of values a verdict.
-cairn_lives(crossing 363100200 363100200 1)  # A move sends a FLUSHDB at the level LOCAL to another site.
-cairn_lives(directed 1 104 8 QUICK)
-cairn_lives(traces 1 20 2 QUICK)
-cairn_lives(backups 1 12 3 QUICK)
-cairn_lives(backups 13 100 20 REST)
-cairn_lives(steady 1 12 20 REST)
-cairn_lives(steady 25 25 3 REST)  # A split multiplies the looks of workers that wait at two queues.
-cairn_lives(stays 1 6 3 QUICK)
-cairn_lives(stays 7 66 30 REST)
-cairn_lives(stays 311400076 311400076 2 REST)  # A narrow link in `sites` looks well once a relay has its load.
-cairn_lives(stays 321400185 321400185 2 REST)  # A lossy node hears of only one of the blocked connections of another.
-cairn_lives(stays 321400719 321400719 2 REST)  # Each life of a node in a crash loop meets a node that is slow already.
-cairn_lives(transactions 341200155 341200155 4 REST)  # Only a learner has the newest entry of a range.
-cairn_lives(keyspaces 1 2 3 QUICK)
-cairn_lives(keyspaces 3 41 40 REST)
-foreach(mode multipaxos zab durability quorum sites series transactions addresses feed)
-  cairn_lives(${mode} 1 2 3 QUICK)
-  cairn_lives(${mode} 3 20 20 REST)
+# cairn_seeds(MODE FIRST LAST SECONDS [QUICK|DEEP])
+function(cairn_seeds mode first last seconds)
+  cairn_lives(${mode}_${first}_${last} ${seconds} ${ARGN} FLAGS --mode ${mode} --seeds ${first}..${last})
+endfunction()
+
+# `scripts/test` plays each directed scenario twice, and has a few runs of each mode.
+cairn_add_test(lives_directed sim 8 QUICK NEEDS cairn-sim COMMAND bash -c
+  [["$0" --mode directed --seeds "1..$((2 * $("$0" --scenario list | wc -l)))"]] $<TARGET_FILE:cairn-sim>)
+cairn_seeds(mix 1 8 8 QUICK)
+cairn_seeds(crossing 166 175 10 QUICK)
+cairn_seeds(traces 1 20 2 QUICK)
+cairn_seeds(backups 1 12 3 QUICK)
+cairn_seeds(stays 1 6 3 QUICK)
+cairn_seeds(steady 1 2 4)
+foreach(mode keyspaces multipaxos zab durability quorum sites series transactions addresses feed)
+  cairn_seeds(${mode} 1 2 3 QUICK)
 endforeach()
 foreach(mode indexes cuts)
-  cairn_lives(${mode} 1 1 3 QUICK)
-  cairn_lives(${mode} 2 8 20 REST)
+  cairn_seeds(${mode} 1 1 3 QUICK)
 endforeach()
+cairn_seeds(one-slot 1 1 2)
+cairn_lives(resting_1_1 1 FLAGS --resting --seeds 1..1)
 
-cairn_add_test(lives_resting sim 10 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --resting --seeds 1..10)
-cairn_add_test(lives_stays_resting sim 6 REST NEEDS cairn-sim
-  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --resting --seeds 67..76)
-# Each life of a node in a crash loop has to judge an ill node anew.
-cairn_add_test(lives_stays_new_life_clocks sim 2 REST NEEDS cairn-sim
-  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,data-delay --seeds 19..19)
-cairn_add_test(lives_stays_new_life_blame sim 3 REST NEEDS cairn-sim
-  COMMAND $<TARGET_FILE:cairn-sim> --mode stays --fault crash-loop,lossy --seeds 1042..1043)
-cairn_add_test(sizes sim 5 REST NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
+cairn_seeds(mix 9 108 100 DEEP)  # A test with 100 runs fails unless every kind of fault has struck.
+cairn_seeds(mix 109 210 100 DEEP)
+cairn_seeds(crossing 1 165 170 DEEP)  # These must give every pair of values a verdict.
+cairn_seeds(directed 101 300 25 DEEP)
+cairn_seeds(backups 13 100 20 DEEP)
+cairn_seeds(steady 3 12 20 DEEP)
+cairn_seeds(stays 7 66 30 DEEP)
+cairn_seeds(keyspaces 3 41 40 DEEP)
+foreach(mode multipaxos zab durability quorum sites series transactions addresses feed)
+  cairn_seeds(${mode} 3 20 20 DEEP)
+endforeach()
+foreach(mode indexes cuts)
+  cairn_seeds(${mode} 2 8 20 DEEP)
+endforeach()
+cairn_lives(resting_2_10 10 DEEP FLAGS --resting --seeds 2..10)
+cairn_lives(stays_resting 6 DEEP FLAGS --mode stays --resting --seeds 67..76)
+cairn_add_test(sizes sim 5 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
-set(same_lives ${CMAKE_CURRENT_SOURCE_DIR}/same_lives)
-cairn_add_test(same_lives_twice determinism 60 LONG NEEDS cairn-sim
-  COMMAND ${same_lives} 1..30 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim>)
-cairn_add_test(same_lives_in_zoo determinism 40 REST NEEDS cairn-sim cairn-sim-zoo
-  COMMAND ${same_lives} 1..20 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim-zoo>)
+# These runs are aimed at situations that once showed a bug. --expect fails a test that no longer reaches its situation.
+#
+# A move sends a flush at the level LOCAL to another site.
+cairn_lives(local_flush_after_move 5 DEEP FLAGS --mode crossing --seeds 1..4 --only protocol=sites --only meanwhile=move
+  --only level=LOCAL --only command=FLUSHDB --expect local-flush-in-another-site)
+# A split multiplies the requests of workers that wait at two queues.
+cairn_lives(split_beside_workers 6 DEEP FLAGS --mode steady --seeds 1..2 --only clients=two-nodes --only protocol=raft
+  --only splits=yes --only workers=yes --expect split-beside-blocked-workers)
+# A narrow link looks healthy as soon as a relay carries its load.
+cairn_lives(narrow_link_between_sites 8 DEEP FLAGS --mode stays --seeds 1..4 --fault narrow,wrong-clock --only scope=link
+  --only protocol=sites --expect backlog-on-a-narrow-link)
+# A node that loses packets hears of only one of the blocked connections of another node.
+cairn_lives(lossy_node_with_partial_news 6 DEEP FLAGS --mode stays --seeds 1..4 --fault node-channel,lossy --only idle=no
+  --expect own-status-under-lossy)
+# Each process of a node in a crash loop has to judge an unhealthy node anew, before it blames a clock or a link, and
+# before it sends a write that has no receipt.
+foreach(protocol raft sites)
+  foreach(fault data-delay lossy)
+    cairn_lives(crash_loop_${protocol}_${fault} 4 DEEP FLAGS --mode stays --seeds 1..3 --fault crash-loop,${fault}
+      --only scope=node --only protocol=${protocol} --only idle=no --expect own-status-under-crash-loop)
+  endforeach()
+endforeach()
+cairn_lives(stalled_compactions 4 DEEP FLAGS --mode stays --seeds 1..2 --fault stalled-compactions
+  --expect own-status-under-stalled-compactions)
 
-# Each line of zoo.txt is a test, which passes if a life with that planted bug has a violation.
+# Two programs must give a seed the same run. That shows determinism, and that an injected bug does nothing while it is off.
+cairn_add_test(same_lives determinism 60 DEEP NEEDS cairn-sim cairn-sim-zoo
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_lives 1..30 $<TARGET_FILE:cairn-sim> $<TARGET_FILE:cairn-sim-zoo>)
+
+# Each line of zoo.txt is a test.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS zoo.txt)
 file(STRINGS zoo.txt plants REGEX "^[^# ]")
 foreach(line ${plants})
-  separate_arguments(words UNIX_COMMAND "${line} mix")
-  list(POP_FRONT words plant seeds mode)
-  cairn_add_test(plant_${plant} zoo 2 REST NEEDS cairn-sim-zoo
-    COMMAND $<TARGET_FILE:cairn-sim-zoo> --plant ${plant} --seeds ${seeds} --mode ${mode})
-  set_tests_properties(plant_${plant} PROPERTIES PASS_REGULAR_EXPRESSION "(^|\n)violation seed=")
+  separate_arguments(words UNIX_COMMAND "${line}")
+  list(GET words 0 plant)
+  cairn_add_test(plant_${plant} zoo 5 DEEP NEEDS cairn-sim-zoo
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/search_for_bug $<TARGET_FILE:cairn-sim-zoo> ${words})
 endforeach()
-cairn_add_test(plants_have_seeds zoo 1 REST NEEDS cairn-sim-zoo COMMAND bash -c
+cairn_add_test(every_plant_has_a_test zoo 1 DEEP NEEDS cairn-sim-zoo COMMAND bash -c
   [[diff <("$0" --plant list | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt test/zoo/cases.txt | sort)]] $<TARGET_FILE:cairn-sim-zoo>)
