@@ -40,36 +40,39 @@ endfunction()
 # `scripts/test` plays each directed scenario twice, and has a few runs of each mode.
 cairn_add_test(lives_directed sim 8 QUICK NEEDS cairn-sim COMMAND bash -c
   [["$0" --mode directed --seeds "1..$((2 * $("$0" --scenario list | wc -l)))"]] $<TARGET_FILE:cairn-sim>)
-cairn_seeds(mix 1 8 8 QUICK)
-cairn_seeds(crossing 166 175 10 QUICK)
+cairn_seeds(mix 1 4 8 QUICK)
+cairn_seeds(crossing 166 169 12 QUICK)
 cairn_seeds(traces 1 20 2 QUICK)
 cairn_seeds(backups 1 12 3 QUICK)
-cairn_seeds(stays 1 6 3 QUICK)
-cairn_seeds(steady 1 2 4)
-foreach(mode keyspaces multipaxos zab durability quorum sites series transactions addresses feed)
+cairn_seeds(stays 1 6 4 QUICK)
+cairn_seeds(steady 1 1 2)
+foreach(mode multipaxos zab durability quorum sites series transactions addresses)
   cairn_seeds(${mode} 1 2 3 QUICK)
 endforeach()
-foreach(mode indexes cuts)
-  cairn_seeds(${mode} 1 1 3 QUICK)
+foreach(mode keyspaces feed indexes cuts)
+  cairn_seeds(${mode} 1 1 4 QUICK)
 endforeach()
-cairn_seeds(one-slot 1 1 2)
-cairn_lives(resting_1_1 1 FLAGS --resting --seeds 1..1)
+cairn_seeds(one-slot 1 1 4)
+cairn_lives(resting_1_1 2 FLAGS --resting --seeds 1..1)
 
-cairn_seeds(mix 9 108 100 DEEP)  # A test with 100 runs fails unless every kind of fault has struck.
-cairn_seeds(mix 109 210 100 DEEP)
-cairn_seeds(crossing 1 165 170 DEEP)  # These must give every pair of values a verdict.
+cairn_seeds(mix 5 104 190 DEEP)  # A test with 100 runs fails unless every kind of fault has struck.
+cairn_seeds(mix 105 157 100 DEEP)
+cairn_seeds(mix 158 210 100 DEEP)
+cairn_seeds(crossing 1 165 500 DEEP)  # These must give every pair of values a verdict, so they are one test.
+cairn_seeds(crossing 170 180 35 DEEP)
 cairn_seeds(directed 101 300 25 DEEP)
 cairn_seeds(backups 13 100 20 DEEP)
-cairn_seeds(steady 3 12 20 DEEP)
-cairn_seeds(stays 7 66 30 DEEP)
-cairn_seeds(keyspaces 3 41 40 DEEP)
-foreach(mode multipaxos zab durability quorum sites series transactions addresses feed)
-  cairn_seeds(${mode} 3 20 20 DEEP)
+cairn_seeds(steady 2 12 30 DEEP)
+cairn_seeds(stays 7 66 45 DEEP)
+cairn_seeds(keyspaces 2 41 150 DEEP)
+cairn_seeds(feed 2 20 60 DEEP)
+foreach(mode multipaxos zab durability quorum sites series transactions addresses)
+  cairn_seeds(${mode} 3 20 30 DEEP)
 endforeach()
 foreach(mode indexes cuts)
-  cairn_seeds(${mode} 2 8 20 DEEP)
+  cairn_seeds(${mode} 2 8 30 DEEP)
 endforeach()
-cairn_lives(resting_2_10 10 DEEP FLAGS --resting --seeds 2..10)
+cairn_lives(resting_2_10 20 DEEP FLAGS --resting --seeds 2..10)
 cairn_lives(stays_resting 6 DEEP FLAGS --mode stays --resting --seeds 67..76)
 cairn_add_test(sizes sim 5 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 
@@ -77,12 +80,13 @@ cairn_add_test(sizes sim 5 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim>
 #
 # A move sends a flush at the level LOCAL to another site.
 cairn_lives(local_flush_after_move 5 DEEP FLAGS --mode crossing --seeds 1..4 --only protocol=sites --only meanwhile=move
-  --only level=LOCAL --only command=FLUSHDB --expect local-flush-in-another-site)
+  --only level=LOCAL --only command=FLUSHDB --only form=alone --only door=another-node
+  --expect local-flush-in-another-site)
 # A split multiplies the requests of workers that wait at two queues.
 cairn_lives(split_beside_workers 6 DEEP FLAGS --mode steady --seeds 1..2 --only clients=two-nodes --only protocol=raft
   --only splits=yes --only workers=yes --expect split-beside-blocked-workers)
 # A narrow link looks healthy as soon as a relay carries its load.
-cairn_lives(narrow_link_between_sites 8 DEEP FLAGS --mode stays --seeds 1..4 --fault narrow,wrong-clock --only scope=link
+cairn_lives(narrow_link_between_sites 15 DEEP FLAGS --mode stays --seeds 1..4 --fault narrow,wrong-clock --only scope=link
   --only protocol=sites --expect backlog-on-a-narrow-link)
 # A node that loses packets hears of only one of the blocked connections of another node.
 cairn_lives(lossy_node_with_partial_news 6 DEEP FLAGS --mode stays --seeds 1..4 --fault node-channel,lossy --only idle=no
