@@ -66,7 +66,7 @@ TEST_CASE_METHOD(Conformance, "all replicas get what the leader proposes, in ord
   }
 }
 
-TEST_CASE_METHOD(Conformance, "nothing is committed before a majority has it on disk") {
+TEST_CASE_METHOD(Conformance, "nothing is committed before a majority has it on disk", "[append-ack-before-sync]") {
   g.slow_disks = GENERATE(std::set<uint64_t>{2, 3}, std::set<uint64_t>{1, 3});
   g.propose(1, "a");
   g.settle();
@@ -86,6 +86,22 @@ TEST_CASE_METHOD(Conformance, "what is committed outlives the leader and a resta
   g.restart(2);
   g.restart(3);
   g.elect(2);
+  CHECK(g.data(3) == Group::Texts{"a"});
+}
+
+TEST_CASE_METHOD(Conformance, "an entry that only the lost leader knows to be committed survives the next election",
+                 "[stale-log-elected][paxos-ignores-promises][paxos-ignores-own-slots][paxos-forgets-slots]") {
+  g.cut = {3};
+  g.propose(1, "a");
+  g.settle([&](const Packet& packet) { return packet.to == NodeId{2} && !g.data(1).empty(); });
+  REQUIRE(g.data(1) == Group::Texts{"a"});
+  REQUIRE(g.data(2).empty());
+  g.cut = {1};
+  if (GENERATE(false, true)) g.restart(2);
+  // Node 2 has the only other replica of the entry. Raft and ZAB refuse to elect node 3, and Paxos tells it the entry.
+  if (GENERATE(false, true)) g.campaign(3);
+  g.settle();
+  if (!g.core(3).may_propose()) g.elect(2);
   CHECK(g.data(3) == Group::Texts{"a"});
 }
 
@@ -130,6 +146,42 @@ TEST_CASE_METHOD(Conformance, "a leader that has been replaced unawares confirms
   g.retry();
   REQUIRE(g.reads.size() == 1);
   CHECK_FALSE(g.reads[0].ok);
+}
+
+// In Paxos no two candidates have the same term.
+TEST_CASE("of two candidates for one term, only one becomes the leader",
+          "[vote-twice][zab-epoch-not-accepted][zab-epoch-given-twice]") {
+  Group g(GENERATE(Protocol::kRaft, Protocol::kZab));
+  g.step({1}, Campaign{});
+  g.step({3}, Campaign{});
+  // The candidates reach only node 2, and no append tells anybody that the term has a leader.
+  g.settle([](const Packet& packet) {
+    return (packet.from != NodeId{2} && packet.to != NodeId{2}) || is<AppendRequest>(packet);
+  });
+  REQUIRE(g.node({1}).durable.hard.voted_for == NodeId{1});
+  REQUIRE(g.node({3}).durable.hard.voted_for == NodeId{3});
+  REQUIRE(g.core(1).term() == g.core(3).term());
+  CHECK((g.core(1).role() == Role::kLeader) != (g.core(3).role() == Role::kLeader));
+}
+
+TEST_CASE_METHOD(Conformance, "a lease does not count a follower that has restarted and may vote for another leader",
+                 "[lease-counts-restarted-follower]") {
+  g.node({2}).links.peers[{1}].granted = {1};
+  PeerLiveness& link = g.node({1}).links.peers[{2}];
+  link = {.incarnation = g.node({2}).incarnation, .granted = {}, .held = {1}, .held_until = kNever, .reachable = true};
+  g.propose(1, "old");
+  g.settle();
+  REQUIRE(g.core(1).may_serve(g.now));
+
+  // The link supports node 1 again after the restart, but no append reminds the replica of its promise.
+  g.cut = {1};
+  g.restart(2);
+  link.incarnation = g.node({2}).incarnation;
+  g.elect(3);
+  g.propose(3, "new");
+  g.settle();
+  REQUIRE(g.data(3) == Group::Texts{"old", "new"});
+  CHECK_FALSE(g.core(1).may_serve(g.now));
 }
 
 TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {

@@ -29,7 +29,7 @@ TEST_CASE("Paxos: phase 1 runs once for all slots, and the ballots of two propos
   CHECK(ballot_after(ballot_after({}, {2}), {1}) > ballot_after({}, {2}));
 }
 
-TEST_CASE("Paxos: a promise waits for the disk") {
+TEST_CASE("Paxos: a promise waits for the disk", "[paxos-promise-before-sync]") {
   Group g(Protocol::kMultiPaxos);
   g.slow_disks = {2, 3};
   g.campaign(1);
@@ -66,6 +66,22 @@ TEST_CASE("Paxos: of the values for a slot, the one with the highest ballot is p
   g.restart(1);
   g.elect(1);
   CHECK(g.data(1) == Group::Texts{"new"});
+}
+
+TEST_CASE("Paxos: an acceptor does not take its value of an older ballot for the chosen one",
+          "[paxos-learns-any-ballot]") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.cut = {1};
+  g.propose(1, "lost");
+  const LogIndex contested = g.proposed.index;
+  g.elect(2);
+  REQUIRE(g.core(2).commit_index() == contested);
+  // Node 1 hears that the slot is chosen before it gets the new value.
+  const Term ballot = g.core(2).term();
+  g.step({1}, Received{{2}, AppendRequest{ballot, contested, ballot, contested, 0, {}}});
+  REQUIRE(g.core(1).leader() == NodeId{2});
+  CHECK(g.data(1) == g.data(2));
 }
 
 TEST_CASE("Paxos: each slot may be chosen by other acceptors") {

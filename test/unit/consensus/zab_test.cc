@@ -32,12 +32,13 @@ TEST_CASE("ZAB: discovery, synchronization, broadcast") {
   CHECK(g.phases == Group::Texts{"discovery", "synchronization", "broadcast, from zxid 1:0"});
 }
 
-TEST_CASE("ZAB: a leader-to-be takes over the best history of its quorum") {
+TEST_CASE("ZAB: a leader-to-be takes over the best history of its quorum",
+          "[zab-keeps-own-history][zab-history-in-part]") {
   Group g(Protocol::kZab, group_of({1, 2, 3}), {.message_bytes_max = 1});
   overtake(g);
   g.settle();
-  CHECK(g.core(3).may_propose());
   CHECK(g.data(3) == Group::Texts{"a", "b"});
+  CHECK(g.core(3).may_propose());
   CHECK(std::ranges::count(g.phases, "discovery: takes over a better history") == 1);
 }
 
@@ -60,7 +61,7 @@ TEST_CASE("ZAB: a COMMIT reaches followers without a further proposal, and commi
   CHECK(g.data(1) == Group::Texts{"a"});
 }
 
-TEST_CASE("ZAB: a new epoch is acknowledged only once it is durable") {
+TEST_CASE("ZAB: a new epoch is acknowledged only once it is durable", "[zab-epoch-before-sync]") {
   Group g(Protocol::kZab);
   g.slow_disks = {2, 3};
   g.campaign(1);

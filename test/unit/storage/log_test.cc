@@ -712,7 +712,7 @@ TEST_CASE("a record larger than a segment gets a segment of its own") {
   CHECK(f.group(1).entries[1].payload.size() == 300'000);
 }
 
-TEST_CASE("a failed durable write is fatal once and nothing is retried") {
+TEST_CASE("a failed durable write is fatal once and nothing is retried", "[log-ack-before-sync]") {
   LogFixture f;
   FaultyFileSystem faulty(f.fs);
   REQUIRE(f.open(&faulty));
@@ -723,9 +723,11 @@ TEST_CASE("a failed durable write is fatal once and nothing is retried") {
                        return std::nullopt;
                      },
                      .after_read = nullptr});
+  const LogPosition acknowledged = f.durable;
   f.entry(1, 2, "y");
   f.log->flush();
   REQUIRE(f.fatal);
+  CHECK(f.durable == acknowledged);
   CHECK(f.fatal->code == ErrorCode::kIoError);
   CHECK(!f.log->has_room());
   const uint64_t writes = faulty.calls(FileOp::kWriteDurable);

@@ -38,7 +38,7 @@ TEST_CASE("malformed operations change nothing and are reported") {
   CHECK(tablet->applied().index == LogIndex{0});
 }
 
-TEST_CASE("a flush enters the manifest only once the log is durable up to its index") {
+TEST_CASE("a flush enters the manifest only once the log is durable up to its index", "[sst-above-durable-index]") {
   TabletFixture f;
   f.log_always_durable = false;
   REQUIRE(f.open());
