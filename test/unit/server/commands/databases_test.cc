@@ -29,6 +29,32 @@ struct Databases : test::QuietRange {
   Session &zero = in_database(0), &one = in_database(1), &two = in_database(2);
 };
 
+// The keyspace is not whole, so a flush clears the rows of its range and gives the database no new prefix.
+struct ClearedRange : test::QuietRange {
+  ClearedRange()
+      : QuietRange([](size_t node, NodeOptions& options) {
+          small_limits(node, options);
+          options.whole = false;
+          options.ranges = 1;
+          options.store.hot_row_bytes = 0;
+        }) {}
+  // The flush overtakes a command of the writer, which continues while the flush is not committed yet. Returns the
+  // reply to that command.
+  std::string reply_after_flush() {
+    Session& flusher = client(leader());
+    h.frame_delay = 5 * kMillisecond;
+    send(flusher, {{"FLUSHALL"}});
+    h.run_for(kMillisecond);
+    REQUIRE(writer.output().empty());
+    h.background_hangs = false;
+    REQUIRE(replies(flusher, 1)[0] == "+OK\r\n");
+    return replies(writer, 1)[0];
+  }
+
+  const ReplicaMetrics& metrics = leader().node->data_plane().counters().replica;
+  Session& writer = client(leader());
+};
+
 TEST_CASE_METHOD(Databases, "a transaction that swaps or flushes may take every long path") {
   const std::string text(3000, 'v');
   const Words change = GENERATE(Words{"SWAPDB", "0", "1"}, Words{"FLUSHDB"});
@@ -107,6 +133,28 @@ TEST_CASE_METHOD(Databases, "flushes of its own database do not starve a long co
   CHECK(replies(one, 1)[0] == ":1000\r\n");
 }
 
+TEST_CASE_METHOD(ClearedRange, "a long string is written anew if a flush deletes its first chunks",
+                 "[chunks-survive-clear]") {
+  const uint64_t before = metrics.chunk_bytes.get();
+  send(writer, {{"SET", "k", "head" + std::string(50'000, 'v')}});
+  REQUIRE(h.run_until([&] { return metrics.chunk_bytes.get() > before; }));
+  REQUIRE(reply_after_flush() == "+OK\r\n");
+  CHECK(ask(writer, {"GETRANGE", "k", "0", "3"}) == test::bulk("head"));
+}
+
+TEST_CASE_METHOD(ClearedRange, "a row that comes from disk after a flush does not bring its key back",
+                 "[fetched-row-survives-clear]") {
+  REQUIRE(ask(writer, {"SET", "k", "10"}) == "+OK\r\n");
+  replica(leader()).tablet().flush();
+  h.run_for(kSecond);
+  h.fs.set_cold(true);
+  h.background_hangs = true;
+  const uint64_t fetches = metrics.row_fetches.get();
+  send(writer, {{"INCR", "k"}});
+  REQUIRE(h.run_until([&] { return metrics.row_fetches.get() > fetches; }));
+  CHECK(reply_after_flush() == ":1\r\n");
+}
+
 TEST_CASE_METHOD(Databases, "WATCH notices a swap that a second one has undone") {
   const std::string other = GENERATE("0", "2");
   REQUIRE(ask(zero, {"WATCH", "k"}) == "+OK\r\n");
@@ -114,7 +162,7 @@ TEST_CASE_METHOD(Databases, "WATCH notices a swap that a second one has undone")
   CHECK(last_reply(zero, {{"MULTI"}, {"INCR", "k"}, {"EXEC"}}) == (other == "0" ? "*-1\r\n" : "*1\r\n:1\r\n"));
 }
 
-TEST_CASE_METHOD(Databases, "database 0 is not swapped beside a prefix rule") {
+TEST_CASE_METHOD(Databases, "database 0 is not swapped beside a prefix rule", "[fence-ignored]") {
   REQUIRE(ask(one, {"SET", "log:old", "v"}) == "+OK\r\n");
   create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
   CHECK_THAT(ask(zero, {"SWAPDB", "1", "0"}), Catch::StartsWith("-ERR database 0 cannot be swapped"));

@@ -60,6 +60,29 @@ TEST_CASE_METHOD(GatedRange, "every kind of write waits for all copies where the
   }
 }
 
+TEST_CASE_METHOD(GatedRange, "a semi-synchronous write is not acknowledged before a follower has it",
+                 "[semi-sync-alone]") {
+  use_keyspace(Durability::kSemiSync);
+  test::HarnessNode& alone = leader();
+  Session& session = client_of_keyspace(alone);
+  cut_off(alone);
+  CHECK_THAT(ask(session, {"SET", "k", "v"}), Catch::StartsWith("-INDETERMINATE"));
+}
+
+TEST_CASE_METHOD(GatedRange, "a read does not show a write that is lost with its leader", "[uncommitted-read]") {
+  test::HarnessNode& alone = leader();
+  Session &writer = client(alone), &reader = client(alone);
+  const LogIndex before = replica(alone).core().last_index();
+  cut_off(alone);
+  send(writer, {{"SET", "k", "lost"}});
+  REQUIRE(h.run_until([&] { return replica(alone).core().last_index() > before; }));
+  send(reader, {{"GET", "k"}});
+  h.run_for(10 * kSecond);
+  h.cut.clear();
+  CHECK_THAT(replies(reader, 1)[0], Catch::StartsWith("-CLUSTERDOWN") || Catch::Equals("$-1\r\n"));
+  CHECK(ask(client(follower()), {"GET", "k"}) == "$-1\r\n");
+}
+
 TEST_CASE_METHOD(GatedRange, "a long command that ends during a transfer leaves no write in doubt") {
   for (Duration delay = 0; delay < 2 * kMillisecond; delay += kMillisecond / 10) {
     test::HarnessNode &first = leader(), &second = follower(0);

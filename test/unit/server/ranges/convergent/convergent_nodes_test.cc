@@ -71,6 +71,17 @@ class UnpoweredWriter final : public storage::DurableWriter {
   storage::InlineDurableWriter powered_;
 };
 
+// Three replicas with majority quorums.
+struct QuorumNodes : ConvergentNodes {
+  QuorumNodes() : ConvergentNodes(3, {.protocol = Protocol::kQuorum}, 3) {}
+  std::string ask_all(UnwellNode& node, std::vector<std::string> words) {
+    words.insert(words.begin(), {"CAIRN.WITH", "ALL"});
+    return ask(node, words);
+  }
+
+  UnwellNode &first = nodes[0], &second = nodes[1], &third = nodes[2];
+};
+
 // The key "s" has more members than the loop takes apart.
 struct LargeKeyNodes : ConvergentNodes {
   static constexpr size_t kMembers = 400;
@@ -297,6 +308,65 @@ TEST_CASE("a replica that has lost a write of its own does not remove it from th
   CHECK(c.ask(c.nodes[0], {"CAIRN.WITH", "ALL", "SCARD", "s"}) == ":2\r\n");
 }
 
+TEST_CASE("a replica does not acknowledge a write before its disk has it", "[merge-ack-before-sync]") {
+  UnpoweredWriter disk;
+  QuorumNodes c;
+  c.h.writers[c.third.name] = &disk;
+  c.restart(c.third);
+  c.h.run_for(3 * kSecond);
+  REQUIRE(c.ask_all(c.first, {"SET", "k", "durable"}) == "+OK\r\n");
+  disk.power_failed = true;
+  CHECK_THAT(c.ask_all(c.first, {"SET", "k", "lost"}), Catch::StartsWith("-INDETERMINATE"));
+}
+
+TEST_CASE_METHOD(QuorumNodes, "a replica that refuses a write does not count for its quorum", "[refusal-counts]") {
+  REQUIRE(ask_all(first, {"SET", "k", "stored"}) == "+OK\r\n");
+  third.fill_disk(true);
+  for (const auto& [id, replica] : third->replicas()) replica->tablet().flush();
+  wait([&] { return !third->has_room(); }, "a full disk");
+  CHECK_THAT(ask_all(first, {"SET", "k", "refused"}), Catch::StartsWith("-INDETERMINATE"));
+}
+
+TEST_CASE_METHOD(QuorumNodes, "a SET replaces an acknowledged value whose stamp is ahead of its own", "[no-restamp]") {
+  h.only_heartbeats_to = third.name + ":7379";
+  first.clock->ahead_ms = 50;
+  REQUIRE(ask(first, {"SET", "k", "earlier"}) == "+OK\r\n");
+  h.only_heartbeats_to.clear();
+  REQUIRE(ask(third, {"SET", "k", "later"}) == "+OK\r\n");
+  CHECK(ask_all(second, {"GET", "k"}) == bulk("later"));
+  CHECK(third->data_plane().convergent().metrics().restamps.get() == 1);
+}
+
+TEST_CASE_METHOD(QuorumNodes, "a replica that has lost its rows is in no read quorum until it has them again",
+                 "[filled-at-once]") {
+  const RangeId range = row().id;
+  h.only_heartbeats_to = third.name + ":7379";
+  REQUIRE(ask(first, {"SET", "k", "v"}) == "+OK\r\n");
+  // The second replica is corrupt and begins empty, so only the first one has the write.
+  second->replicas().at(range)->step(consensus::Damaged{});
+  wait([&] { return !second->replicas().contains(range) || !second->replicas().at(range)->core().damaged(); },
+       "the empty replica");
+  cut_off(first);
+  h.only_heartbeats_to.clear();
+  h.run_for(kSecond);
+  REQUIRE(second->replicas().contains(range));
+  CHECK_THAT(ask(third, {"GET", "k"}), Catch::StartsWith("-CLUSTERDOWN"));
+  h.cut.clear();
+  CHECK(ask(third, {"GET", "k"}) == bulk("v"));
+}
+
+TEST_CASE_METHOD(QuorumNodes, "a replica that has missed a deletion does not bring the key back",
+                 "[purge-without-all]") {
+  UnwellNode& away = GENERATE(false, true) ? second : third;  // At least one of them does not run the purge.
+  REQUIRE(ask_all(first, {"SET", "k", "v"}) == "+OK\r\n");
+  cut_off(away);
+  REQUIRE(ask(first, {"DEL", "k"}) == ":1\r\n");
+  h.run_for(10 * kSecond);
+  h.cut.clear();
+  CHECK(ask_all(first, {"GET", "k"}) == "$-1\r\n");
+  wait([&] { return purged() == 3; }, "the purge");
+}
+
 TEST_CASE("commands on several keys go on when the replica of their origin moves away") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& from = *std::ranges::find_if(
@@ -332,6 +402,22 @@ TEST_CASE("an expired key is purged, and a counter that begins meanwhile stays")
     c.h.run_for(5 * kSecond);
     CHECK(c.ask(node, {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("1"));
   }
+}
+
+TEST_CASE_METHOD(QuorumNodes, "the expiry on a replica that has missed a purge does not take a new counter",
+                 "[purge-takes-new-counter]") {
+  // The third node stops while the last round of the purge is on its way there.
+  h.distances[third.name + ":7379"] = 10 * kMillisecond;
+  REQUIRE(ask_all(first, {"SET", "k", "7", "PX", "100"}) == "+OK\r\n");
+  wait([&] { return purged() == 2; }, "the purge on two replicas");
+  REQUIRE(third->data_plane().convergent().metrics().rows_purged.get() == 0);
+  const server::NodeOptions options = third.running->options;
+  stop(third);
+  h.run_for(100 * kMillisecond);
+  REQUIRE(ask(first, {"INCR", "k"}) == ":1\r\n");
+  third.running = &h.start(options);
+  h.run_for(5 * kSecond);
+  CHECK(ask_all(first, {"GET", "k"}) == bulk("1"));
 }
 
 TEST_CASE("a write through a node whose clock has stepped ahead deletes nothing, and decides no later conflict") {
