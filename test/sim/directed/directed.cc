@@ -388,6 +388,10 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"follower-reads-what-a-weak-read-has-shown", &follower_reads_what_a_weak_read_has_shown},
     {"decision-dies-with-its-leader", &decision_dies_with_its_leader},
     {"reader-loses-its-first-lock", &reader_loses_its_first_lock},
+    {"decision-arrives-after-an-abort", &decision_arrives_after_an_abort},
+    {"coordinator-dies-after-its-decision", &coordinator_dies_after_its_decision},
+    {"split-waits-for-an-intent", &split_waits_for_an_intent},
+    {"snapshot-loses-its-first-lock", &snapshot_loses_its_first_lock},
 });
 
 const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {
