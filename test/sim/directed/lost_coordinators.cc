@@ -30,6 +30,8 @@ void delay_steps(SpreadCluster& nodes, SimMachine& leader, Duration delay) {
   Network& network = nodes.cluster.network();
   const std::pair late_way{nodes.bystander->node()->identity().node, leader.node()->identity().node};
   network.distance = 0;
+  // This runs before on_data. Without it the next heartbeats of any node would be late too, and leaders might change.
+  network.on_frame = [&network](std::string_view /*frame*/) { network.distance = 0; };
   network.on_data = [&network, late_way, delay](NodeId from, NodeId to, std::string_view /*frame*/) {
     network.distance = std::pair{from, to} == late_way ? delay : 0;
   };
