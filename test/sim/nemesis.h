@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "test/sim/life.h"
 #include "test/sim/sim_node.h"
 
 namespace cairn::sim {
@@ -15,7 +16,8 @@ namespace cairn::sim {
 class Nemesis {
  public:
   Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines, const std::string& mode,
-          const std::vector<std::string>& spared = {});  // names of faults that never fire
+          const std::vector<std::string>& spared,  // names of faults that never fire
+          const LifeOptions& options);
   void start();
   void stop() { *running_ = false; }
   void vote_left(SimMachine& machine);  // a vote has left it
@@ -47,6 +49,9 @@ class Nemesis {
   World& world_;
   Network& network_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;
+  // How many numbers a fault draws depends on the state of the cluster. So the times and kinds come from `schedule_`,
+  // which also seeds `random_` anew for each fault. Otherwise one other leader would change all later faults.
+  SeededRandom schedule_, random_;
   std::vector<Kind> kinds_;
   std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
   Duration mean_gap_ = kSecond;

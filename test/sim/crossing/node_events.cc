@@ -19,12 +19,12 @@ sharding::RangeDescriptor row_of(const Scene& scene) {
 // Now and then it is the range that orders the messages.
 sharding::RangeDescriptor row_to_reshape(const Scene& scene) {
   const server::Directory& directory = scene.stage.subject().directory();
-  return scene.stage.random().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
+  return scene.stage.faults().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
 }
 
 SimMachine* machine_where(const Scene& scene, const std::function<bool(SimMachine&)>& fits) {
   const auto& machines = scene.stage.subject().machines();
-  const size_t first = scene.stage.random().below(machines.size());
+  const size_t first = scene.stage.faults().below(machines.size());
   for (size_t i = 0; i < machines.size(); ++i) {
     if (SimMachine& machine = *machines[(first + i) % machines.size()]; fits(machine)) return &machine;
   }
@@ -61,9 +61,9 @@ std::optional<server::Request> split_of(const Scene& scene, const sharding::Rang
   for (int i = 0; i < 20; ++i) {
     server::Request request{.kind = OperatorWish::kSplit, .range = row.id};
     if (is_ordered(row.keyspace_id)) {
-      request.text = i < 10 ? stage.commands().key_for("") : scene.key + std::to_string(stage.random().next());
+      request.text = i < 10 ? stage.commands().key_for("") : scene.key + std::to_string(stage.faults().next());
     } else {
-      request.slot = stage.random().between(row.first_slot, row.last_slot);
+      request.slot = stage.faults().between(row.first_slot, row.last_slot);
     }
     if (sharding::splits_at(row, static_cast<uint32_t>(request.slot), request.text)) return request;
   }
@@ -111,16 +111,61 @@ int worth_of_stopping(const Scene& scene, const TwoMachines& machines) {
   return lost == 0 ? 0 : 1 + (lost < std::ssize(spans) ? 2 : 0) + (is_lost(server::kSystemRange) ? 0 : 1);
 }
 
+bool is_unreachable_for_others(Cluster& cluster, const SimMachine& gone) {
+  return std::ranges::all_of(cluster.machines(), [&](const auto& other) {
+    if (other.get() == &gone || !other->running()) return true;
+    return std::ranges::none_of(other->node()->peers(), [&](const server::PeerView& peer) {
+      return peer.reachable && peer.record.addresses.peer == gone.address();
+    });
+  });
+}
+
+// Whether the cluster has adapted to the loss of these machines: all others count them as unreachable, each range that
+// still has a majority has another leader, and no other range has one.
+bool has_adapted_to_loss(Cluster& cluster, const std::vector<SimMachine*>& gone) {
+  const auto is_left = [&](const SimMachine* machine) { return std::ranges::count(gone, machine) == 0; };
+  for (const auto& machine : cluster.machines()) {
+    if (!is_left(machine.get()) || !machine->running()) continue;
+    for (const auto& [range, replica] : machine->node()->replicas()) {
+      if (replica->convergent()) continue;
+      const auto& members = replica->core().configuration();
+      const auto voters = std::ranges::count_if(cluster.machines(), [&](const auto& one) {
+        return is_left(one.get()) && one->running() && members.is_voter(one->node()->identity().node);
+      });
+      const SimMachine* leader = cluster.leader_of(range);
+      if (2 * voters > std::ssize(members.voters) ? leader == nullptr || !is_left(leader) : leader != nullptr)
+        return false;
+    }
+  }
+  return std::ranges::all_of(gone, [&](const SimMachine* one) { return is_unreachable_for_others(cluster, *one); });
+}
+
+void call_when_adapted(Cluster& cluster, SimMachine* gone, Duration linger, Instant deadline,
+                       const std::function<void()>& then) {
+  World& world = cluster.world();
+  if (world.now() >= deadline || has_adapted_to_loss(cluster, {gone}))
+    return world.at(std::min(world.now() + linger, deadline), then);
+  world.after(10 * kMillisecond, [=, &cluster] { call_when_adapted(cluster, gone, linger, deadline, then); });
+}
+
+// Calls `then` soon after the cluster has adapted to the loss of the machine, because a longer outage mostly simulates
+// heartbeats. One outage in five lasts until `limit`, for the timeouts that only a long one reaches.
+void end_outage_later(Cluster& cluster, SimMachine* gone, Duration limit, const std::function<void()>& then) {
+  Random& random = cluster.world().faults;
+  const Duration linger = random.chance(0.2) ? limit : random.between(20, 200) * kMillisecond;
+  call_when_adapted(cluster, gone, linger, cluster.world().now() + limit, then);
+}
+
 // The machine hears nobody, or nobody hears it, for so long that the others must go on without it.
-void cut_one_way_for_a_while(Cluster& cluster, const SimMachine& ill, const std::function<void()>& then) {
-  const bool deaf = cluster.world().random.chance(0.5);
+void cut_one_way_for_a_while(Cluster& cluster, SimMachine& ill, const std::function<void()>& then) {
+  const bool deaf = cluster.world().faults.chance(0.5);
   std::vector<std::pair<std::string, std::string>> cuts;
   for (const auto& other : cluster.machines()) {
     if (other.get() == &ill) continue;
     cuts.emplace_back(deaf ? other->address() : ill.address(), deaf ? ill.address() : other->address());
     cluster.network().cut(cuts.back().first, cuts.back().second);
   }
-  cluster.world().after(3 * kSecond, [&cluster, cuts, then] {
+  end_outage_later(cluster, &ill, 3 * kSecond, [&cluster, cuts, then] {
     then();
     for (const auto& [from, to] : cuts) cluster.network().heal(from, to);
   });
@@ -146,7 +191,7 @@ std::optional<Happening> merge_ranges(const Scene& scene) {
   }
   const auto spans = cluster.directory().range_map().spans(row.keyspace_id);
   auto left = std::ranges::find(spans, row.id, &sharding::RangeMap::Span::range);
-  if (left + 1 == spans.end() || (left != spans.begin() && scene.stage.random().chance(0.5))) --left;
+  if (left + 1 == spans.end() || (left != spans.begin() && scene.stage.faults().chance(0.5))) --left;
   return order(scene, {.kind = OperatorWish::kMerge, .range = left->range});
 }
 
@@ -215,7 +260,7 @@ std::optional<Happening> take_cut(const Scene& scene) {
 
 std::optional<Happening> restart_nodes(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
-  Random& random = scene.stage.random();
+  Random& random = scene.stage.faults();
   SimMachine* leader = cluster.leader_of(row_of(scene).id);
   std::vector<SimMachine*> victims{scene.may_lose_writes                     ? dispensable_machine(scene)
                                    : leader != nullptr && random.chance(0.7) ? leader
@@ -252,14 +297,14 @@ std::optional<Happening> kill_other_node(const Scene& scene) {
     cluster.run_for(300 * kMillisecond);
   }
   const auto started = std::make_shared<bool>(false);
-  const auto die = [&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
+  const auto die = [&cluster, victim, started, power = scene.stage.faults().chance(0.5)] {
     victim->kill(power);
-    cluster.world().after(kSecond, [victim, started] {
+    end_outage_later(cluster, victim, kSecond, [victim, started] {
       victim->start();
       *started = true;
     });
   };
-  const bool falls_ill_first = !scene.stage.convergent() && cluster.world().random.chance(0.4);
+  const bool falls_ill_first = !scene.stage.convergent() && cluster.world().faults.chance(0.4);
   return Happening{[&cluster, victim, die, falls_ill_first] {
                      falls_ill_first ? cut_one_way_for_a_while(cluster, *victim, die) : die();
                    },
@@ -274,7 +319,7 @@ std::optional<Happening> stop_replica(const Scene& scene) {
   });
   if (victim == nullptr) return std::nullopt;
   victim->kill(false);
-  cluster.run_for(scene.stage.random().below(2) * 400 * kMillisecond);
+  cluster.run_for(scene.stage.faults().below(2) * 400 * kMillisecond);
   return Happening();
 }
 
@@ -294,10 +339,10 @@ std::optional<Happening> stop_majority(const Scene& scene) {
   if (best == 0) return std::nullopt;
   cluster.settle();
   for (SimMachine* victim : victims) victim->kill(false);
-  cluster.run_for(kElections);
+  cluster.poll_until([&] { return has_adapted_to_loss(cluster, {victims.begin(), victims.end()}); }, kElections);
   cluster.set_wait_for_leader(kShortWait);
   const auto started = std::make_shared<bool>(false);
-  return Happening{[&cluster, victims, started, off = scene.stage.random().between(3, 10) * kShortWait] {
+  return Happening{[&cluster, victims, started, off = scene.stage.faults().between(3, 10) * kShortWait] {
                      cluster.world().after(off, [&cluster, victims, started] {
                        cluster.set_wait_for_leader();
                        for (SimMachine* victim : victims) victim->start();
