@@ -183,9 +183,13 @@ class Reader {
   static bool cut_short(std::string_view bytes, const SegmentScan& scan) {
     if (scan.header && bytes.size() >= scan.header->bytes) return false;
     if (!scan.header && bytes.size() >= kLogAlign) return false;
-    const uint64_t end =
-        scan.batches.empty() ? kLogAlign : scan.batches.back().offset + align_up(scan.batches.back().header.length);
-    return scan.torn_end || end + kLogAlign > bytes.size();
+    return scan.torn_end || shortest_size(scan) > bytes.size();
+  }
+
+  // The batches, and one block in which no further batch begins.
+  static uint64_t shortest_size(const SegmentScan& scan) {
+    if (scan.batches.empty()) return 2 * kLogAlign;
+    return scan.batches.back().offset + align_up(scan.batches.back().header.length) + kLogAlign;
   }
 
   Result<void> replay(uint64_t sequence) {
@@ -204,7 +208,7 @@ class Reader {
     recovery_.torn_tail = recovery_.torn_tail || scan.torn_end;
     if (cut_short(bytes, scan)) damage(path(sequence) + ": the file has lost its end");
     if (scan.batches.empty()) {
-      empty_.push_back({sequence, bytes.size(), 0});
+      empty_.push_back({sequence, bytes.size(), 0, bytes.size()});
       return {};
     }
     // Passed over because the first batch was too large for them. The newest header may name one of them as the oldest.
@@ -228,7 +232,8 @@ class Reader {
     // Only what follows the newest intact batch of the whole stream can be torn.
     if (!scan.torn_end) recovery_.torn_tail = false;
     stream_.next_batch = expected_;
-    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset});
+    const uint64_t needed = scan.torn_end ? bytes.size() : std::min<uint64_t>(shortest_size(scan), bytes.size());
+    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset, needed});
     return {};
   }
 

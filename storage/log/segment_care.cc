@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kQuietAfter = 60 * kSecond;
 constexpr uint64_t kQuietBytes = 1u << 20;  // of the log in that time: 4 writes a second
 constexpr uint64_t kScarceSegmentBytes = 256U << 10;
+constexpr uint64_t kLeastSegmentBytes = 4 * kLogAlign;
 }  // namespace
 
 Result<void> SharedLogImpl::start(LogRecovery& recovery) {
@@ -35,10 +36,7 @@ Result<void> SharedLogImpl::start(LogRecovery& recovery) {
   durable_batch_ = next_batch_ - 1;
   end_ = durable_ = {stream.records};
   // Never append to a file that was read: its tail may hold pieces of a torn batch.
-  // Each start leaves a segment behind, and a node on a full disk must survive many.
-  const auto claim = try_claim(env_.claim, options_.first_segment_bytes, DiskUse::kIncoming);
-  return create_first(claim ? options_.first_segment_bytes
-                            : std::min(options_.first_segment_bytes, kScarceSegmentBytes));
+  return create_first(kLeastSegmentBytes, stream.segments);
 }
 
 // It makes links where it can, which need no space. The old names go when nothing needs them any more.
@@ -90,7 +88,7 @@ Result<void> SharedLogImpl::begin_anew(const LogRecovery& recovery) {
     groups_.note(record, next_segment_);
   }
   const size_t padded = batch.pad();
-  CAIRN_TRY_VOID(create_first(std::max(options_.first_segment_bytes, align_up(kLogAlign + 2 * padded))));
+  CAIRN_TRY_VOID(create_first(std::max(kLeastSegmentBytes, align_up(kLogAlign + 2 * padded)), {}));
   encode_batch_header(batch.data(), {.length = static_cast<uint32_t>(batch.size()),
                                      .records = batch.records,
                                      .segment_low = static_cast<uint32_t>(current()),
@@ -110,13 +108,46 @@ Result<void> SharedLogImpl::begin_anew(const LogRecovery& recovery) {
   return env_.fs->sync_dir(dir_);
 }
 
-Result<void> SharedLogImpl::create_first(uint64_t bytes) {
-  SegmentMaker maker(*env_.fs, dir_, next_segment_++, bytes, 0);
+// Each start begins a new segment, and a node on a full disk must survive many starts. So if space is short, the old
+// segments give back what they have not used, and the new one takes at most half of what is free. The rest is for the
+// manifest, which the start writes next.
+Result<void> SharedLogImpl::create_first(uint64_t least_bytes, std::span<const RecoveredSegment> recovered) {
+  const auto lacks_space = [](const Result<void>& made) { return !made && made.error().code == ErrorCode::kNoSpace; };
+  const uint64_t usual = std::max(options_.first_segment_bytes, least_bytes);
+  if (const auto claim = try_claim(env_.claim, usual, DiskUse::kIncoming)) {
+    if (auto made = create_now(usual); !lacks_space(made)) return made;
+  }
+  trim(recovered);
+  uint64_t wanted = std::min({usual, kScarceSegmentBytes, env_.fs->free_bytes(dir_).value_or(UINT64_MAX) / 2});
+  while (true) {
+    const uint64_t bytes = std::max(wanted / kLogAlign * kLogAlign, least_bytes);
+    auto made = create_now(bytes);
+    if (!lacks_space(made)) return made;
+    // A quota does not show in the free space, and another program may have been faster.
+    if (env_.make_room && env_.make_room()) continue;
+    if (bytes == least_bytes) return made;
+    wanted /= 2;
+  }
+}
+
+Result<void> SharedLogImpl::create_now(uint64_t bytes) {
+  SegmentMaker maker(*env_.fs, dir_, next_segment_, bytes, 0);
   while (maker.step()) {
   }
   if (!maker.result()) return std::move(maker.result()).error();
+  ++next_segment_;
   use(std::move(*maker.result()));
   return {};
+}
+
+// Recovery accepts either size of a file. So a truncation needs no sync, and one that fails only frees nothing.
+void SharedLogImpl::trim(std::span<const RecoveredSegment> recovered) {
+  CAIRN_ASSERT_MSG(recovered.size() == segments_.size(), "segments are trimmed before the log writes any");
+  for (size_t i = 0; i < recovered.size(); ++i) {
+    if (recovered[i].needed_bytes == recovered[i].file_bytes) continue;
+    const auto file = env_.fs->open(join_path(dir_, segment_name(recovered[i].sequence)), OpenMode::kReadWrite);
+    if (file && (*file)->truncate(recovered[i].needed_bytes)) segments_[i].file_bytes = recovered[i].needed_bytes;
+  }
 }
 
 void SharedLogImpl::use(PreparedSegment segment) {

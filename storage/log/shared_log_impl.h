@@ -76,7 +76,9 @@ class SharedLogImpl final : public SharedLog {
   // Segments.
   Result<void> set_aside();
   Result<void> begin_anew(const LogRecovery& recovery);
-  Result<void> create_first(uint64_t bytes);
+  Result<void> create_first(uint64_t least_bytes, std::span<const RecoveredSegment> recovered);
+  Result<void> create_now(uint64_t bytes);
+  void trim(std::span<const RecoveredSegment> recovered);
   void declare_suspects();        // in the header of the current segment
   bool room_for(uint64_t bytes);  // switches to the prepared segment if it must; false: wait
   void use(PreparedSegment segment);

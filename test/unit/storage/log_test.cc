@@ -548,6 +548,74 @@ TEST_CASE("a full disk closes the log for new writes before what is under way is
   CHECK(f.group(1).hard_state.term == Term{9});
 }
 
+TEST_CASE("starts on a full disk take only the space that they write to") {
+  constexpr uint64_t kStarts = 20;
+  LogFixture f;
+  f.options.first_segment_bytes = f.options.segment_bytes = 512 << 10;
+  for (uint64_t start = 1; start <= kStarts; ++start) {
+    CAPTURE(start);
+    REQUIRE(f.open());
+    REQUIRE_FALSE(f.recovery.suspect);
+    if (start == 1) f.fs.set_capacity(f.fs.used_bytes());
+    if (start > 1) CHECK(*f.fs.free_bytes("/log/0") >= 64 << 10);  // The rest of a start needs space too.
+    f.entry(1, start, "kept");
+    f.log->flush();
+    REQUIRE(f.log->durable() == f.log->end());
+    f.log.reset();
+    f.machine.settle();
+    if (start % 3 == 0) f.fs.crash(f.machine.random);
+  }
+  REQUIRE(f.open());
+  CHECK(f.group(1).entries.size() == kStarts);
+}
+
+TEST_CASE("a start on a full disk leaves a segment with a torn batch as long as it is") {
+  LogFixture f;
+  REQUIRE(f.open());
+  for (uint64_t index = 1; index <= 2; ++index) {
+    f.entry(1, index, std::string(100, 'x'));
+    f.log->flush();
+  }
+  const std::string path = f.newest_segment();
+  std::string torn = *read_file(f.fs, path);
+  f.log.reset();
+  torn[2 * kLogAlign + kBatchHeaderBytes + 50] ^= 1;
+  REQUIRE(write_file_atomic(f.fs, path, torn));
+  f.fs.set_capacity(f.fs.used_bytes() + (20 << 10));
+  for (int start = 0; start < 2; ++start) {
+    REQUIRE(f.open());
+    REQUIRE_FALSE(f.recovery.suspect);
+    CHECK(f.group(1).entries.size() == 1);
+  }
+}
+
+TEST_CASE("a damaged log begins anew with less space than a segment usually takes") {
+  LogFixture f;
+  REQUIRE(f.open());
+  f.log->create_group({1}, {1}, "descriptor");
+  f.log->flush();
+  f.log.reset();
+  const std::string path = f.newest_segment();
+  REQUIRE(write_file_atomic(f.fs, path, read_file(f.fs, path)->substr(0, 2 * kLogAlign)));
+  f.fs.set_capacity(f.fs.used_bytes() + (20 << 10));
+  REQUIRE(f.open());
+  CHECK(f.recovery.suspect);
+  CHECK(f.group(1).descriptor == "descriptor");
+}
+
+TEST_CASE("a start asks for space if its segment finds none although the disk shows some") {
+  LogFixture f;
+  FaultyFileSystem quota(f.fs);
+  bool exceeded = true;
+  quota.set_policy({.fail = [&](FileOp op, const std::string& path) -> std::optional<Error> {
+    return exceeded && op == FileOp::kWrite ? std::optional(Error{ErrorCode::kNoSpace, path}) : std::nullopt;
+  }});
+  CHECK(f.open(&quota).error().code == ErrorCode::kNoSpace);
+  f.make_room = [&] { return std::exchange(exceeded, false); };
+  CHECK(f.open(&quota));
+  f.log.reset();
+}
+
 TEST_CASE("no durable entry is lost when any one call of the log finds no space, and the power fails later") {
   for (uint64_t failing_call = 1;; ++failing_call) {
     CAPTURE(failing_call);
