@@ -156,6 +156,7 @@ class Snapshots : DataPlanePart {
   void write_more(uint64_t key);
   void write_failed(uint64_t key, const Error& error);
   void received_all(uint64_t key);
+  void install(uint64_t key);
   void installed(uint64_t key, const Result<void>& result);
   void end_incoming(uint64_t key, const std::string& failure);
   void tell_progress(Instant now);

@@ -25,6 +25,7 @@ namespace {
 
 constexpr Duration kDiskStandstill = 60 * kSecond;  // without progress of the own disk
 constexpr Duration kTellEvery = kSecond;            // that files are being checked
+constexpr Duration kInstallPause = kSecond;         // between two tries on a full disk
 constexpr uint64_t kSyncEvery = 1u << 20;           // bytes: the log waits behind whatever one sync hands to the disk
 constexpr uint64_t kLargeGainShare = 8;
 
@@ -318,15 +319,22 @@ void Snapshots::received_all(uint64_t key) {
   mark.start = {begin.position.index, begin.position.term, begin.configuration};
   mark.snapshot_id = incoming.snapshot_id;
   storage_.log().snapshot_mark(begin.range, mark);
-  storage_.when_log_durable(loop_.unless_stopped([this, key] {
-    const Incoming& in = incoming_.at(key);
-    storage_.store().install_checked(
-        in.begin.range, in.dir, in.begin.manifest, in.begin.position, in.begin.rows,
-        loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
-  }));
+  storage_.when_log_durable(loop_.unless_stopped([this, key] { install(key); }));
+}
+
+void Snapshots::install(uint64_t key) {
+  const Incoming& in = incoming_.at(key);
+  storage_.store().install_checked(
+      in.begin.range, in.dir, in.begin.manifest, in.begin.position, in.begin.rows,
+      loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
 }
 
 void Snapshots::installed(uint64_t key, const Result<void>& result) {
+  // An installation that finds no space has changed nothing. Only this replica waits, and the node keeps running.
+  if (!result && result.error().code == ErrorCode::kNoSpace) {
+    loop_.run_after(host_.make_room() ? 0 : kInstallPause, [this, key] { install(key); });
+    return;
+  }
   // The mark says that this replica's state is the snapshot: without it there is no state.
   if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;

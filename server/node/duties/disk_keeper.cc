@@ -27,11 +27,13 @@ constexpr uint64_t kDeletionsShare = 8;            // Of the tables.
 // most so many times its files.
 constexpr uint64_t kScaleOfFiles = 8, kScaleFilesMin = uint64_t{1} << 30;
 
+uint64_t slack_bytes(const NodeOptions& options) { return options.log.first_segment_bytes / 16; }
+
 storage::DiskAccount::Limits disk_limits(const NodeOptions& options) {
   return {.budget = options.disk_budget_bytes,
           .volume = options.volume_bytes,
           .reserve_max = options.reserve_bytes,
-          .slack = options.log.first_segment_bytes / 16};
+          .slack = slack_bytes(options)};
 }
 
 struct WalkedFiles {
@@ -135,12 +137,15 @@ void DiskKeeper::resize_reserve(uint64_t bytes) {
   measure();
 }
 
+// Another program may have taken the space that running compactions have claimed. If the reserve made up for that, one
+// flush would empty it, and the node could no longer start or delete. So it gives up at most what this claim needs.
 std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use) {
   measure();
   if (!account_.grants(bytes, use)) return std::nullopt;
   TempBytes claim(use == storage::DiskUse::kOwed ? drawn_ : claimed_);
   claim.set(bytes);
-  resize_reserve(account_.reserve_beside_claims(bytes));
+  const uint64_t before = reserve_.bytes(), given_max = std::min(before, bytes + slack_bytes(state_.options));
+  resize_reserve(std::max(account_.reserve_beside_claims(bytes), before - given_max));
   if (open_) note_fullness();
   return claim;
 }
@@ -149,9 +154,8 @@ bool DiskKeeper::make_room() {
   measure();
   regrow_at_ = loop_.now() + kRegrowthPause;
   const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
-  if (!open_) resize_reserve(0);
-  resize_reserve(std::min(account_.reserve_beside_claims(),
-                          std::max(before - std::min(before, piece), std::min(before, account_.facts().debts.start))));
+  const uint64_t kept_for_start = std::min(before, account_.facts().debts.start);
+  resize_reserve(open_ ? std::max(before - std::min(before, piece), kept_for_start) : 0);
   return reserve_.bytes() < before;
 }
 

@@ -59,7 +59,7 @@ Result<void> ClusterJoin::bootstrap() {
   }
   mark_cluster_id(state_.identity.cluster);
   loop_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(state_.identity.cluster)));
-  return take_part();
+  return take_part(Arrival::kNewMember);
 }
 
 void ClusterJoin::ask(size_t attempt) {
@@ -109,7 +109,7 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
     if (id != answer->node) hint(id).address = address;
   }
   save_hints();
-  if (const auto adopted = take_part(); !adopted) {
+  if (const auto adopted = take_part(Arrival::kNewMember); !adopted) {
     env_.fatal(adopted.error());
     return;
   }
@@ -124,12 +124,17 @@ void ClusterJoin::tell_of_wrong_address(const Error& answer) {
 }
 
 // From here on the others hear of this life.
-Result<void> ClusterJoin::take_part() {
+Result<void> ClusterJoin::take_part(Arrival arrival) {
   CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
   const std::string& address = state_.options.addresses.peer;
   if (std::exchange(state_.identity.address, address) != address || state_.first_life) {
-    CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, state_.identity));
+    // A restarted node has only a new address to record, and a full disk must not stop it for that. If the old address
+    // stays in the file, the next start looks there for a second process once more.
+    if (auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity); !saved) {
+      if (arrival == Arrival::kNewMember || saved.error().code != ErrorCode::kNoSpace) return saved;
+      loop_.note(LogLevel::kWarn, "the new address could not be written to IDENTITY: " + to_string(saved.error()));
+    }
   }
   return adopt_identity_();
 }

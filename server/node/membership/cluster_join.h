@@ -69,7 +69,8 @@ class ClusterJoin : NodePart {
   // cluster_join.cc
   void answered(Result<std::string> reply, size_t attempt);
   void tell_of_wrong_address(const Error& answer);
-  Result<void> take_part();
+  enum class Arrival : uint8_t { kNewMember, kRestart };
+  Result<void> take_part(Arrival arrival);
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
   void announce_addresses();
   bool hears_the_cluster() const;

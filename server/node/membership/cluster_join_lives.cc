@@ -33,7 +33,7 @@ bool ClusterJoin::is_this_node(const LifeReplyFrame& reply) const {
 }
 
 Result<void> ClusterJoin::come_back() {
-  if (peers_.empty() && state_.identity.address == state_.options.addresses.peer) return take_part();
+  if (peers_.empty() && state_.identity.address == state_.options.addresses.peer) return take_part(Arrival::kRestart);
   loop_.run_later([this] {
     const auto begin = [this](const std::string& recorded) {
       std::set<std::string> addresses{recorded};
@@ -86,7 +86,7 @@ void ClusterJoin::decide(const ReturnCheck& check) {
                         {});
   }
   if (check.newer.value != 0) return refuse_start(outlived_error(dir, state_.identity), check.newer);
-  if (const auto adopted = take_part(); !adopted) return env_.fatal(adopted.error());
+  if (const auto adopted = take_part(Arrival::kRestart); !adopted) return env_.fatal(adopted.error());
 }
 
 // This life was none, so its number is free again: otherwise a copy that is started often enough would get ahead.

@@ -6,10 +6,12 @@
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
+#include "storage/tablet/store_impl.h"
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/tablet/tablet_store.h"
 #include "test/support/node_harness.h"
+#include "test/support/unwell_nodes.h"
 
 namespace cairn::test {
 namespace {
@@ -200,6 +202,68 @@ TEST_CASE("a node starts again and again without a free byte") {
     CHECK(c.ask({"STRLEN", SmallDisks::key(keys - 1)}) == ":2000\r\n");
     c.harness().run_for(kSecond);
   }
+}
+
+TEST_CASE("the reserve does not make up for the space of a compaction that another program has taken") {
+  constexpr uint64_t kFlushBytes = 10'000;
+  SmallDisks c(1);
+  c.write_keys(100);
+  c.harness().run_for(kSecond);
+  const auto& env = dynamic_cast<storage::StoreImpl&>(c.node(0).data_plane().store()).env();
+  const auto reserve = [&] { return c.disk(0).status("n1/RESERVE")->bytes; };
+  const auto compaction = env.claim(SmallDisks::kVolume / 4, storage::DiskUse::kCompaction);
+  REQUIRE(compaction);
+  c.disk(0).set_capacity(c.disk(0).used_bytes());
+  const uint64_t before = reserve();
+
+  const auto flush = env.claim(kFlushBytes, storage::DiskUse::kOwed);
+  CHECK(*c.disk(0).free_bytes("n1") >= kFlushBytes);
+  CHECK(reserve() >= before - 2 * kFlushBytes);
+  CHECK(env.on_no_space());
+  CHECK(reserve() >= before / 2);
+}
+
+TEST_CASE("a node starts at a new address although the disk has no space to record it") {
+  UnwellNodes c(1, 1);
+  UnwellNode& node = c.nodes[0];
+  REQUIRE(c.ask(node, {"SET", "k", "v"}) == "+OK\r\n");
+  server::NodeOptions options = node.running->options;
+  c.stop(node);
+  options.addresses.peer = "moved:7379";
+  node.running = &c.h.start(options);
+  size_t refused = 0;
+  node.disk->set_policy({.fail = [&](storage::FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op != storage::FileOp::kWrite || !path.contains("IDENTITY")) return std::nullopt;
+    ++refused;
+    return Error{ErrorCode::kNoSpace, path};
+  }});
+  c.wait([&] { return node->ready(nullptr); }, "the node");
+  CHECK(refused > 0);
+  CHECK(c.ask(node, {"GET", "k"}) == "$1\r\nv\r\n");
+  node.disk->set_policy({});
+}
+
+TEST_CASE("a snapshot whose installation finds no space waits for some, and its node keeps running") {
+  UnwellNodes c;
+  const RangeId range = c.range_of("k");
+  UnwellNode& leader = *c.leader_of(range);
+  UnwellNode& follower = c.nodes[&leader == c.nodes.data() ? 1 : 0];
+  REQUIRE(c.ask(leader, {"SET", "k", "v"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  follower.disk->set_policy({.fail = [](storage::FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op == storage::FileOp::kWrite && path.contains("MANIFEST")) return Error{ErrorCode::kNoSpace, path};
+    return std::nullopt;
+  }});
+  const auto replica = [&]() -> server::Replica& { return *follower->replicas().at(range); };
+  dynamic_cast<storage::TabletImpl&>(replica().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
+  c.wait([&] { return replica().applier().changes_tablet(); }, "the installation");
+  c.h.run_for(90 * kSecond);
+  REQUIRE(replica().core().damaged());
+  CHECK(c.ask(follower, {"SET", "k", "w"}) == "+OK\r\n");
+
+  follower.disk->set_policy({});
+  const server::Replica& leading = *(*c.leader_of(range))->replicas().at(range);
+  c.wait([&] { return !replica().core().damaged() && replica().applied() >= leading.applied(); }, "the repair");
 }
 
 TEST_CASE("a budget bounds the files of a node on a larger disk") {
