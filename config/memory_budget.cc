@@ -40,14 +40,14 @@ void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
 
   // Stated sizes may ask for more than the budget has. All other consumers then keep a quarter of it.
   const uint64_t fixed =
-      node.fixed_cache_bytes + storage::kMemtableLimit * store.memtable_budget_bytes + store.hot_row_bytes;
+      config.fixed_cache_bytes + storage::kMemtableLimit * store.memtable_budget_bytes + store.hot_row_bytes;
   node.memory_budget_bytes = std::max(budget, fixed + budget / 4);
   store.large_blocks_from_bytes = 16 * node.memory_budget_bytes;
   store.index_bytes_max = node.memory_budget_bytes / 2;
   store.table_rows_max = node.memory_budget_bytes / 2048;
   node.lone_command_is_unbounded = node.memory_budget == "auto" && machine.limit_bytes >= machine.bytes;
-  node.cache_follows_budget = node.fixed_cache_bytes == 0;
-  store.block_cache_bytes = node.cache_follows_budget ? budget : node.fixed_cache_bytes;
+  node.cache_follows_budget = config.fixed_cache_bytes == 0;
+  store.block_cache_bytes = node.cache_follows_budget ? budget : config.fixed_cache_bytes;
 }
 
 std::string memory_budget_warning(uint64_t budget_bytes, const MachineMemory& machine) {

@@ -57,6 +57,7 @@ struct NodeConfig {
   bool insecure = false;
   std::string cluster_follower_reads = "linearizable";
   Duration cluster_follower_staleness = kSecond;
+  uint64_t fixed_cache_bytes = 0;  // 0: the block cache gets what the memory budget leaves.
   std::string log_level = "info";
   std::string log_file;    // empty: standard error
   std::string audit_file;  // empty: there is no audit log

@@ -38,6 +38,7 @@ struct NodeSettings {
   uint64_t snapshot_bytes_per_second = 256u << 20;  // that this node sends; 0: no limit
 
   Duration wait_for_leader = 5 * kSecond;  // for a command that was certainly not applied
+  Duration probation_time = 5 * kSecond;   // The first probation after a slow or broken link. Each relapse doubles it.
   Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises
   RedirectMode redirect = RedirectMode::kAuto;
   std::string requirepass;
@@ -45,9 +46,8 @@ struct NodeSettings {
   uint64_t log_budget_bytes = 512u << 20;      // above it the tablets that pin the oldest segment are flushed
   Duration scrub_interval = 7 * 24 * 3600 * kSecond;  // between two scrubs of all replicas; 0: only on request
   storage::TabletStoreOptions store;
-  // These two are as the configuration states them. The two below, and the sizes in `store`, follow from them.
+  // The first is as the configuration states it. The two below, and the sizes in `store`, follow from it.
   std::string memory_budget = "auto";
-  uint64_t fixed_cache_bytes = 0;     // 0: the block cache gets what the budget leaves.
   uint64_t memory_budget_bytes = 0;   // 0: the node has no budget.
   bool cache_follows_budget = false;  // The block cache gets what the budget leaves, up to store.block_cache_bytes.
   // Nobody has chosen the budget, and no control group enforces one. So one command alone may exceed it by any amount.

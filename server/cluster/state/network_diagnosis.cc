@@ -13,9 +13,7 @@ constexpr Duration kSlowConfirmedAfter = 500 * kMillisecond;
 constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes have lost a dead one by then.
 constexpr Duration kSlowHolds = 3 * kSecond;
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
-constexpr Duration kProbationMin = 5 * kSecond, kProbationMax = 640 * kSecond;
-// A narrow link looks well as soon as it carries less, so only a new load can show whether it is.
-constexpr Duration kSlowProbationMin = 30 * kSecond;
+constexpr Duration kProbationMax = 640 * kSecond;
 constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
 constexpr Duration kShortLife = 5 * kSecond;
 constexpr uint32_t kShortLivesOfCrashLoop = 2;
@@ -119,7 +117,8 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
   std::erase_if(confirmed, [&](const auto& entry) { return !seen.contains(entry.first); });
 }
 
-void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views) {
+void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation) {
+  CAIRN_ASSERT(first_probation > 0 && first_probation <= kProbationMax);
   follow_older_probations(views);
   Found found =
       examine(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
@@ -150,8 +149,16 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
     links_.seen[link] = seen;
     links_.confirmed[link] = Ailment::kSlow;
   }
-  update_probations(now, unfit_to_lead(now, found.living), views);
+  update_probations(now, unfit_to_lead(now, found.living), views, first_probation);
   add_crash_loops(now, views);
+}
+
+std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(Instant now) const {
+  std::map<Link, Ailment> links = links_.confirmed;
+  std::erase_if(links, [&](const auto& link) {
+    return link.second == Ailment::kSlow && now > links_.seen.at(link.first).last + kSlowHolds;
+  });
+  return links;
 }
 
 // Returns the slow links that would be forgotten now, and have caused no probation. Such a link may look well only
@@ -205,33 +212,32 @@ bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<Node
 
 // A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
 // node has no ill link.
-std::map<NodeId, Ailment> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
-  std::map<NodeId, Ailment> unfit;
-  for (const auto& [link, ailment] : links_.confirmed) {
+std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
+  std::set<NodeId> unfit;
+  for (const Link& link : links_.confirmed | std::views::keys) {
     const auto& seen = links_.seen.at(link);
     if (seen.last != now || now < seen.first + kLinkMovesLeadersAfter) continue;
-    for (const NodeId end : {link.first, link.second}) unfit[end] = std::max(unfit[end], ailment);
+    unfit.insert({link.first, link.second});
   }
   if (unfit.size() + nodes_.confirmed.size() >= living) unfit.clear();
   for (const auto& [node, ailment] : nodes_.confirmed) {
-    if (ailment == Ailment::kSlow) unfit[node] = ailment;
+    if (ailment == Ailment::kSlow) unfit.insert(node);
   }
   return unfit;
 }
 
 // A restart ends a probation, since it may have mended the cause.
-void NetworkDiagnosis::update_probations(Instant now, const std::map<NodeId, Ailment>& unfit,
-                                         const std::map<NodeId, LinkView>& views) {
-  for (const NodeId node : unfit | std::views::keys) probations_.try_emplace(node);
+void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& unfit,
+                                         const std::map<NodeId, LinkView>& views, Duration first_probation) {
+  for (const NodeId node : unfit) probations_.try_emplace(node);
   on_probation_.clear();
   for (auto& [node, probation] : probations_) {
     if (const auto view = views.find(node); view != views.end() && view->second.life != probation.life)
       probation = {.life = view->second.life};
     const bool was_ill = std::exchange(probation.ill, unfit.contains(node));
-    if (probation.ill && !was_ill) probation.length = std::clamp(2 * probation.length, kProbationMin, kProbationMax);
+    if (probation.ill && !was_ill) probation.length = std::clamp(2 * probation.length, first_probation, kProbationMax);
     if (probation.ill) {
       probation.ill_at = now;
-      if (unfit.at(node) == Ailment::kSlow) probation.length = std::max(probation.length, kSlowProbationMin);
       probation.was_slow = probation.was_slow || of(node) == Ailment::kSlow;
     }
     if (now < probation.ill_at + probation.length) on_probation_.insert(node);

@@ -33,14 +33,17 @@ class NetworkDiagnosis {
   using Link = std::pair<NodeId, NodeId>;  // The lower id comes first.
   static Link link(NodeId a, NodeId b) { return a < b ? Link(a, b) : Link(b, a); }
 
-  // `views` has this node and the members that it hears.
-  void update(Instant now, const std::map<NodeId, LinkView>& views);
+  // `views` has this node and the members that it hears. `first_probation` is the setting cluster.probation_time.
+  void update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
   Ailment of(NodeId node) const { return nodes_.of(node); }
   // Only a link between two nodes that are well has an ailment of its own.
   Ailment of(NodeId a, NodeId b) const { return links_.of(link(a, b)); }
   const std::map<NodeId, Ailment>& ill_nodes() const { return nodes_.confirmed; }
   const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
+  // The part of ill_links() that status warns of. Commands avoid a slow link until the probation of its ends is over,
+  // but once the link looks healthy, a warning would send the operator after a fault that may be gone.
+  std::map<Link, Ailment> links_with_symptoms(Instant now) const;
   // Whether the node should lead no range: it is slow or at the end of an ill link, or it was so lately. Each relapse
   // doubles that time, because a weak link often looks well as soon as it carries less. A node that keeps restarting is
   // on probation too, until one of its lives has lasted.
@@ -98,8 +101,9 @@ class NetworkDiagnosis {
   void follow_older_probations(const std::map<NodeId, LinkView>& views);
   bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
   std::vector<Link> relieved_links(Instant now, const std::map<NodeId, LinkView>& views) const;
-  std::map<NodeId, Ailment> unfit_to_lead(Instant now, size_t living) const;
-  void update_probations(Instant now, const std::map<NodeId, Ailment>& unfit, const std::map<NodeId, LinkView>& views);
+  std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
+  void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views,
+                         Duration first_probation);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
 
   Lasting<NodeId> nodes_;

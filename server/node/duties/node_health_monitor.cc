@@ -439,7 +439,7 @@ HealthView NodeHealthMonitor::view() const {
   view.settled_at = settled_at_;
   view.briefed = state_.network.briefed();
   // A node that is cut off has only old news of the links between the others.
-  if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.ill_links();
+  if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.links_with_symptoms(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {

@@ -25,6 +25,7 @@ struct Shape {
   uint32_t ranges = 3;
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   bool resting = false;
+  bool long_probation = false;
   // The leaders are wanted on these nodes, in the order of preference. Either the keyspace names their zones, or most
   // clients are at the one node.
   std::vector<size_t> wanted_leaders = {};

@@ -48,6 +48,9 @@ struct Plan {
     } else if (dice == 1) {
       slowness = random.between(5, 50);
     }
+    // A narrow link is tried again after each probation. This one outlasts the judged time, as the default does after
+    // three relapses.
+    shape.long_probation = faults.any(FaultKind::kNeedsBytes);
     idle = aim.choose("idle", random.chance(0.2)) && !faults.any(FaultKind::kNeedsLoad);
     if (!is_convergent(shape.protocol) && random.chance(0.25)) want_leaders(random, idle || random.chance(0.5));
   }

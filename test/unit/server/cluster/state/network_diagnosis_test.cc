@@ -26,7 +26,7 @@ struct DiagnosedCluster {
   }
   void run(Duration time) {
     for (const Instant end = now + time; now < end; now += 50 * kMillisecond) {
-      diagnosis.update(now, views);
+      diagnosis.update(now, views, first_probation);
       diagnosis.follow_briefing(now, {1}, views.size() == count);
     }
   }
@@ -38,6 +38,7 @@ struct DiagnosedCluster {
   }
 
   uint64_t count;
+  Duration first_probation = 5 * kSecond;
   Instant now = kSecond;
   std::map<NodeId, LinkView> views;
   NetworkDiagnosis diagnosis;
@@ -115,6 +116,7 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
 
 TEST_CASE("a slow link stays so for a probation of its ends, however soon a relay relieves it") {
   DiagnosedCluster cluster(5);
+  cluster.first_probation = 30 * kSecond;
   cluster.views[{2}].slow = {{5}};
   cluster.run(GENERATE(600, 2500, 3900, 6000) * kMillisecond);
   cluster.heal();
@@ -126,6 +128,21 @@ TEST_CASE("a slow link stays so for a probation of its ends, however soon a rela
   cluster.run(8 * kSecond);
   CHECK(cluster.blames_nobody());
   CHECK_FALSE(cluster.diagnosis.on_probation({2}));
+}
+
+TEST_CASE("status stops warning of a link that looks healthy, while commands still avoid it") {
+  DiagnosedCluster cluster(3);
+  cluster.first_probation = 60 * kSecond;
+  cluster.views[{1}].slow = {{2}};
+  cluster.run(GENERATE(1, 20) * kSecond);
+  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).size() == 1);
+  cluster.heal();
+  cluster.run(10 * kSecond);
+  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).empty());
+  CHECK(cluster.diagnosis.of({1}, {2}) == Ailment::kSlow);
+  cluster.views[{1}].slow = {{2}};
+  cluster.run(100 * kMillisecond);
+  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).size() == 1);
 }
 
 TEST_CASE("a link that was slow just before one end died puts nobody on probation") {
@@ -155,7 +172,7 @@ TEST_CASE("a slow node that hears nobody stays slow until it has other news") {
   CHECK(cluster.blames_nobody());
 }
 
-TEST_CASE("each relapse doubles a probation, and a restart ends it") {
+TEST_CASE("each relapse doubles a probation up to a limit, a healthy minute resets it, and a restart ends it") {
   DiagnosedCluster cluster(3);
   const auto fall_ill_and_recover = [&] {
     cluster.slow_node(3);
@@ -163,10 +180,13 @@ TEST_CASE("each relapse doubles a probation, and a restart ends it") {
     cluster.heal();
     cluster.run(3 * kSecond);
   };
-  for (const Duration expected : {30, 60, 120}) {
+  for (const Duration expected : {5, 10, 20, 40, 80, 160, 320, 640, 640}) {
     fall_ill_and_recover();
     CHECK(cluster.rest_of_probation({3}) / kSecond == expected);
   }
+  cluster.run(61 * kSecond);
+  fall_ill_and_recover();
+  CHECK(cluster.rest_of_probation({3}) / kSecond == 5);
   fall_ill_and_recover();
   cluster.views[{3}].life = {2};
   CHECK(cluster.rest_of_probation({3}) < kSecond);
