@@ -341,11 +341,13 @@ void PeerTransport::lost(const std::shared_ptr<Outgoing>& out, bool refused) {
   outgoing_[key] = next;
   if (was_ready) metrics_.disconnects.add_owned();
   if (events_ != nullptr && !was_ready && key.second != Channel::kLink) {
-    // Answers may be among what was dropped: who waits for them has to notice, too.
-    if (carries_forwards(key.second) && !out->queue.empty() && !out->rejected) close_forwards_of(key.first);
+    // Answers may be among what was dropped: who waits for them has to notice, too. Without a data connection, closing
+    // the peer's connections is the only way to tell it. The data connection itself reports a loss on another channel.
+    if (key.second == Channel::kData && !out->queue.empty() && !out->rejected) close_forwards_of(key.first);
     events_->on_unsent(key.first, key.second);
   }
-  if (events_ != nullptr && (was_ready || refused)) events_->on_disconnected(key.first, key.second, refused);
+  if (events_ != nullptr && (was_ready || (refused && !is_side_channel(key.second))))
+    events_->on_disconnected(key.first, key.second, refused);
   loop_.run_after(delay, [this, next, key] {
     const auto found = outgoing_.find(key);
     if (!closed_ && found != outgoing_.end() && found->second == next) dial(key);

@@ -76,9 +76,12 @@ uint64_t FrameSender::bundled_bytes(NodeId to) const {
 
 Channel FrameSender::take(NodeId to, Channel channel) {
   const auto bypass = bypasses_.find({to, channel});
-  if (bypass == bypasses_.end()) return channel;
-  bypass->second = true;
-  return Channel::kData;
+  if (bypass != bypasses_.end()) {
+    bypass->second = true;
+    return Channel::kData;
+  }
+  if (channel == Channel::kLarge) sent_large_to_.insert(to);
+  return channel;
 }
 
 }  // namespace cairn::server

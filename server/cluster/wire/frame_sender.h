@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -60,6 +61,9 @@ class FrameSender {
   // never sent, so those of an open bundle must not leave over the next connection.
   void drop_bundled_commands(NodeId to);
 
+  // Call it when a dial of Channel::kLarge has failed. False: the dropped queue had no frame of this sender.
+  bool forget_large_frames(NodeId to) { return sent_large_to_.erase(to) > 0; }
+
   void flush();
   bool unflushed() const { return unflushed_; }
   uint64_t queued(NodeId to, Channel channel) const;
@@ -85,6 +89,7 @@ class FrameSender {
   Channel take(NodeId to, Channel channel);
 
   Bypasses bypasses_;
+  std::set<NodeId> sent_large_to_;  // Channel::kLarge has taken a frame for these peers since its last failed dial.
   Transport& transport_;
   Counter& frames_;
   std::vector<Bundle> bundles_;

@@ -23,6 +23,8 @@ inline constexpr size_t kLargeFrameBytes = 256u << 10;
 inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; larger frames close the connection
 // What is lost on these is not sent again by whoever sent it: it has to be told.
 inline bool carries_forwards(Channel channel) { return channel == Channel::kData || channel == Channel::kLarge; }
+// Two nodes can work without these channels. Invariant: a failed dial of one of them disturbs no other connection.
+inline bool is_side_channel(Channel channel) { return channel == Channel::kBulk || channel == Channel::kLarge; }
 
 // Who is at the other end, checked in the handshake: cluster id, node id, boot incarnation.
 struct PeerIdentity {
@@ -63,7 +65,7 @@ class TransportEvents {
   virtual ~TransportEvents() = default;
   virtual void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) = 0;
   // An established connection of the channel was lost, in either direction: what was under way may be gone. `refused`:
-  // reconnecting was actively refused, so no process listens.
+  // reconnecting was actively refused, so no process listens. A side channel reports that only by on_unsent().
   virtual void on_disconnected(NodeId peer, Channel channel, bool refused) = 0;
   // Any channel but that of the link: no connection could be made. Nothing that was queued since the last one was lost
   // has left; it was dropped.

@@ -68,6 +68,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void on_call(std::string request, Transport::CallDone done) override;
   void take_frame(const PeerIdentity& from, SharedBytes frame);
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
+  void on_relay_lost(NodeId from, NodeId to);
   void tell_of(const PeerLoss& loss);
 
   // RangeStoreHost

@@ -65,7 +65,7 @@ void DataPlane::take_frame(const PeerIdentity& from, SharedBytes frame) {
         take_frame(arrived->origin, std::move(arrived->inner));
       return;
     case FrameKind::kRelayLost:
-      if (const auto lost = RelayLostFrame::decode(bytes)) router.forwarding().relay_lost(lost->to, from.node);
+      if (const auto lost = RelayLostFrame::decode(bytes)) on_relay_lost(from.node, lost->to);
       return;
 
     case FrameKind::kNotices: return coordination_.pub_sub().on_frame(from, bytes);
@@ -121,13 +121,26 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   replica->receive(from.node, std::move(*message));
 }
 
+// If the sender names itself, any answer of it may be lost, also one that this node was to pass on. Its connections
+// still stand, so what is kept for them stays.
+void DataPlane::on_relay_lost(NodeId from, NodeId to) {
+  if (to != from) return range_router().forwarding().relay_lost(to, from);
+  tell_of({.peer = from, .cause = PeerLoss::Cause::kUnreachable, .bulk = false});
+}
+
 void DataPlane::on_unsent(NodeId peer, Channel channel) {
   if (channel == Channel::kData) sender_.drop_bundled_commands(peer);
+  const bool dropped_large = channel == Channel::kLarge && sender_.forget_large_frames(peer);
   // While large frames take the data connection, only probes are queued for their own.
   const Channel carries_large = sender_.is_bypassed(peer, Channel::kLarge) ? Channel::kData : Channel::kLarge;
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
   tell_of(
       {peer, PeerLoss::Cause::kUnsent, channel == Channel::kData, channel == carries_large, channel == Channel::kBulk});
+  if (!dropped_large || loop_.stopped()) return;
+  // Answers and relayed commands may be among the dropped frames, and other nodes would wait for them until a timeout.
+  // So both ends act as if the large connection had broken. The peer learns of it over the data connection.
+  sender_.send(peer, RelayLostFrame{node_.identity.node}.encode());
+  tell_of({.peer = peer, .cause = PeerLoss::Cause::kDisconnected, .data = false, .bulk = false});
 }
 
 void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {

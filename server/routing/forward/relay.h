@@ -30,7 +30,7 @@ struct RelayFrame {
   static std::optional<RelayFrame> decode(const SharedBytes& frame);
 };
 // FrameKind::kRelayLost tells a node that commands which it sent to `to` through the relaying node, or their answers,
-// may not have arrived.
+// may not have arrived. A node that names itself has dropped frames that waited for its Channel::kLarge.
 struct RelayLostFrame {
   NodeId to;
   std::string encode() const;

@@ -3,7 +3,6 @@
 are reported before a restart, and new files are closed to others."""
 import http.client
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -127,12 +126,6 @@ def restore_and_files(workspace):
     expect("without a password" in told and says(node, ("GET", "k")).startswith("NOAUTH"), "a restore opens the cluster: " + told)
 
 
-def peer_connections_to(node):
-    """Counts the connections to its peer port over which the node has sent its certificate."""
-    listed = subprocess.check_output(["ss", "-Htin", "state", "established", "dport", "=", ":%d" % node.peer], text=True)
-    return sum(int(count) > 500 for count in re.findall(r"bytes_received:(\d+)", listed))
-
-
 def untrusted_certificate(workspace):
     certs = Certs(workspace.path)
     cluster = TlsCluster(workspace.path, 2, {**QUIET, "tls.dir": certs.dir, "peer.tls": "require"})
@@ -140,8 +133,6 @@ def untrusted_certificate(workspace):
     own = shutil.copytree(certs.dir, os.path.join(workspace.path, "own"))
     second.write({"tls.dir": own})
     cluster.start()
-    # Two of the four channels open only with their first probe. If that failed, the nodes would lose their data connections too.
-    wait_for(lambda: all(peer_connections_to(node) >= 4 for node in cluster.nodes), "all channels")
     shared = certs.dir
     certs.dir, certs.ca_key = own, os.path.join(workspace.path, "new.key")
     certs.make("create-ca")
@@ -150,6 +141,9 @@ def untrusted_certificate(workspace):
     logged(second, "cannot connect anew")
     expect("does not know the authority" in messages(second), "the cause: " + messages(second))
     wait_for(lambda: "certificate" in messages(first), "the warning on the other node")
+    # The side connections may not have been opened yet, and now they cannot be. The existing ones must keep working.
+    for node in cluster.nodes:
+        expect(says(node, ("SET", "k", "v")) == str(b"OK"), "a write through node %d" % node.number)
     shutil.copy(certs.file("ca.crt"), shared)
     first.process.send_signal(signal.SIGHUP)
     wait_for(lambda: "certificate" not in messages(first) + messages(second), "the end of the warning")

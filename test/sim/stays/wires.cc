@@ -93,13 +93,13 @@ void Wires::attempt_failed(Connection& c, bool refused) {
   if (c.channel != Channel::kLink) {
     // Answers may be among the dropped frames. Whoever waits for them sees its own connections end.
     for (const Channel channel : {Channel::kData, Channel::kLarge}) {
-      if (server::carries_forwards(c.channel) && !c.queue.empty()) reset(c.to, c.from, channel);
+      if (c.channel == Channel::kData && !c.queue.empty()) reset(c.to, c.from, channel);
     }
     network_.listener(c.from, c.channel)->tell([to = c.receiver, channel = c.channel](TransportEvents& events) {
       events.on_unsent(to, channel);
     });
   }
-  if (refused) tell_sender(c, true);
+  if (refused && !server::is_side_channel(c.channel)) tell_sender(c, true);
   start_over(c, std::exchange(c.pause, std::min(2 * c.pause, kRedialMax)));
 }
 

@@ -82,6 +82,24 @@ TEST_CASE("more than may wait for a connection is dropped as a whole, and that i
   CHECK(f.here.metrics().dropped.get() > 0);
 }
 
+TEST_CASE("a failed dial of a side channel leaves the working data connection alone") {
+  PeerTransportFixture f;
+  REQUIRE(f.listener.listen(f.address).has_value());
+  f.listener.set_identity(f.cluster, {PeerTransportFixture::kThere, {1}});
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "before");
+  f.run_until([&] { return f.at_there.frames.size() == 1; });
+
+  const ReservedPort refusing{f.loop.context()};
+  f.there.set_address(PeerTransportFixture::kHere, refusing.address());
+  f.there.send(PeerTransportFixture::kHere, GENERATE(Channel::kLarge, Channel::kBulk), "dropped");
+  f.run_until([&] { return f.at_there.unsent >= 2; });
+  REQUIRE(f.at_here.disconnected == 0);
+  REQUIRE(f.at_there.disconnected == 0);
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "after");
+  f.run_until([&] { return f.at_there.frames.size() == 2; });
+  CHECK(f.here.metrics().connects.get() == 1);
+}
+
 TEST_CASE("a peer's next connection reports the loss of one that ended without a packet") {
   PeerTransportFixture f;
   REQUIRE(f.listener.listen(f.address).has_value());

@@ -52,6 +52,32 @@ TEST_CASE_METHOD(WatchedDoor, "commands whose connection fails before their bund
   CHECK(ask(session, {"GET", "n"}) == test::bulk("2"));
 }
 
+TEST_CASE_METHOD(WatchedDoor, "a large reply that is dropped with a failed dial is asked for again at once") {
+  const std::string value(2 * kLargeFrameBytes, 'v');
+  REQUIRE(ask(session, {"SET", "large", value}) == "+OK\r\n");
+  DataPlane& answering = leader().node->data_plane();
+  size_t notices = 0;
+  answering.sender().set_observer([&](NodeId /*to*/, std::string_view frame) {
+    notices += frame_kind(frame) == static_cast<uint8_t>(FrameKind::kRelayLost) ? 1 : 0;
+  });
+  const auto fail_dial = [&] {
+    static_cast<TransportEvents&>(answering).on_unsent(door.node->identity().node, Channel::kLarge);
+  };
+  fail_dial();
+  CHECK(notices == 0);  // Only probes have waited for the connection.
+
+  h.only_heartbeats_to = door.options.addresses.peer;
+  send(session, {{"GET", "large"}});
+  h.run_for(20 * kMillisecond);
+  h.only_heartbeats_to.clear();
+  REQUIRE(take(session).empty());
+  fail_dial();
+  fail_dial();
+  CHECK(notices == 1);
+  CHECK((replies(session, 1, kSecond) == Words{test::bulk(value)}));
+  answering.sender().set_observer(nullptr);
+}
+
 TEST_CASE_METHOD(WatchedDoor, "the text of a script travels once, alone, in EXEC or as a function") {
   const std::string library =
       padded("#!lua name=l\nredis.register_function('f', function(keys) return redis.call('INCR', keys[1]) end)");
