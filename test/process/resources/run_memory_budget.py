@@ -118,7 +118,7 @@ def direct_reads(workspace, prefix):
         direct_share(True)
         if metrics(node.admin)['cairn_lsm_cache_misses_total{kind="page"}'] < 100:
             raise Skipped("this file system keeps its files in memory")
-        wait_for(lambda: direct_share(True) > 0.8, "direct reads", 180)
+        wait_for(lambda: direct_share(True) > 0.8, "direct reads", 60)
         wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
 
 

@@ -150,6 +150,27 @@ TEST_CASE("rare bursts of hits do not keep reads from bypassing the page cache, 
   CHECK(policy.reads_directly() == becomes_direct);
 }
 
+TEST_CASE("probes that hit by chance interrupt direct reads only briefly") {
+  constexpr uint64_t kLookups = 2'000'000;
+  const bool batches_reads = GENERATE(false, true);
+  PageCachePolicy policy({.batches_reads = batches_reads, .has_direct_reads = true}, [] { return uint64_t{2} << 30; });
+  SeededRandom random(5);
+  const auto direct_share = [&] {
+    uint64_t direct = 0;
+    for (uint64_t i = 0; i < kLookups; ++i) {
+      if (policy.takes_probe()) policy.note_probe(random.below(10) == 0);
+      if (policy.reads_directly()) {
+        ++direct;
+      } else {
+        policy.note_offered(2000);
+      }
+    }
+    return static_cast<double>(direct) / kLookups;
+  };
+  direct_share();
+  CHECK(direct_share() > 0.9);
+}
+
 TEST_CASE("large blocks do not use up the trial of a page cache that is of use") {
   PageCachePolicy policy({.has_direct_reads = true}, [] { return uint64_t{2} << 30; });
   for (uint32_t probe = 0; probe < 1001 * PageCachePolicy::kWindow; ++probe) {
