@@ -141,11 +141,17 @@ def way_out(workspace, nodes, size, foreign, strict):
                 keys.extend(fill_with_keys(client, size // VALUE, "more%d" % next(rounds)))
                 return False
             wait_for(is_full, "the disks to be full, and status to say so", 120, 0 if foreign else 0.1)
-        for _ in range(10):
+
+        def restart():
             first.kill()
             disks[0].fill()
             first.start(prefix=disks[0].prefix)
             first.wait_ready()
+        if foreign:  # The node gets no time to flush and shorten its log between these starts.
+            for _ in range(10):
+                restart()
+        for _ in range(10):
+            restart()
             with first.client_connection(60) as client:
                 expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after a start")
         with first.client_connection(60) as client:
