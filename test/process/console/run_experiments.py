@@ -8,7 +8,6 @@ CAIRN_SEED repeats, and beside a load that takes all processors.
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import contextlib
-import functools
 import json
 import os
 import random
@@ -188,14 +187,8 @@ def workbench(workspace):
             write_and_read(page, protocol)
         replay_shows_the_logs(page)
         transaction(page)
-        election(page, "raft", "vote-granted")
-
-
-def election_in_own_lab(workspace, protocol, kind):
-    """An election cuts links. A link that is cut again within seconds counts as slow, and its ends then give their leaderships away."""
-    with page_of(workspace) as page:
-        write_and_read(page, protocol)
-        election(page, protocol, kind)
+        for protocol, kind in (("raft", "vote-granted"), ("multipaxos", "promise"), ("zab", "epoch-accepted")):
+            election(page, protocol, kind)
 
 
 def holders(page, keyspace):
@@ -417,8 +410,6 @@ def main():
     full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
     for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)
-    for protocol, kind in (("multipaxos", "promise"), ("zab", "epoch-accepted")):
-        runner.check("lab_election_" + protocol, functools.partial(election_in_own_lab, protocol=protocol, kind=kind))
     runner.finish()
 
 

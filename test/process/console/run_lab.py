@@ -14,7 +14,7 @@ from console_page import MARKUP, clean, is_grey, look_at, shows
 from harness.admin_api import TOKEN, ask
 from harness.browser import Browser
 from harness.cluster import Demo, Node, expect, free_base, gone, process_state, wait_for
-from harness.lab import WELL_AGAIN_S, Lab, output_of
+from harness.lab import Lab, output_of
 from harness.resp import Client, Error
 from harness.runner import Runner
 
@@ -123,6 +123,24 @@ def switches(workspace):
     expect("no lab answers" in lab("kill", 1, code=1), "a plain demo has switches")
 
 
+def two_elections(workspace):
+    """Short partitions in quick succession make a link count as slow. Status must recover soon after the last one."""
+    lab = Lab(workspace.sub("demo"), "--sharding", "whole")
+
+    def switch(kind, node):
+        expect(ask(lab.page, "POST", "/v1/lab/%s?a=%d" % (kind, node)).status == 200, "the switch %s" % kind)
+
+    for election in range(2):
+        old = wait_for(lambda: lab.leader(1) if lab.leader(1) == lab.leader(2) == lab.leader(3) else None, "one leader")
+        other = old % 3 + 1
+        switch("cut", old)
+        wait_for(lambda: lab.leader(other) not in (None, old), "a new leader")
+        switch("heal", old)
+        wait_for(lambda: lab.run(old, "SET", "k", election) == b"OK", "a write through the old leader")
+    lab.wait_well()
+    expect([lab.run(node, "GET", "k") for node in (1, 2, 3)] == [b"1"] * 3, "the last write")
+
+
 def added_node(workspace):
     lab = Lab(workspace.sub("demo"), "--sharding", "whole", port=free_base(5, lab=True))
     with socket.create_server(("127.0.0.1", lab.port + 3)):
@@ -194,7 +212,7 @@ def says_it_is_gone(browser):
 
 
 def says_it_is_back(browser):
-    shows(browser, "#node-1", "All is well", WELL_AGAIN_S)
+    shows(browser, "#node-1", "All is well")
     shows(browser, "body", "3 of 3 nodes run")
     expect("The lab does not answer" not in browser.text("body") and not is_grey(browser, "#node-1"), "the page is still stale")
 
@@ -252,7 +270,7 @@ def page(workspace):
         browser.click("#heal-all")
         browser.click("[aria-label='Start node 2']")
         shows(browser, "#n-faults", "No link")
-        shows(browser, "#node-2", "All is well", WELL_AGAIN_S)
+        shows(browser, "#node-2", "All is well")
         expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")
         clean(browser, lab.page, ("401", "400"))
         lab.process.send_signal(signal.SIGSTOP)
@@ -272,7 +290,7 @@ def page(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (switches, added_node, guards, refused_labs, page):
+    for check in (switches, two_elections, added_node, guards, refused_labs, page):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
 

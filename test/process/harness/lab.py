@@ -6,9 +6,6 @@ from harness.cluster import Demo, free_base, wait_for
 from harness.command_line import run_cairnd
 from harness.resp import Client
 
-# Faults in quick succession make a link slow. It stays so for the probation of its ends: 30 s, or 60 s after a relapse.
-WELL_AGAIN_S = 90
-
 
 def output_of(*words, code=0, **variables):
     """A command that succeeds must speak on its standard output, and one that fails on its standard error."""
@@ -36,7 +33,7 @@ class Lab(Demo):
     def wait_well(self):
         nodes = len(ask(self.page, "GET", "/v1/lab").json()["nodes"])
         wait_for(lambda: [view["status"] for view in ask(self.page, "GET", "/v1/lab/views").json()] == ["ok"] * nodes,
-                 "%d nodes that say ok" % nodes, WELL_AGAIN_S, 0.05)
+                 "%d nodes that say ok" % nodes, pause=0.05)
 
     def pid(self, node):
         return ask(self.page, "GET", "/v1/lab").json()["nodes"][node - 1]["pid"]
