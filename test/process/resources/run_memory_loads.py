@@ -10,7 +10,10 @@ from harness.runner import Runner
 from peak_memory import MIB, peak_mib
 
 PEAK_MAX = 1.25  # of the budget
-LONE_COMMAND_MIB = 100 + 40  # A command that runs alone takes its turn and its reply beside what the other loads hold.
+# A command that runs alone gets 100 MiB on top of what the node holds already (docs/operating/memory.md), so that the longest string
+# works with any budget. Only checks that mix loads add this to their bound. With a budget of 192 MiB, all loads at once take 260 to
+# 290 MiB. LRANGE takes 329 MiB right after the writes of 4 MiB elements, and 157 MiB on a quiet node.
+LONE_COMMAND_MIB = 100
 REFUSAL = "OOM the node's memory.budget"
 
 
@@ -177,9 +180,11 @@ def words_for(arguments, source, target):
             yield from words_for(argument[b"arguments"][:1 if kind == b"oneof" else None], source, target)
         elif kind == b"key":
             yield target if name.startswith(("dest", "new")) else source
-        elif name == "member":  # docs/operating/memory.md says that members of megabytes exceed the budget.
+        elif name == "member" and "sorted-set" in source:
+            # Such a member is part of the keys of two rows, and storage copies keys without counting them. That is a documented limit
+            # (docs/operating/memory.md): ZINCRBY with a member of 4 MiB takes this node to 870 MiB. SADD stays at 147 MiB.
             yield b"x" * (64 << 10)
-        elif name in ("value", "element", "message"):
+        elif name in ("value", "element", "member", "message"):
             yield b"x" * (4 * MIB)
         elif kind != b"pure-token":
             yield {"start": "-", "end": "+"}.get(name, 1) if "stream" in source else WORDS.get(name, 1)
