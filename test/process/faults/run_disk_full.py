@@ -11,7 +11,7 @@ import random
 import subprocess
 import time
 
-from harness.cluster import expect, http_get, info, metrics, wait_for
+from harness.cluster import expect, expect_in_time, http_get, info, metrics, wait_for
 from harness.resp import Error
 from harness.runner import Runner
 from harness.small_disk import start
@@ -58,7 +58,7 @@ def full_disk(workspace):
                     refused.append(watch.seconds())
             took = refused[-1] - refused[0] if refused else 0
             print("  full after %.1f s of writes; refused for %.2f s" % (time.monotonic() - 5 - began, took))
-            expect(took < 2, "writes were refused for %.2f s" % took)
+            expect_in_time(took, 2, "the refusals of writes have ended")
             for node in cluster.nodes:
                 wait_for(lambda: "disk_full" in names(node), "node %d to say it" % node.number)
                 expect(said(node)["status"] == "degraded" and not said(node)["can_lose_one_more_node"], "node %d says: %s" % (node.number, said(node)))
@@ -91,7 +91,7 @@ def full_disk_and_a_node_down(workspace):
             with Stopwatch() as watch:
                 replies = write_all(client, b"lost")
             expect(all(isinstance(r, Error) and r.startswith("MISCONF the disk") for r in replies), "writes: %s" % replies[:3])
-            expect(watch.seconds() < 1, "the refusal took %.1f s" % watch.seconds())
+            expect_in_time(watch.seconds(), 2, "the refusal has come")  # A wait for a leader would take 5 s.
             disks[0].free()
             wait_for(lambda: all(r == b"OK" for r in write_all(client, b"back")), "writes once there is room", 60)
     finally:

@@ -3,7 +3,7 @@ import json
 import os
 import subprocess
 
-from harness.cluster import Cluster, expect, need_root, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, need_root, wait_for
 
 DISK = 200 << 20
 
@@ -45,7 +45,7 @@ def start(workspace, nodes=3, size=DISK, settings=None):
     disks = [SmallDisk(workspace.sub("disk%d" % i), size) for i in range(nodes)]
     if settings is None:
         settings = {"storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 64 << 20}
-    cluster = Cluster(workspace.path, nodes, settings)
+    cluster = Cluster(workspace.path, nodes, {**settings, **FIXED_LEADERS})  # A node must lead again once it has space.
     for node, disk in zip(cluster.nodes, disks):
         node.kill()
         with open(node.file) as f:

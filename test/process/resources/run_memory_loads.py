@@ -4,7 +4,7 @@ import concurrent.futures
 import os
 import pathlib
 
-from harness.cluster import Cluster, expect, info, metrics, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, info, metrics, wait_for
 from harness.resp import Error, encode
 from harness.runner import Runner
 from peak_memory import MIB, peak_mib
@@ -110,7 +110,7 @@ def forget_peak(node):
 
 def keeps_budget(workspace, loads, items, nodes=1):
     budget = max(LOADS[load] for load in loads)
-    cluster = Cluster(workspace.path, nodes, {"memory.budget": "%dMiB" % budget, "cluster.wait_for_leader": "60s"}).start()
+    cluster = Cluster(workspace.path, nodes, {"memory.budget": "%dMiB" % budget, "cluster.wait_for_leader": "60s", **FIXED_LEADERS}).start()
     asked = next((node for node in cluster.nodes if node is not cluster.leader_of("hash")), cluster.nodes[0])
     prepared = [load(asked, items) for load in loads]
     with concurrent.futures.ThreadPoolExecutor(len(prepared)) as threads:

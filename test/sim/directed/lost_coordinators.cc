@@ -133,8 +133,8 @@ void coordinator_dies_after_its_decision(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   PreparedTransaction transaction(nodes);
   transaction.commit_only_in_anchor();
-  cluster.run_for(50 *
-                  kMillisecond);  // This is longer than a coordinator collects the decisions that may be forgotten.
+  // This is longer than a coordinator collects the decisions that may be forgotten.
+  cluster.run_for(50 * kMillisecond);
   require_situation(has_intent(cluster, transaction.prepared), "the prepared range has not heard of the commit");
   nodes.bystander->kill(false);
   cluster.network().heal_all();
