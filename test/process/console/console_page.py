@@ -39,7 +39,8 @@ CONTRAST = """((selector) => {
   const parse = (c) => c.match(/[0-9.]+/g).map(Number);
   let behind = element, ground = [0, 0, 0, 0];
   while (behind && (ground.length === 4 && ground[3] === 0)) { ground = parse(getComputedStyle(behind).backgroundColor); behind = behind.parentElement; }
-  const light = (c) => { const [r, g, b] = c.map((v) => { v /= 255; return v <= 0.03928 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4; }); return 0.2126 * r + 0.7152 * g + 0.0722 * b; };
+  const light = (c) => { const [r, g, b] = c.map((v) => { v /= 255; return v <= 0.03928 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4; });
+    return 0.2126 * r + 0.7152 * g + 0.0722 * b; };
   const a = light(parse(getComputedStyle(element).color).slice(0, 3)), b = light(ground.slice(0, 3));
   return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
 })(%s)"""
