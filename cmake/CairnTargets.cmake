@@ -102,7 +102,7 @@ endfunction()
 # cairn_unity(TARGET ["folder..."]...)
 # With CAIRN_UNITY the compiler reads many files as one unit, so it reads their headers and instantiates their templates
 # only once. Each further argument lists the folders of a unit, and the other files of the target form one more. A name
-# in an unnamed namespace must be unique in its unit. A unit should take about a minute and 2 GiB at most.
+# in an unnamed namespace must be unique in its unit. A unit should take 120 CPU seconds and 2 GiB at most.
 function(cairn_unity target)
   if(NOT CAIRN_UNITY)
     return()
@@ -130,13 +130,14 @@ function(cairn_unity target)
   endforeach()
 endfunction()
 
-# cairn_library(NAME DIRS dir... [COLD dir...] [UNITS "dir..."...] DEPS target... [LIBS external...] [ZOO])
+# cairn_library(NAME DIRS dir... [COLD dir...] [UNITS "dir..."...] [PLANTED_UNITS "dir..."...] DEPS target...
+#               [LIBS external...] [ZOO])
 # One static library out of every *.cc in and below DIRS. COLD names the folders for cairn_cold(), and UNITS those for
 # cairn_unity(). DEPS are Cairn's own targets and nothing else may be included (scripts/check_layers says so).
 # ZOO also makes NAME_zoo, the library with the planted bugs. Only the sources that include base/plant.h are compiled
-# again for it; all of them if a header does.
+# again for it; all of them if a header does. PLANTED_UNITS divides these sources into units.
 function(cairn_library name)
-  cmake_parse_arguments(ARG "ZOO" "" "DIRS;COLD;UNITS;DEPS;LIBS" ${ARGN})
+  cmake_parse_arguments(ARG "ZOO" "" "DIRS;COLD;UNITS;PLANTED_UNITS;DEPS;LIBS" ${ARGN})
   if(CAIRN_FUZZ)
     set(ARG_ZOO OFF)
   endif()
@@ -175,6 +176,8 @@ function(cairn_library name)
     target_link_libraries(${name}_${part} PRIVATE cairn_flags ${ARG_DEPS} ${ARG_LIBS})
     if(part STREQUAL "hot")
       cairn_unity(${name}_${part} ${ARG_UNITS})
+    elseif(part STREQUAL "planted")
+      cairn_unity(${name}_${part} ${ARG_PLANTED_UNITS})
     else()
       cairn_unity(${name}_${part})
     endif()
@@ -194,7 +197,7 @@ function(cairn_library name)
     add_library(${name}_zoo STATIC ${planted} ${zoo_objects})
     target_compile_definitions(${name}_zoo PUBLIC CAIRN_ZOO=1)
     target_link_libraries(${name}_zoo PUBLIC cairn_flags ${ARG_DEPS} ${ARG_LIBS})
-    cairn_unity(${name}_zoo)
+    cairn_unity(${name}_zoo ${ARG_PLANTED_UNITS})
   endif()
 endfunction()
 

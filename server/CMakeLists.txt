@@ -9,7 +9,9 @@ list(FILTER cuts EXCLUDE REGEX "key_pages")  # Every key of a backup runs throug
 cairn_library(cairn_server_core
   DIRS ${core_folders}
   COLD commands/info coordination/feed session/answers cluster/backups cluster/planner node/duties node/membership ${cuts} ${node_admin}
-  UNITS "commands/json commands/bloom" "commands resp lua prometheus" "session call replica"
+  UNITS "commands/json commands/bloom commands/search commands/series" "commands resp lua prometheus" "session call replica"
+    coordination
+  PLANTED_UNITS "ranges cluster coordination"
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
   PkgConfig::SNAPPY PkgConfig::RE2 PkgConfig::UTF8PROC ${BOOST_JSON} ZOO)
 

@@ -13,7 +13,8 @@ if(Catch2_FOUND)
   cairn_test(test_sharding unit/sharding 2 cairn_sharding)
   cairn_test(test_config unit/config 1 cairn_config)
   cairn_test(test_server unit/server 40 cairn_server_core UNITS
-    "unit/server/cluster unit/server/ranges unit/server/routing unit/server/coordination unit/server/node")
+    "unit/server/cluster unit/server/ranges unit/server/node"
+    "unit/server/replica unit/server/routing unit/server/coordination")
   cairn_test(test_model model 10 cairn_server_core)
   cairn_test(test_shell unit/shell 10 cairn_server_admin CLOCKS)
   add_subdirectory(zoo)
