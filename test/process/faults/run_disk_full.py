@@ -117,6 +117,34 @@ def in_batches(client, command, keys):
     return [reply for at in range(0, len(keys), 500) for reply in client.pipeline([(command, key) for key in keys[at:at + 500]])]
 
 
+def restart_without_space(node, disk):
+    node.kill()
+    disk.fill()
+    node.start(prefix=disk.prefix)
+    node.wait_ready()
+
+
+def quick_restarts(workspace):
+    """Another program fills the disk during compactions. The node then gets no time to shorten its log between its starts."""
+    cluster, disks = start(workspace, 1, 128 << 20, {"storage.compression": "none"})
+    node = cluster.nodes[0]
+    try:
+        with node.client_connection(60) as client:
+            keys, rounds = fill_with_keys(client, (64 << 20) // VALUE), itertools.count()
+
+            def is_full():
+                disks[0].fill()
+                return isinstance(client("SET", "more:%d" % next(rounds), os.urandom(VALUE)), Error) and "disk_full" in names(node)
+            wait_for(is_full, "the disk to be full", 120, 0)
+        for _ in range(10):
+            restart_without_space(node, disks[0])
+        with node.client_connection(60) as client:
+            expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after the starts")
+    finally:
+        cluster.kill()
+        disks[0].close()
+
+
 def way_out(workspace, nodes, size, foreign, strict):
     """No client writes between the first write that is taken again and the end, so a full follower has to find its own way out."""
     cluster, disks = start(workspace, nodes, size, {"storage.compression": "none"})
@@ -141,17 +169,8 @@ def way_out(workspace, nodes, size, foreign, strict):
                 keys.extend(fill_with_keys(client, size // VALUE, "more%d" % next(rounds)))
                 return False
             wait_for(is_full, "the disks to be full, and status to say so", 120, 0 if foreign else 0.1)
-
-        def restart():
-            first.kill()
-            disks[0].fill()
-            first.start(prefix=disks[0].prefix)
-            first.wait_ready()
-        if foreign:  # The node gets no time to flush and shorten its log between these starts.
-            for _ in range(10):
-                restart()
         for _ in range(10):
-            restart()
+            restart_without_space(first, disks[0])
             with first.client_connection(60) as client:
                 expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after a start")
         with first.client_connection(60) as client:
@@ -195,7 +214,7 @@ def never_without_space(workspace, written):
 
 def main():
     runner = Runner(__doc__)
-    for check in (full_disk, full_disk_and_a_node_down):
+    for check in (full_disk, full_disk_and_a_node_down, quick_restarts):
         runner.check(check.__name__, check)
     cases = itertools.product((1, 3), (128, 2048), (False, True)) if runner.arguments.full else [(1, 128, True), (3, 128, False)]
     for nodes, mebibytes, foreign in cases:
